@@ -117,7 +117,7 @@ def former_actors() -> list[int]:
 
 def record_former_actor(actor: int) -> None:
     """Add a writer id to the list of those that this data directory has replaced."""
-    lines = (f"{one}\n" for one in (*former_actors(), actor))
+    lines = (f"{former}\n" for former in (*former_actors(), actor))
     write_durably(path().with_name(FORMER_FILE_NAME), "".join(lines))
 
 

@@ -63,11 +63,14 @@ def existing(purpose: str = "") -> set[str]:
 def remove(purpose: str) -> None:
     """Drop the triggers with a purpose; raise `OperationalError` if a table stays busy."""
     names, is_sqlite = sorted(existing(purpose)), connection.vendor == "sqlite"
+    if not names:
+        return
     # PostgreSQL keeps each table locked until the commit, so it gets one transaction for each
     # trigger. SQLite drops all triggers in one.
-    for some in [names] * bool(names) if is_sqlite else ([name] for name in names):
+    batches = [names] if is_sqlite else [[name] for name in names]
+    for batch in batches:
         with transaction.atomic(), connection.cursor() as cursor:
             if not is_sqlite:
                 cursor.execute(f"SET LOCAL lock_timeout = {table_locks.VACUUM_WAIT_MS}")
-            for name in some:
+            for name in batch:
                 cursor.execute(_DROP[connection.vendor].format(name=name))

@@ -124,11 +124,11 @@ def _take_from_root(folder: Path, disks: Sequence[Path], user: int) -> tuple[int
     """
     candidates = [folder]
     if folder.name == minio_drives.OWN_FOLDER:
-        own_folders = [folder, *(one for one in disks if one.name == minio_drives.OWN_FOLDER)]
+        own_folders = [folder, *(path for path in disks if path.name == minio_drives.OWN_FOLDER)]
         _take_back_if_unusable(own_folders)
         # The node must be able to read MinIO's files, which keep their owner.
-        candidates += [one.with_name(minio_drives.SYSTEM_FOLDER) for one in own_folders]
-        candidates += [one.parent for one in own_folders]
+        candidates += [path.with_name(minio_drives.SYSTEM_FOLDER) for path in own_folders]
+        candidates += [path.parent for path in own_folders]
     owner = next(filter(None, map(_owner_unless_root, candidates)), (user, user))
     _give(str(folder), owner, None)
     return owner
@@ -151,17 +151,17 @@ def _take_back_if_unusable(own_folders: Sequence[Path]) -> None:
 
     A start of release 0.5.0 could leave them in that state. Afterwards a new owner can be chosen.
     """
-    owners = {one: owner for one in own_folders if (owner := _owner_unless_root(one))}
+    owners = {path: owner for path in own_folders if (owner := _owner_unless_root(path))}
     with suppress(OSError):
-        is_unreachable = any(_is_closed(one.parent, *owner) for one, owner in owners.items())
-        if is_unreachable and not any(any(one.iterdir()) for one in owners):
-            for one in owners:
-                os.chown(one, 0, 0, follow_symlinks=False)
+        is_unreachable = any(_is_closed(path.parent, *owner) for path, owner in owners.items())
+        if is_unreachable and not any(any(path.iterdir()) for path in owners):
+            for path in owners:
+                os.chown(path, 0, 0, follow_symlinks=False)
 
 
 def _open_volumes(folders: Iterable[Path], owner: tuple[int, int]) -> None:
     """Give the top folder of each of MinIO's drives to the user, if only root may enter it."""
-    for volume in {one.parent for one in folders if one.name == minio_drives.OWN_FOLDER}:
+    for volume in {path.parent for path in folders if path.name == minio_drives.OWN_FOLDER}:
         with suppress(OSError):
             if volume.stat().st_uid == 0 and _is_closed(volume, *owner):
                 os.chown(volume, *owner)

@@ -96,7 +96,7 @@ def _use_drives(drives: Sequence[Path], failed: str) -> Layout:
     # refuses those drives later.
     if layout.is_of_another_store:
         return layout
-    paths = [one.path for one in layout.folders]
+    paths = [folder.path for folder in layout.folders]
     disks = silent_drives.leave_out(map(Path, [*paths, *drive_layout.listed_disks()]))
     data_volume.prepare(Path(layout.data_dir.path), disks)
     if len(drives) > 1:

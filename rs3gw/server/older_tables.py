@@ -45,13 +45,13 @@ def _completing_query(model: type[Model], tables: set[str]) -> str:
     """Return a SELECT that has all of a model's columns; "" if its table has them already."""
     table, fields = model._meta.db_table, model._meta.concrete_fields
     if table not in tables:
-        return f"SELECT {', '.join(_column(one, None) for one in fields)} WHERE FALSE"
+        return f"SELECT {', '.join(_column(field, None) for field in fields)} WHERE FALSE"
     # SQLite needs the schema's name here, or the WITH clause would refer to itself.
     stored = f'main."{table}"' if connection.vendor == "sqlite" else f'"{table}"'
     with connection.cursor() as cursor:
         cursor.execute(f"SELECT * FROM {stored} LIMIT 0")  # noqa: S608
         present = {column[0] for column in cursor.description}
-    added = [_column(one, one.get_default()) for one in fields if one.column not in present]
+    added = [_column(field, field.get_default()) for field in fields if field.column not in present]
     return f"SELECT *, {', '.join(added)} FROM {stored}" if added else ""  # noqa: S608
 
 

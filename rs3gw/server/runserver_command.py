@@ -26,9 +26,12 @@ def translate(words: Sequence[str]) -> list[str]:
         parser.error(f"{options.addrport} is neither a port nor ADDRESS:PORT")
     if options.addrport or "RS3GW_BIND_ADDR" not in env_file.names_in_use():
         # As in Django, the address 0 means all addresses.
-        usual = "[::1]" if options.ipv6 else "127.0.0.1"
-        host = "0.0.0.0" if found[1] == "0" else found[1] or usual  # noqa: S104
-        os.environ["RS3GW_BIND_ADDR"] = f"{host}:{found[2]}"
+        host, port = found.groups()
+        if host == "0":
+            host = "0.0.0.0"  # noqa: S104
+        elif not host:
+            host = "[::1]" if options.ipv6 else "127.0.0.1"
+        os.environ["RS3GW_BIND_ADDR"] = f"{host}:{port}"
     reloading = [] if options.noreload else ["--reload"]
     return ["serve", "--init", "--no-worker", *reloading, *others]
 

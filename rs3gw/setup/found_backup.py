@@ -50,7 +50,9 @@ class FoundBackup:
 
     def restore(self, files: NodeFiles, *, is_replacing: bool) -> None:
         """Restore this backup into the node; `is_replacing` allows overwriting an existing node."""
-        words = [self.file, *self.options, *["--replace"] * is_replacing]
+        words = [self.file, *self.options]
+        if is_replacing:
+            words.append("--replace")
         run_restore(files, words, self.key, self.variables)
 
 

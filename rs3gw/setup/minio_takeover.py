@@ -44,11 +44,13 @@ def adapt(choices: Choices, survived_disks: int | None, *, is_new: bool) -> Choi
             "unmount it, and run this again."
         )
     if not drives or not drive_layout.survey(drives).is_beside_minio:
-        for reason in filter(None, map(minio_drives.why_unsafe, drives if is_new else ())):
-            raise SetupError(reason)
+        if is_new and (reasons := minio_drives.why_any_is_unsafe(drives)):
+            raise SetupError(reasons[0])
         return choices
-    choices = replace(choices, disks=tuple(str(one / minio_drives.OWN_FOLDER) for one in drives))
-    has_objects = any(os.access(one / minio_drives.SYSTEM_FOLDER, os.F_OK) for one in drives)
+    choices = replace(
+        choices, disks=tuple(str(drive / minio_drives.OWN_FOLDER) for drive in drives)
+    )
+    has_objects = any(os.access(drive / minio_drives.SYSTEM_FOLDER, os.F_OK) for drive in drives)
     if not (is_new and has_objects):
         return choices
     if choices.token:

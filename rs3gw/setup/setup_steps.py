@@ -76,7 +76,7 @@ def _require_place_for_new_node(
 ) -> None:
     """Refuse what the node's first start would refuse, before any file is written or given away."""
     found, drives = folders.look_at_node(data_dir, disks)
-    has_backup = any(one.has_backup for one in drives)
+    has_backup = any(drive.has_backup for drive in drives)
     if has_backup and not choices.join_token and can_recover_itself(files, has_key_file=False):
         raise SetupError(
             f"{data_dir} is empty, but the disks have a backup of the node's index. If the data "
@@ -152,7 +152,8 @@ def recover(files: NodeFiles, choices: Choices, key: str, *, allows_damage: bool
     try:
         _write_draft(files, choices, {**changes, **choices.settings})
         with node_processes.service_stopped(files):
-            run_restore(files, [FROM_DISKS, *["--allow-damage"] * allows_damage], key, {})
+            words = [FROM_DISKS, "--allow-damage"] if allows_damage else [FROM_DISKS]
+            run_restore(files, words, key, {})
         _adopt_draft(files)
     finally:
         files.draft.unlink(missing_ok=True)

@@ -77,8 +77,11 @@ def make_own_folder(folder: Path) -> None:
 def why_unsafe(folder: str | Path) -> str:
     """Return a warning if MinIO would take this folder for a bucket and could erase it; else ""."""
     path = Path(os.path.realpath(folder))
-    drive = next((p for p in (path, *path.parents) if os.access(p / SYSTEM_FOLDER, os.F_OK)), None)
-    if drive is None or "".join(path.relative_to(drive).parts[:1]).startswith("."):
+    drives = (top for top in (path, *path.parents) if os.access(top / SYSTEM_FOLDER, os.F_OK))
+    if (drive := next(drives, None)) is None:
+        return ""
+    below_drive = path.relative_to(drive).parts
+    if below_drive and below_drive[0].startswith("."):
         return ""
     return (
         f"{folder} is on a drive of MinIO, which shows its files as an empty bucket: `mc rb` would "

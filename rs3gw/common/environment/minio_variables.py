@@ -55,7 +55,7 @@ def resolve() -> None:
     """
     for name, default in _DEFAULTS_OF_IMAGE.items():
         places = (default, minio_drives.SECRETS / default)
-        if os.environ.get(name) == default and not any(os.access(p, os.F_OK) for p in places):
+        if os.environ.get(name) == default and not any(os.access(path, os.F_OK) for path in places):
             del os.environ[name]
     for older, newer in _OLDER_NAMES.items():
         if file := os.environ.pop(f"{older}_FILE", ""):

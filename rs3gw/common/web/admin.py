@@ -201,7 +201,7 @@ class Rs3gwModelAdmin(_ModelAdmin):
     def _number_ticked_rows(self, request: HttpRequest) -> None:
         """Replace the ids of ticked rows by this node's primary keys, which Django expects."""
         ticked, rows = request.POST.getlist(ACTION_CHECKBOX_NAME), self.get_queryset(request)
-        found = [row for one in ticked if (row := row_ids.find(rows, one, is_change=True))]
+        found = [row for row_id in ticked if (row := row_ids.find(rows, row_id, is_change=True))]
         if len(found) < len(ticked):
             count = len(ticked) - len(found)
             messages.warning(request, f"Selected rows that no longer exist: {count:,}.")

@@ -28,7 +28,7 @@ class LimitedRelatedFilter(admin.RelatedFieldListFilter):
             return super().queryset(request, queryset)
         model: Any = self.field.related_model
         related = model.objects.all()
-        chosen = [row_ids.find(related, one, is_change=False) for one in self.lookup_val]
+        chosen = [row_ids.find(related, row_id, is_change=False) for row_id in self.lookup_val]
         return queryset.filter(**{f"{self.field_path}__in": [row for row in chosen if row]})
 
     def has_output(self) -> bool:

@@ -83,7 +83,9 @@ def id_of(row: Model) -> str:
 
 def id_from(values: Iterable[str]) -> str:
     """Return the id of a row whose `ID_FIELDS` have these values."""
-    text = _SEPARATOR.join(_TO_ESCAPE.sub(lambda found: _escaped(found[0]), one) for one in values)
+    text = _SEPARATOR.join(
+        _TO_ESCAPE.sub(lambda found: _escaped(found[0]), value) for value in values
+    )
     return _escaped(text[0]) + text[1:] if text.isdigit() else text
 
 

@@ -66,7 +66,10 @@ class Command(ReportCommand, DjangosCheck):
         is_on_drives = str(settings.RS3GW_DATA_DIR) in settings.RS3GW_BODY_DIRS
         evidence = gathering.gather(Way.SERVE_DRIVES if is_on_drives else Way.CREATE_AND_SERVE)
         verdict = decide(evidence)
-        facts = [*report.facts(evidence), *(("warning", one) for one in report.warnings(evidence))]
+        facts = [
+            *report.facts(evidence),
+            *(("warning", text) for text in report.warnings(evidence)),
+        ]
         lines = [f"{name}: {text}" for name, text in facts]
         shown = {"evidence": lines, "verdict": verdict.action, "reason": verdict.reason}
         is_running = bool(evidence.data_dir.holder)

@@ -17,18 +17,18 @@ class Command(ReportCommand):
     help = "Create a new node's identity, first admin user and first access key."
 
     def handle(self, *args: Any, **options: Any) -> None:
-        made = starting.start(Way.INITIALISE, self.progress)
-        node_id, key = identity.load().node_id, made.key
+        started = starting.start(Way.INITIALISE, self.progress)
+        node_id, key = identity.load().node_id, started.key
         lines = [f"node        {node_id}"]
-        if made.admin_user:
-            lines.append(f"admin user  {made.admin_user}")
-        if made.admin_password:
-            lines.append(f"password    {made.admin_password}   (shown this once)")
+        if started.admin_user:
+            lines.append(f"admin user  {started.admin_user}")
+        if started.admin_password:
+            lines.append(f"password    {started.admin_password}   (shown this once)")
         if key.access_key:
             lines.append(f"access key  {key.access_key}")
             lines.append(f"secret key  {key.secret_key}   (shown this once)")
         if key.keys_of_region:
             lines.append(key.keys_of_region)
-        login = {"admin_user": made.admin_user, "admin_password": made.admin_password}
+        login = {"admin_user": started.admin_user, "admin_password": started.admin_password}
         if options["verbosity"]:
             self.show({"node_id": node_id, **login, **asdict(key)}, lines)

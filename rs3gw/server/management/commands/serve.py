@@ -198,7 +198,9 @@ def _check_environment() -> None:
     # For a new node, that file may say that MinIO's volume is in another folder.
     if drives or (minio_variables.CONFIG_FILE in os.environ and not identity.path().exists()):
         minio_variables.resolve()
-    silent_drives.find([one for one in drives if not settings.RS3GW_DATA_DIR.is_relative_to(one)])
+    silent_drives.find(
+        [drive for drive in drives if not settings.RS3GW_DATA_DIR.is_relative_to(drive)]
+    )
 
 
 def _certificate() -> Certificate | None:
