@@ -449,7 +449,7 @@ def _overview_metrics() -> Iterable[Metric]:
 
 
 def _check_deletion(bucket: Bucket) -> None:
-    """Raise an error if shared logins or an import still need this bucket."""
+    """Refuse to delete a mirrored copy without approval, or a bucket that is being taken over."""
     shared_login_checks.check_deletion(bucket)
     import_jobs.check_deletion(bucket)
 

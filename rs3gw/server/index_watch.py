@@ -137,7 +137,7 @@ def _is_locked(path: Path) -> bool:
 
 
 def _write_test_file(folder: Path) -> None:
-    """Write and sync a small file; raise `OSError` if that fails for any reason but lack of room."""
+    """Write and sync a small file; raise `OSError` if that fails, unless the drive is full."""
     try:
         write_durably(folder / "write-test", "x")
     except OSError as error:

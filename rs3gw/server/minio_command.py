@@ -166,7 +166,7 @@ def _use_certificate(certs_dir: str | None) -> None:
 
 
 def _drives(words: Sequence[str]) -> list[Path]:
-    """Return the folders that the arguments name, with ranges expanded; exit if they are invalid."""
+    """Return the folders that the arguments name, with ranges expanded; exit if any is invalid."""
     if not words:
         _refuse("Name a folder, as in `rs3gw server /data`, or run `rs3gw serve`.")
     if any("://" in word for word in words):
@@ -240,7 +240,7 @@ def _ask_for_root_user(folder: Path) -> None:
 
 
 def _notes(*, has_console: bool) -> Iterator[str]:
-    """Yield a note for each of MinIO's options and variables that works differently or not at all."""
+    """Yield a note for each option or variable of MinIO that works differently or not at all."""
     if has_console or "MINIO_CONSOLE_ADDRESS" in os.environ:
         yield "There is no console port. The admin is at /admin/ on the port of S3."
     if ":" in os.environ.get("MINIO_DEFAULT_BUCKETS", ""):

@@ -19,7 +19,7 @@ _QUERY_START = re.compile(r"\s*(?:(?=SELECT\b)|(WITH(?: RECURSIVE)?\b))")
 
 
 def as_migrated() -> AbstractContextManager[None]:
-    """Return a context in which missing tables read as empty, and missing columns as their defaults.
+    """Return a context in which missing tables read as empty, and missing columns as defaults.
 
     It affects only the reading queries of this thread, and writes nothing to the database.
     """

@@ -79,7 +79,7 @@ def parse_token(text: str) -> Token | None:
 
 
 def parse_disks(text: str) -> tuple[str, ...]:
-    """Return the absolute paths in a list separated by commas, with ranges like {1...4} expanded."""
+    """Return the absolute paths in a comma-separated list, with ranges like {1...4} expanded."""
     paths = minio_drives.expand(filter(None, map(str.strip, text.split(","))))
     return tuple(str(Path(path).expanduser().absolute()) for path in paths)
 

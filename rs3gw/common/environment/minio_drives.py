@@ -34,7 +34,7 @@ RANGE = re.compile(r"\{([0-9]{1,9})\.\.\.([0-9]{1,9})\}")
 
 
 def expand(words: Iterable[str]) -> list[str]:
-    """Return the words with each range, such as `disk{01...12}`, replaced by the names it stands for.
+    """Return the words with each range, such as `disk{01...12}`, replaced by its names.
 
     The result is cut off after `FOLDERS_MAX` + 1 names, so that the caller can see that there are
     too many.

@@ -29,7 +29,7 @@ _silent: set[str] = process_state.resettable(set())
 
 
 def try_reading(drive: str | Path) -> None:
-    """Make a read on the drive, which blocks while the drive hangs. An error counts as an answer."""
+    """Make a read that blocks while the drive hangs. An error counts as an answer."""
     with suppress(OSError):
         os.statvfs(drive)
 

@@ -80,8 +80,8 @@ class Command(NodeCommand):
             _check_environment()
             certificate = _certificate()
             started = starting.start(way, self.say, _run_in_child)
-            # The start has recorded itself in a child process. Set the flag here too, so that the
-            # web processes and the worker inherit it.
+            # The start has noted, in a child process, which files the index may have missed. The
+            # web processes and the worker need the flag that says so, and inherit it from here.
             disk_totals.has_noted_start.set()
             if started.action is Action.JOIN:
                 token_startup.join(certificate, self.say)
