@@ -18,7 +18,6 @@ from cluster.core.node import Lifecycle, Liveness, NodeInfo
 from cluster.core.voting_sets import majority
 from cluster.models import PeerView
 from cluster.services import (
-    disk_space,
     foreign_seeds,
     join_tokens,
     leave_progress,
@@ -44,11 +43,10 @@ from rs3gw.common.units import format_duration
 from rs3gw.common.web import row_ids
 from rs3gw.common.web.buttons import Button, changelist_button
 from rs3gw.common.web.pages import errors_as_messages, page, respond
-from rs3gw.conditions.core import declared
 from rs3gw.console.disk_findings import failed_disk_counts
 from rs3gw.console.tiles import Tile
 from rs3gw.monitoring.core.state_facts import NodeFacts
-from rs3gw.monitoring.link_and_node_states import node_facts
+from rs3gw.monitoring.link_and_node_states import Disk, node_disk_space, node_facts
 from rs3gw.storage.disks import disk_list
 from rs3gw.storage.selectors import total_usage
 
@@ -86,22 +84,6 @@ JOIN_ACTIONS: dict[str, tuple[Callable[..., object], str]] = {
     "approve": (join_tokens.approve, "The node is approved and joins within a few seconds."),
     "refuse": (join_tokens.refuse, "The node was refused, and its token no longer works."),
 }
-
-
-@dataclass(frozen=True, slots=True)
-class Disk:
-    """The disk with a node's data."""
-
-    free_bytes: int
-    total_bytes: int
-
-    @property
-    def used_percent(self) -> int:
-        return int(100 * disk_space.used_fraction(self.free_bytes, self.total_bytes))
-
-    @property
-    def is_nearly_full(self) -> bool:
-        return self.used_percent > declared.DISK_FULL_PERCENT
 
 
 @dataclass(frozen=True, slots=True)
@@ -214,14 +196,6 @@ def _node_rows() -> list[NodeRow]:
         rows.append(row)
     # Behind a balancer another node draws each refresh, which must not move the buttons.
     return sorted(rows, key=lambda row: row.node.node_id)
-
-
-def node_disk_space(node: NodeInfo) -> Disk | None:
-    if node.is_self:
-        return Disk(*disk_space.measure())
-    if node.disk_free_bytes is None or node.disk_total_bytes is None:
-        return None
-    return Disk(node.disk_free_bytes, node.disk_total_bytes)
 
 
 def _reachability_label(reported: Sequence[PeerView], nodes: int) -> Label:

@@ -9,8 +9,7 @@ from rs3gw.common.web.buttons import OPEN_NODES
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
 from rs3gw.conditions.core.declared import DISK_FULL_PERCENT, FORECAST_DAYS
-from rs3gw.console import nodes
-from rs3gw.console.storage_tiles import full_in_text
+from rs3gw.monitoring.link_and_node_states import node_disk_space
 from rs3gw.storage.disks import disk_list, disk_reserve
 from rs3gw.usage import room_left
 
@@ -38,7 +37,7 @@ def _forecast_findings(free_bytes: int) -> Iterator[Finding]:
     percent = min(FORECAST_PERCENT_MAX, 100 * FORECAST_DAYS * growth / free_bytes)
     if percent >= FORECAST_PERCENT_MIN:
         yield declared.ROOM_RUNS_OUT.finding(
-            f"The region will be {full_in_text(free_bytes / growth)}",
+            f"The region will be {room_left.full_in_text(free_bytes / growth)}",
             f"It grows by {format_bytes(growth)} a day, and {format_bytes(free_bytes)} are left.",
             [OPEN_NODES],
             value=percent // 10 * 10,
@@ -49,7 +48,7 @@ def _forecast_findings(free_bytes: int) -> Iterator[Finding]:
 def _node_findings(free_bytes: int | None) -> Iterator[Finding]:
     """A full node is no emergency while the others take its share, and its index has room."""
     own_percent = 100.0 * disk_space.fullest_fraction()
-    disks = [(node, nodes.node_disk_space(node)) for node in cluster.registered_members()]
+    disks = [(node, node_disk_space(node)) for node in cluster.registered_members()]
     full = [(node, disk) for node, disk in disks if disk and disk.is_nearly_full]
     region_percent = 100.0
     if len(disks) > 1 and free_bytes and (full or own_percent > DISK_FULL_PERCENT):

@@ -6,6 +6,7 @@ from rs3gw.common.units import format_bytes, format_duration
 from rs3gw.conditions.core.declared import FORECAST_DAYS
 from rs3gw.console.tiles import Tile
 from rs3gw.usage.region_figures import StorageFigures
+from rs3gw.usage.room_left import full_in_text
 
 CRITICAL_DAYS = 7
 FORECAST_DAYS_MAX = 730
@@ -83,10 +84,6 @@ def forecast_text(figures: StorageFigures) -> str:
     if days > FORECAST_DAYS_MAX:
         return "enough for more than 2 years"
     return full_in_text(days)
-
-
-def full_in_text(days: float) -> str:
-    return "full within a day" if days < 1 else f"full in about {_format_count(round(days), 'day')}"
 
 
 def _requests_tile(figures: StorageFigures) -> Tile:

@@ -7,6 +7,7 @@ from django.conf import settings
 from django.db.models import QuerySet
 
 from cluster import selectors as cluster
+from cluster.core.voting_sets import majority
 from replication.core.pause import Pause
 from replication.log.status import failures
 from replication.models import BucketReplicationConfig, StorageClass
@@ -33,7 +34,6 @@ from rs3gw.common.prepared_query import prepared, prepared_for_arguments
 from rs3gw.common.web.buttons import OPEN_NODES, Button, changelist_button, resume_regions
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
-from rs3gw.console import nodes
 from rs3gw.console.clock_findings import clock_findings
 from rs3gw.console.copy_findings import unreturned_write_findings
 from rs3gw.console.core.headline_and_findings import abbreviated_list, format_change_count
@@ -261,7 +261,8 @@ def _quorum_findings() -> Iterator[Finding]:
         yield declared.NODE_REFUSES_WRITES.finding(
             "This node refuses writes", advice=closed, buttons=[OPEN_NODES]
         )
-    if nodes.quorum_tile().tone == "warn":
+    members = cluster.quorum_size()
+    if members != 1 and len(cluster.routable()) == majority(members):
         tone = "info" if settings.RS3GW_REPLICATION_MODE == "async" else "warn"
         yield declared.NO_SPARE_NODE.finding(buttons=[OPEN_NODES], tone=tone)
 

@@ -1,13 +1,13 @@
 """States of links and nodes, as pages and metrics show them."""
 
 from collections.abc import Collection, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import groupby
 
 from cluster import selectors as cluster_selectors
 from cluster.core.diagnoses import PROBLEMS
 from cluster.core.node import Liveness, NodeInfo, NodeState
-from cluster.services import member_failures
+from cluster.services import disk_space, member_failures
 from replication.core.failure_causes import Cause, explain
 from replication.core.pause import Pause
 from replication.log.core.link_report_format import LinkStatus, ReportedLink
@@ -16,6 +16,7 @@ from replication.log.status import selectors as replication
 from replication.log.status.link_reports import LinkReport
 from replication.regions.pauses import region_pauses
 from rs3gw.common.build_info import format_release
+from rs3gw.conditions.core import declared
 from rs3gw.monitoring.core.state_facts import LinkFacts, NodeFacts
 
 NODE_TONES = {
@@ -144,3 +145,28 @@ def _facts_from_node(node: NodeInfo, *, is_evicted: bool) -> NodeFacts:
         address=node.address,
         version=format_release(node.version, node.commit),
     )
+
+
+@dataclass(frozen=True, slots=True)
+class Disk:
+    """The free and the total space of the disk that holds a node's data."""
+
+    free_bytes: int
+    total_bytes: int
+
+    @property
+    def used_percent(self) -> int:
+        return int(100 * disk_space.used_fraction(self.free_bytes, self.total_bytes))
+
+    @property
+    def is_nearly_full(self) -> bool:
+        return self.used_percent > declared.DISK_FULL_PERCENT
+
+
+def node_disk_space(node: NodeInfo) -> Disk | None:
+    """Return the space on a node's disk, or None if the node has not reported it yet."""
+    if node.is_self:
+        return Disk(*disk_space.measure())
+    if node.disk_free_bytes is None or node.disk_total_bytes is None:
+        return None
+    return Disk(node.disk_free_bytes, node.disk_total_bytes)

@@ -113,3 +113,11 @@ def _read_growth() -> float | None:
 
 
 growth_bytes_per_day = Expiring(_read_growth, GROWTH_FRESH_SECONDS).get
+
+
+def full_in_text(days: float) -> str:
+    """Return the words for a region that will be full in this number of days."""
+    if days < 1:
+        return "full within a day"
+    whole_days = round(days)
+    return f"full in about {whole_days:,} {'day' if whole_days == 1 else 'days'}"
