@@ -144,13 +144,13 @@ from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.common.crypto import named_keys, secretbox
 from rs3gw.common.web import row_ids
 from rs3gw.conditions.core.condition import Finding
-from rs3gw.console import lifecycle_findings, minio_findings, running_work
+from rs3gw.conditions.findings import lifecycle_findings, minio_findings
 from rs3gw.console.checklist import dismissed_items
 from rs3gw.importing.buckets import fetch_on_read, import_jobs, import_runs
 from rs3gw.importing.minio import key_findings, key_records
 from rs3gw.importing.objects import fetched_objects
 from rs3gw.kms import key_registers
-from rs3gw.monitoring import member_findings, prometheus_metrics, task_list
+from rs3gw.monitoring import member_findings, prometheus_metrics, running_work, task_list
 from rs3gw.notifications import (
     capture,
     delivery,
@@ -455,25 +455,25 @@ def _check_deletion(bucket: Bucket) -> None:
 
 
 def _worker_findings() -> Iterable[Finding]:
-    from rs3gw.console import worker_findings
+    from rs3gw.conditions.findings import worker_findings
 
     return worker_findings.current()
 
 
 def _findings_in_memory() -> Iterable[Finding]:
-    from rs3gw.console import worker_findings
+    from rs3gw.conditions.findings import worker_findings
 
     return worker_findings.in_memory()
 
 
 def _region_findings() -> Sequence[Finding]:
-    from rs3gw.console import assessment
+    from rs3gw.conditions.findings import assessment
 
     return assessment.assess().present_findings
 
 
 def _own_findings() -> Iterable[Finding]:
-    from rs3gw.console import assessment
+    from rs3gw.conditions.findings import assessment
 
     return assessment.own_findings()
 

@@ -5,7 +5,7 @@ from rest_framework.views import APIView
 
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import operation, serializer_of
-from rs3gw.console.assessment import assess
+from rs3gw.conditions.findings.assessment import assess
 from rs3gw.console.checklist import checklist_items
 from rs3gw.console.checklist.checklist_items import Checklist, ChecklistItem
 

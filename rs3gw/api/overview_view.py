@@ -12,7 +12,7 @@ from rs3gw.common import clock
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.conditions.core.condition import Finding
-from rs3gw.console.assessment import Assessment, assess
+from rs3gw.conditions.findings.assessment import Assessment, assess
 from rs3gw.usage.region_figures import StorageFigures, storage_figures
 
 

@@ -9,8 +9,8 @@ from cluster.relay.node_views import NodeOwnedView
 from replication.models.jobs import JobOutcome
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Serializer, operation
-from rs3gw.console import running_work
-from rs3gw.console.running_work import WorkState
+from rs3gw.monitoring import running_work
+from rs3gw.monitoring.running_work import WorkState
 
 
 class WorkSerializer(Serializer):

@@ -43,7 +43,7 @@ from rs3gw.common.units import format_duration
 from rs3gw.common.web import row_ids
 from rs3gw.common.web.buttons import Button, changelist_button
 from rs3gw.common.web.pages import errors_as_messages, page, respond
-from rs3gw.console.disk_findings import failed_disk_counts
+from rs3gw.conditions.findings.disk_findings import failed_disk_counts
 from rs3gw.console.tiles import Tile
 from rs3gw.monitoring.core.state_facts import NodeFacts
 from rs3gw.monitoring.link_and_node_states import Disk, node_disk_space, node_facts

@@ -21,11 +21,11 @@ from rs3gw.common import identity, node_confirmation
 from rs3gw.common.units import format_rate
 from rs3gw.common.web.pages import respond
 from rs3gw.conditions.core import declared
+from rs3gw.conditions.findings.assessment import assess
+from rs3gw.conditions.findings.core.headline_and_findings import format_waiting_count
 from rs3gw.console import replication_map
-from rs3gw.console.assessment import assess
 from rs3gw.console.checklist import checklist_items
 from rs3gw.console.core.charts import Chart, Sparkline, lag_chart, sparkline
-from rs3gw.console.core.headline_and_findings import format_waiting_count
 from rs3gw.console.finding_links import with_node_links
 from rs3gw.console.first_steps import first_step, step_for_disks, step_towards_production
 from rs3gw.console.storage_tiles import storage_tiles, unresponsive_nodes_text

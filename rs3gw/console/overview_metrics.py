@@ -9,7 +9,7 @@ from replication.regions.sync_status.core.region_contact import ContactState
 from replication.repair.core.may_fail_answer import MayFail
 from replication.repair.protection import region_answers
 from replication.repair.protection.protection_status import Protection
-from rs3gw.console.assessment import Assessment, assess
+from rs3gw.conditions.findings.assessment import Assessment, assess
 from rs3gw.usage import room_left
 
 LEVEL_VALUES = {"ok": 0, "warning": 1, "critical": 2}

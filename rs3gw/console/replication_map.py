@@ -14,7 +14,8 @@ from replication.regions.sync_status.region_watch import WatchReport
 from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.conditions.core.condition import TONES_WORST_FIRST
-from rs3gw.console.core.headline_and_findings import format_change_count
+from rs3gw.conditions.findings.core.headline_and_findings import format_change_count
+from rs3gw.conditions.findings.region_findings import last_check_text, remote_link_facts
 from rs3gw.console.core.map_drawing import (
     RING_MAX,
     Matrix,
@@ -24,7 +25,6 @@ from rs3gw.console.core.map_drawing import (
     draw_matrix,
     draw_ring,
 )
-from rs3gw.console.region_findings import last_check_text, remote_link_facts
 from rs3gw.monitoring.core.state_facts import LinkFacts, LinkState, NodeFacts
 
 NODE_PAGE = "admin:nodes"

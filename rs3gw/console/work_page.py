@@ -21,8 +21,8 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.node_urls import at_node
 from rs3gw.common.web.pages import page, redirect_back, respond
 from rs3gw.common.web.undo import Undo, show_success
-from rs3gw.console import running_work
-from rs3gw.console.running_work import ENDED_MAX, JobSummary, NotPermitted, WorkState
+from rs3gw.monitoring import running_work
+from rs3gw.monitoring.running_work import ENDED_MAX, JobSummary, NotPermitted, WorkState
 
 # The success message of each action, and the action that undoes it.
 ACTION_MESSAGES = {

@@ -113,7 +113,7 @@ GUARDED = {
         "*/migrations",
         "tests/helpers/nodes/released_code.py",
     ],
-    "tests/browser/pages": ["templates", "rs3gw/console"],
+    "tests/browser/pages": ["templates", "rs3gw/console", "rs3gw/conditions/findings"],
     "tests/browser/real_nodes": ["rs3gw/teams", "rs3gw/people", "rs3gw/s3/admin", "cluster/admin"],
     "tests/clients/over_tls": ["rs3gw/server/tls.py", "rs3gw/server/http_parser.py"],
     "tests/clients/three_nodes": ["replication/log/visibility", "docker/proxies"],

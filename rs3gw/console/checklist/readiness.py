@@ -37,7 +37,7 @@ from rs3gw.bodies import body_holders
 from rs3gw.common import clock, identity
 from rs3gw.common.crypto import named_keys
 from rs3gw.conditions.core.condition import Condition, Finding
-from rs3gw.console.machine_findings import https_certificate_expiry
+from rs3gw.conditions.findings.machine_findings import https_certificate_expiry
 
 NAMES_SHOWN = 5
 

@@ -17,7 +17,7 @@ from rs3gw.backup.on_disks import due_copies
 from rs3gw.backup.on_disks.disk_recovery import Recovery
 from rs3gw.backup_status import index_copies
 from rs3gw.bodies.core.schemes import Goal
-from rs3gw.console.machine_findings import machine_findings
+from rs3gw.conditions.findings.machine_findings import machine_findings
 from rs3gw.storage.disks import disk_probes
 from tests.integration.backup import schedules
 from tests.simulation.regions.body_life.disk_region import own_file_system

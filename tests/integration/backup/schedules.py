@@ -9,7 +9,7 @@ from replication.log.writes import object_writes
 from rs3gw.backup import scheduling, tasks
 from rs3gw.backup_status import node_backups
 from rs3gw.common import clock
-from rs3gw.console.machine_findings import machine_findings
+from rs3gw.conditions.findings.machine_findings import machine_findings
 from rs3gw.storage import selectors
 from tests.helpers import collector
 from tests.helpers.servers import wait_until

@@ -14,7 +14,7 @@ from rs3gw.backup.destinations import FolderDestination
 from rs3gw.backup.region import backup_sources
 from rs3gw.backup_status import kept_backups, node_backups
 from rs3gw.common import clock, process_state
-from rs3gw.console.machine_findings import machine_findings
+from rs3gw.conditions.findings.machine_findings import machine_findings
 from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import Bucket
 from tests.helpers.command_lines import run

@@ -21,7 +21,7 @@ from rs3gw.backup.region.contents import cache_files, path_search
 from rs3gw.backup.region.contents.content_listing import LACKS_BYTES, list_contents
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.console.machine_findings import machine_findings
+from rs3gw.conditions.findings.machine_findings import machine_findings
 from rs3gw.kms import key_deletion
 from rs3gw.kms import services as keys
 from rs3gw.kms.key_registers import KEYS, SECRETS

@@ -20,7 +20,7 @@ from cluster.services import (
 )
 from cluster.transport import PeerClient, PeerRefused, PeerUnreachable
 from rs3gw.common import clock
-from rs3gw.console.machine_findings import machine_findings
+from rs3gw.conditions.findings.machine_findings import machine_findings
 from rs3gw.server.app import cluster_port_app
 from rs3gw.server.web_process import NodeEncryption
 from tests.integration.cluster.peer_caller import PeerCaller

@@ -11,9 +11,9 @@ from replication.log.status import failures
 from replication.log.writes import bucket_consistency
 from rs3gw.common import clock
 from rs3gw.conditions.core.finding_lists import worst_first
-from rs3gw.console.assessment import assess
-from rs3gw.console.cluster_findings import cluster_findings
-from rs3gw.console.core.headline_and_findings import list_problems
+from rs3gw.conditions.findings.assessment import assess
+from rs3gw.conditions.findings.cluster_findings import cluster_findings
+from rs3gw.conditions.findings.core.headline_and_findings import list_problems
 from rs3gw.monitoring.core.state_facts import NodeFacts
 
 pytestmark = pytest.mark.usefixtures("node")

@@ -23,7 +23,7 @@ from rs3gw.alerts.models import AlertMessage
 from rs3gw.command_line import printing
 from rs3gw.common import clock, process_state
 from rs3gw.common.background_tasks import task_states
-from rs3gw.console import region_findings
+from rs3gw.conditions.findings import region_findings
 from rs3gw.monitoring import task_list
 
 LOST = "Rs3gwRegionLost"

@@ -12,7 +12,7 @@ from cluster.core.node import LABEL_DRIVES
 from cluster.models import Node
 from cluster.services import disk_space
 from rs3gw.common import clock
-from rs3gw.console.room_findings import room_findings
+from rs3gw.conditions.findings.room_findings import room_findings
 from rs3gw.console.storage_tiles import forecast_text, unresponsive_nodes_text
 from rs3gw.storage import usage
 from rs3gw.storage.disks.disk_reserve import RESERVE_BYTES

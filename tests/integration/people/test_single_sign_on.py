@@ -11,7 +11,7 @@ from django.contrib.auth.models import User
 from django.test import Client
 
 from rs3gw.common import cache, clock
-from rs3gw.console.machine_findings import machine_findings
+from rs3gw.conditions.findings.machine_findings import machine_findings
 from rs3gw.django_settings import oidc_provider_settings
 from rs3gw.people import sso_roles
 from rs3gw.people.core.roles import Role

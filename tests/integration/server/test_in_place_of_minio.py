@@ -9,7 +9,7 @@ import pytest
 from rs3gw.common import identity
 from rs3gw.common.environment import cpu_cores, minio_drives
 from rs3gw.common.errors import SettingError
-from rs3gw.console.minio_findings import minio_findings
+from rs3gw.conditions.findings.minio_findings import minio_findings
 from rs3gw.s3.models import AccessKey
 from rs3gw.server import command_start, minio_command
 from rs3gw.start import minio_root_key

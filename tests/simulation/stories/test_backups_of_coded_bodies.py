@@ -15,7 +15,7 @@ from rs3gw.backup.region import finding, first_node, trial_restore
 from rs3gw.backup.scheduled_run import Run
 from rs3gw.backup_status import index_copies
 from rs3gw.backup_status.core.backup_plans import Plan
-from rs3gw.console.warning_findings import risk_findings
+from rs3gw.conditions.findings.warning_findings import risk_findings
 from rs3gw.storage.core import body_name_set
 from rs3gw.storage.disks import backup_holds, collector_lock, unused_bodies
 from tests.simulation.regions.body_life import coded_regions

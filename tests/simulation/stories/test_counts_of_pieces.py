@@ -8,8 +8,8 @@ from replication.regions.outages.core.removal_effects import Step
 from replication.repair.healing import body_health, disk_workers
 from replication.repair.placement import map_status
 from rs3gw.common import clock
+from rs3gw.conditions.findings.assessment import assess
 from rs3gw.console import overview_metrics
-from rs3gw.console.assessment import assess
 from rs3gw.storage.disks import disk_probes
 from rs3gw.usage import room_left
 from tests.simulation.regions.body_life.disk_region import LARGE_BYTES

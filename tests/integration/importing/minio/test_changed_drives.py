@@ -5,7 +5,7 @@ import shutil
 import pytest
 
 from replication.jobs import controls
-from rs3gw.console.minio_findings import minio_findings
+from rs3gw.conditions.findings.minio_findings import minio_findings
 from rs3gw.importing.buckets import import_jobs
 from rs3gw.importing.drives import takeover_status, traces
 from rs3gw.importing.drives.takeover_status import Stage

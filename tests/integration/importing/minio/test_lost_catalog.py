@@ -7,7 +7,7 @@ import pytest
 
 from replication.log.status import selectors
 from replication.models import JobKind
-from rs3gw.console.minio_findings import minio_findings
+from rs3gw.conditions.findings.minio_findings import minio_findings
 from rs3gw.importing.drives import minio_catalog, takeover_status
 from rs3gw.importing.drives.takeover_status import Stage
 from tests.integration.importing.minio.takeovers import filled, takeover  # noqa: F401

@@ -20,7 +20,7 @@ from replication.repair.placement import plan_room
 from rs3gw.bodies import body_reads
 from rs3gw.bodies.errors import TransferInterrupted
 from rs3gw.common import clock, process_state
-from rs3gw.console.minio_findings import minio_findings
+from rs3gw.conditions.findings.minio_findings import minio_findings
 from rs3gw.importing.buckets import import_jobs
 from rs3gw.importing.drives import minio_catalog, takeover_status
 from rs3gw.importing.drives.drive_source import DriveSource

@@ -16,7 +16,7 @@ from botocore.handlers import disable_signing
 
 from cluster import selectors as cluster_selectors
 from rs3gw.common.environment import minio_variables
-from rs3gw.console.minio_findings import minio_findings
+from rs3gw.conditions.findings.minio_findings import minio_findings
 from rs3gw.importing.drives import minio_catalog
 from rs3gw.importing.minio import key_decisions, key_records, tasks
 from rs3gw.importing.minio.core import access_rules

@@ -14,7 +14,7 @@ from replication.models import BandwidthLimit, ClockReading, Lane, PeerLink
 from replication.models.link import LinkTraffic
 from rs3gw.common import clock, identity
 from rs3gw.common.background_tasks.next_run import IDLE
-from rs3gw.console.clock_findings import clock_findings
+from rs3gw.conditions.findings.clock_findings import clock_findings
 from rs3gw.people import services as people
 from rs3gw.s3.accounts import access_keys, sessions, users
 from rs3gw.s3.core.errors import S3Error

@@ -15,7 +15,7 @@ from replication.regions.rules import rule_writes
 from replication.regions.sync_status.core.region_contact import Contact, ContactState
 from replication.regions.sync_status.region_watch import WatchReport
 from rs3gw.common import hlc
-from rs3gw.console.region_findings import reachability_findings
+from rs3gw.conditions.findings.region_findings import reachability_findings
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.siblings import Stamp
 from tests.helpers.wrong_clock import DAY_SECONDS, Machine

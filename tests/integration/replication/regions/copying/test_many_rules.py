@@ -18,7 +18,7 @@ from replication.regions.rules import rule_writes
 from replication.regions.sending import region_routes
 from replication.regions.sync_status import topology, version_status
 from rs3gw.common import clock
-from rs3gw.console import running_work
+from rs3gw.monitoring import running_work
 from tests.integration.replication.regions.region_pair import WEST, put, texts
 
 

@@ -10,7 +10,7 @@ from replication.regions import tasks
 from replication.regions.agreed import pairing_keys
 from replication.regions.connections import key_replacement, pairing
 from rs3gw.common import clock
-from rs3gw.console.tls_findings import tls_findings
+from rs3gw.conditions.findings.tls_findings import tls_findings
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, US
 
 OLD = "k" * 32

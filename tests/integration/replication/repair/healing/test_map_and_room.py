@@ -23,7 +23,7 @@ from rs3gw.bodies.core.body_placement import Load
 from rs3gw.bodies.core.node_room import Room
 from rs3gw.bodies.member_room import room_of
 from rs3gw.common import clock
-from rs3gw.console.placement_findings import placement_findings
+from rs3gw.conditions.findings.placement_findings import placement_findings
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
 from rs3gw.storage.disks import blobs, disk_list, disk_reserve, incoming_files, unused_bodies
 from rs3gw.storage.disks.body_folders import data_folder

@@ -22,7 +22,7 @@ from rs3gw.bodies import body_queue, copy_counts, table_answers
 from rs3gw.bodies.census import member_tables, table_reports
 from rs3gw.bodies.core.node_room import Room
 from rs3gw.common import clock
-from rs3gw.console.assessment import own_findings
+from rs3gw.conditions.findings.assessment import own_findings
 from rs3gw.storage import usage
 from rs3gw.storage.disks import blobs, body_locations, disk_probes, location_fill
 from tests.helpers.command_lines import CommandFailed, call_rs3gw

@@ -9,7 +9,7 @@ from rs3gw.common.slots import Slot
 from rs3gw.common.units import format_exact_duration
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
-from rs3gw.console.core.headline_and_findings import abbreviated_list
+from rs3gw.conditions.findings.core.headline_and_findings import abbreviated_list
 
 # The buckets that are being read for their rules, with the keys read so far.
 unfinished_passes: Slot[[], Mapping[str, int]] = Slot()

@@ -13,10 +13,10 @@ from rs3gw.common.background_tasks import task_states
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding, Unit
-from rs3gw.console import assessment
-from rs3gw.console.machine_findings import machine_findings, write_findings
-from rs3gw.console.protection_findings import protection_findings
-from rs3gw.console.task_findings import task_findings
+from rs3gw.conditions.findings import assessment
+from rs3gw.conditions.findings.machine_findings import machine_findings, write_findings
+from rs3gw.conditions.findings.protection_findings import protection_findings
+from rs3gw.conditions.findings.task_findings import task_findings
 from rs3gw.monitoring import member_findings, task_list
 
 MEMBERS_ASKED_MAX = 3

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from rs3gw.conditions.core import declared
-from rs3gw.console.core.headline_and_findings import (
+from rs3gw.conditions.findings.core.headline_and_findings import (
     format_past_time,
     list_problems,
     overview_headline,

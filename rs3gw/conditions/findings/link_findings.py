@@ -13,8 +13,8 @@ from rs3gw.common.units import format_duration
 from rs3gw.common.web.buttons import Button, changelist_button, retry_parked
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
-from rs3gw.console import refusals
-from rs3gw.console.core.headline_and_findings import (
+from rs3gw.conditions.findings import refusals
+from rs3gw.conditions.findings.core.headline_and_findings import (
     format_past_time,
     format_waiting_count,
 )

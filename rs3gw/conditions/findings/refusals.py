@@ -9,7 +9,7 @@ from replication.regions.openings import selectors
 from rs3gw.common.web.buttons import Button, changelist_button
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
-from rs3gw.console.mirror_findings import OPEN_MIRRORS
+from rs3gw.conditions.findings.mirror_findings import OPEN_MIRRORS
 
 SHOWN_MAX = 5
 

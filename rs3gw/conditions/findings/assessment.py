@@ -32,24 +32,24 @@ from rs3gw.common.web.buttons import Button
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import TONES_WORST_FIRST, Finding
 from rs3gw.conditions.core.finding_lists import is_covered, values_at, worst_first
-from rs3gw.console import refusals, region_findings, rehearsal_findings, running_work
-from rs3gw.console.cluster_findings import cluster_findings
-from rs3gw.console.core.headline_and_findings import (
+from rs3gw.conditions.findings import refusals, region_findings, rehearsal_findings
+from rs3gw.conditions.findings.cluster_findings import cluster_findings
+from rs3gw.conditions.findings.core.headline_and_findings import (
     format_past_time,
     list_problems,
     overview_headline,
     stopped_worker_findings,
 )
-from rs3gw.console.decision_findings import decision_findings
-from rs3gw.console.link_findings import backlog_findings
-from rs3gw.console.machine_findings import machine_findings
-from rs3gw.console.protection_findings import protection_findings
-from rs3gw.console.running_work import JobSummary
-from rs3gw.console.task_findings import task_findings
-from rs3gw.console.warning_findings import risk_findings
-from rs3gw.monitoring import member_findings
+from rs3gw.conditions.findings.decision_findings import decision_findings
+from rs3gw.conditions.findings.link_findings import backlog_findings
+from rs3gw.conditions.findings.machine_findings import machine_findings
+from rs3gw.conditions.findings.protection_findings import protection_findings
+from rs3gw.conditions.findings.task_findings import task_findings
+from rs3gw.conditions.findings.warning_findings import risk_findings
+from rs3gw.monitoring import member_findings, running_work
 from rs3gw.monitoring.core.state_facts import LinkFacts, NodeFacts, WorkerFacts
 from rs3gw.monitoring.link_and_node_states import link_facts, node_facts, reported_links
+from rs3gw.monitoring.running_work import JobSummary
 
 # If more changes wait, their number is the one recorded a minute ago.
 EVENTS_READ_MAX = 10_000

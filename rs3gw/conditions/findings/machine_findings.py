@@ -17,12 +17,12 @@ from rs3gw.common.environment import held_certificate
 from rs3gw.common.web.buttons import OPEN_NODES, Button
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
-from rs3gw.console.backup_findings import backup_findings
-from rs3gw.console.disk_findings import disk_findings
-from rs3gw.console.minio_findings import minio_findings
-from rs3gw.console.room_findings import room_findings
-from rs3gw.console.sign_on_findings import lapse_findings
-from rs3gw.console.tls_findings import tls_findings
+from rs3gw.conditions.findings.backup_findings import backup_findings
+from rs3gw.conditions.findings.disk_findings import disk_findings
+from rs3gw.conditions.findings.minio_findings import minio_findings
+from rs3gw.conditions.findings.room_findings import room_findings
+from rs3gw.conditions.findings.sign_on_findings import lapse_findings
+from rs3gw.conditions.findings.tls_findings import tls_findings
 from rs3gw.storage import keyring_check, write_health
 
 CERTIFICATE_WARNING_SECONDS = 14 * 86_400

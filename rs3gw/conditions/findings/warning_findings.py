@@ -34,19 +34,22 @@ from rs3gw.common.prepared_query import prepared, prepared_for_arguments
 from rs3gw.common.web.buttons import OPEN_NODES, Button, changelist_button, resume_regions
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
-from rs3gw.console.clock_findings import clock_findings
-from rs3gw.console.copy_findings import unreturned_write_findings
-from rs3gw.console.core.headline_and_findings import abbreviated_list, format_change_count
-from rs3gw.console.disk_findings import (
+from rs3gw.conditions.findings.clock_findings import clock_findings
+from rs3gw.conditions.findings.copy_findings import unreturned_write_findings
+from rs3gw.conditions.findings.core.headline_and_findings import (
+    abbreviated_list,
+    format_change_count,
+)
+from rs3gw.conditions.findings.disk_findings import (
     bare_disk_findings,
     other_regions_text,
     unknown_file_findings,
 )
-from rs3gw.console.lifecycle_findings import lifecycle_findings
-from rs3gw.console.mirror_findings import incomplete_mirror_findings
-from rs3gw.console.placement_findings import placement_findings
-from rs3gw.console.running_work import JobSummary
+from rs3gw.conditions.findings.lifecycle_findings import lifecycle_findings
+from rs3gw.conditions.findings.mirror_findings import incomplete_mirror_findings
+from rs3gw.conditions.findings.placement_findings import placement_findings
 from rs3gw.monitoring.core.state_facts import LinkFacts
+from rs3gw.monitoring.running_work import JobSummary
 from rs3gw.notifications import status as notification_status
 from rs3gw.storage import quota_usage
 

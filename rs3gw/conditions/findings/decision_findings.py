@@ -9,7 +9,7 @@ from rs3gw.common.units import format_duration
 from rs3gw.common.web.buttons import Button, changelist_button
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
-from rs3gw.console.core.headline_and_findings import format_waiting_count
+from rs3gw.conditions.findings.core.headline_and_findings import format_waiting_count
 
 
 def decision_findings() -> Iterator[Finding]:

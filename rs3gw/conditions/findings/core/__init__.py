@@ -1,0 +1,1 @@
+"""Ranks findings and words the headline of the overview, without I/O."""
