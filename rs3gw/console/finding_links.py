@@ -1,6 +1,8 @@
-"""Points the links of a finding at the node that has found it.
+"""Makes the buttons of a finding lead to the node that has found the problem.
 
-Behind a load balancer, the next request may reach another node than the one that drew the page.
+A finding is a problem that the admin's overview lists, with buttons to the pages that deal with it.
+Some of those pages show only what one node has, such as its disks. Behind a load balancer, the
+click may reach any node, so the address of such a page must name the right node.
 """
 
 from dataclasses import replace
@@ -21,7 +23,7 @@ PAGES_WITH_A_NODE_VIEW = (
 
 
 def with_node_links(finding: Finding) -> Finding:
-    """Return the finding with its node named in each link to something that a node owns."""
+    """Return the finding with its node filled in, in each button that needs a node."""
     buttons = [
         replace(button, node=finding.node) if _lacks_node(button) else button
         for button in finding.buttons
@@ -30,6 +32,7 @@ def with_node_links(finding: Finding) -> Finding:
 
 
 def _lacks_node(button: Button) -> bool:
+    """Return whether a button leads to a page of a single node, but names no node yet."""
     route = url_of(button.page).removeprefix(node_urls.ADMIN)
     is_owned = button.page in PAGES_WITH_A_NODE_VIEW or route in pages.node_owned_routes
     return is_owned and not button.node

@@ -220,6 +220,7 @@ def diagnosis_page(request: HttpRequest) -> HttpResponse:
 def _list_of_pages(
     request: HttpRequest, title: str, chapters: Mapping[str, Sequence[Page]]
 ) -> HttpResponse:
+    """Render a page of links, by chapter, to those pages that the user may open."""
     offered = {
         heading: [each for each in pages if each.is_offered(request.user.has_perm)]
         for heading, pages in chapters.items()

@@ -21,7 +21,7 @@ from rs3gw.common.web.results import passed_over, show_result
 from rs3gw.common.web.undo import Undo, show_success
 from rs3gw.console import overview
 
-# For each action: the function applied to each lane, the success message, and the undo action.
+# For each action on a link: its function, its success message, and the action that undoes it.
 LINK_ACTIONS: dict[str, tuple[Callable[[Lane], None], str, str]] = {
     "pause": (operator_actions.pause_lane, "Paused the link{source} to {destination}.", "resume"),
     "resume": (operator_actions.resume_lane, "Resumed the link{source} to {destination}.", "pause"),

@@ -64,6 +64,7 @@ def _gauge(name: str, text: str, value: float | datetime | None) -> Metric:
 
 
 def _may_fail_metrics(answer: MayFail) -> Iterator[Metric]:
+    """Yield the gauges of how many more disks and nodes may fail without a loss of objects."""
     yield _gauge(
         "rs3gw_protection_disks_may_fail",
         "Further disks that may fail without the loss of an object; absent while not counted.",

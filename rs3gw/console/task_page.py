@@ -1,4 +1,9 @@
-"""The page "Background tasks"."""
+"""The admin page "Background tasks", which shows the state of the workers' scheduled tasks.
+
+The page has two views: all tasks of one node, or for each node of the region only the tasks that
+have a problem. For the second view, `with_node_values` gets a `TaskSummary` from every node, by
+requesting this same page there with `VALUE_PARAMETER` in the query.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -16,6 +21,7 @@ from rs3gw.common.units import format_exact_duration
 from rs3gw.common.web.pages import page, respond
 from rs3gw.monitoring import task_list
 
+# The colour of the badge for each state of a task. Other states are grey ("off").
 TONES: dict[str, str] = {
     **dict.fromkeys(PROBLEM_STATES, "bad"),
     TaskState.RUNNING: "info",
@@ -44,6 +50,7 @@ def tasks_page(request: HttpRequest) -> HttpResponse:
 
 
 def _own_summary(request: HttpRequest) -> TaskSummary:
+    """Return the summary of this node's tasks."""
     tasks = task_states.local_statuses()
     return TaskSummary(
         count=len(tasks),
@@ -54,6 +61,7 @@ def _own_summary(request: HttpRequest) -> TaskSummary:
 
 @with_node_values(TaskSummary, _own_summary)
 def _region_tasks_page(request: HttpRequest, nodes: NodeValues[TaskSummary]) -> HttpResponse:
+    """Render one card for each node, with the tasks that have a problem there."""
     cards = [
         {
             "node_id": node_id,
@@ -68,6 +76,7 @@ def _region_tasks_page(request: HttpRequest, nodes: NodeValues[TaskSummary]) -> 
 
 
 def _node_tasks_page(request: HttpRequest, node_id: str) -> HttpResponse:
+    """Render all tasks of one node, or the error if that node cannot be asked."""
     try:
         tasks, problem = task_list.tasks_of_node(node_id), ""
     except Rs3gwError as error:
@@ -82,13 +91,14 @@ def _node_tasks_page(request: HttpRequest, node_id: str) -> HttpResponse:
 
 
 def _respond(request: HttpRequest, context: Mapping[str, object]) -> HttpResponse:
+    """Render the page's template, whose part "tasks" refreshes itself in the browser."""
     node_ids = sorted(node.node_id for node in cluster.members())
     context = {"title": "Background tasks", "node_ids": node_ids, **context}
     return respond(request, "console/tasks.html", context, live=("tasks",))
 
 
 def _rows(tasks: Sequence[TaskStatus]) -> list[tuple[TaskStatus, str, str]]:
-    """Return each task with its tone and its interval, those with a problem first."""
+    """Return each task with its badge's colour and its interval, those with a problem first."""
     return [
         (task, TONES.get(task.state, "off"), _interval_text(task.interval_seconds))
         for task in sorted(tasks, key=lambda task: task.state not in PROBLEM_STATES)

@@ -1,4 +1,9 @@
-"""The page "Running work": the jobs of the region and of every node, with their buttons."""
+"""The admin page "Running work", which lists long-running jobs and lets a person control them.
+
+A job belongs either to the whole region, such as the copy of a bucket, or to one node, such as the
+check of a disk. Every node knows the region's jobs, whose `node` is "". `with_node_values` collects
+a `NodeWork` from each node, so that the page shows all jobs whichever node serves it.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -42,12 +47,14 @@ class NodeWork:
 
 
 def _own_work(request: HttpRequest) -> NodeWork:
+    """Return the jobs that this node knows."""
     return NodeWork(running_work.unfinished_jobs(), running_work.ended_jobs())
 
 
 @page("work/", "work")
 @with_node_values(NodeWork, _own_work)
 def work_page(request: HttpRequest, nodes: NodeValues[NodeWork]) -> HttpResponse:
+    """Show the unfinished jobs, the running ones first, and the jobs that have ended last."""
     unfinished = _jobs_of_all(nodes, lambda work: work.unfinished)
     ended = _jobs_of_all(nodes, lambda work: work.ended)
     context = {
@@ -73,6 +80,10 @@ def _jobs_of_all(
 @page("work/<str:action>/", "work-action")
 @require_POST
 def job_action_view(request: HttpRequest, action: str) -> HttpResponse:
+    """Apply an action of `ACTION_MESSAGES` to the job in the form's field `work`, and redirect back.
+
+    An action on one node's job is refused unless the request's address names that node.
+    """
     work_id = request.POST.get("work", "")
     if not (running_work.is_of_region(work_id) or is_for_one_node(request)):
         messages.error(request, NO_NODE_NAMED)

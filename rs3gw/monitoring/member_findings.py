@@ -78,6 +78,7 @@ def announce(findings: Iterable[Finding]) -> None:
 
 
 def _announced() -> Report:
+    """Return the findings that this node has last announced."""
     return live_columns.find_value(_ANNOUNCED, asks_others=False) or []
 
 
@@ -92,6 +93,7 @@ def _last_reports() -> list[tuple[NodeInfo, float, Report | None]]:
 
 
 def reporting_nodes() -> list[str]:
+    """Return the names of the other members that are up and have sent their findings."""
     return [node.node_id for node, _, report in _last_reports() if report is not None]
 
 

@@ -199,6 +199,7 @@ def _copy_job_fields(job: CopyJob) -> dict[str, Any]:
 
 
 def _healing_job_fields(job: HealingJob) -> dict[str, Any]:
+    """Return the fields of a `JobSummary` for a job that checks or repairs stored files."""
     title = job.get_kind_display()
     disk = disk_list.find(job.disk) if job.disk else None
     if disk and (path := disk.path or disk.former_path):
@@ -278,6 +279,7 @@ JOB_TYPES = {
 
 
 def _summarize_job(kind_name: str, row: Model) -> JobSummary:
+    """Return the summary of a job's row. A copy job belongs to the region, and names no node."""
     kind = JOB_TYPES[kind_name]
     return JobSummary(
         work_id=f"{kind_name}-{row_ids.id_of(row)}",

@@ -94,7 +94,10 @@ class TargetForm(forms.Form):
 
 
 def _own_targets(request: HttpRequest) -> list[TargetStatus]:
-    """Return the targets on this node; one without waiting events has the error of its test."""
+    """Return the status of each target on this node.
+
+    A target whose queue is fine gets the error of its last test, if that has failed.
+    """
     errors = dict(NotificationTarget.objects.values_list("name", "error"))
     return [
         replace(one, error=errors.get(one.name, "")) if one.state == "ok" else one

@@ -1,6 +1,7 @@
-"""Combines what each node knows of a target into one status for the region.
+"""Combines the status of each notification target on all nodes into one status for the region.
 
-Every node has a copy of a target's queue, but only the node that sends to the target sees errors.
+A target is a webhook or a message queue that gets an event for each change in a bucket. Every node
+has a copy of the target's queue of events, but only the node that sends to the target sees errors.
 """
 
 from collections.abc import Mapping, Sequence
@@ -8,19 +9,20 @@ from dataclasses import dataclass, replace
 
 from rs3gw.notifications.status import TargetStatus
 
+# The states of a target, from the worst to the best.
 _WORST_FIRST = ("failing", "late", "paused", "ok")
 
 
 @dataclass(frozen=True, slots=True)
 class RegionTarget:
-    """A target and its queue in the region. `failing_node` has the error; "" if there is none."""
+    """A target's combined status. `failing_node` names the node with the error; "" if none."""
 
     status: TargetStatus
     failing_node: str
 
 
 def combine(by_node: Mapping[str, Sequence[TargetStatus]]) -> list[RegionTarget]:
-    """Return each target that any node knows, by name, in the worst state that it has on one."""
+    """Return one combined status for each target that any node knows, sorted by name."""
     by_name: dict[str, dict[str, TargetStatus]] = {}
     for node_id, targets in by_node.items():
         for target in targets:
@@ -29,6 +31,11 @@ def combine(by_node: Mapping[str, Sequence[TargetStatus]]) -> list[RegionTarget]
 
 
 def _combine_target(by_node: Mapping[str, TargetStatus]) -> RegionTarget:
+    """Combine the statuses of one target, which are given by the node's name.
+
+    State and error are those of the worst node. Figures of the queue, of which each node has a
+    copy, take the maximum. Figures that each node counts for itself are added up.
+    """
     node_id, worst = min(
         by_node.items(), key=lambda one: (_WORST_FIRST.index(one[1].state), not one[1].error)
     )

@@ -144,6 +144,7 @@ def local_space() -> SpaceFigures | None:
 
 
 def _local_file_systems() -> Iterator[FileSystemSpace]:
+    """Yield the space of each file system in use; those on one drive share their `disk` number."""
     in_use = [d for d in disk_list.all_disks() if d.is_working and d.use == DiskUse.IN_USE]
     for number, group in enumerate(by_drive(sorted(in_use, key=lambda disk: disk.free_bytes))):
         for device in sorted({disk.device for disk in group}):

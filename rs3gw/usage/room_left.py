@@ -1,4 +1,12 @@
-"""Gathers the space of all members for the room left, and tells how fast that room shrinks."""
+"""Collects the disk space of all nodes, to tell how much clients can still write in the region.
+
+That amount, the room left, is less than the free space, because each object is stored as several
+copies or erasure-coded pieces, according to the region's placement plan. This module gathers the
+facts, and `room_answer` does the calculation. The module also tells how fast the stored data grows.
+
+The other nodes (members, or peers) are asked for their figures. For a member that does not answer,
+the coarser values that it has last spread by gossip are used.
+"""
 
 from collections.abc import Mapping
 from datetime import date, timedelta
@@ -24,9 +32,12 @@ from rs3gw.usage.core.capacity import daily_growth
 from rs3gw.usage.member_figures import Answer, SpaceFigures
 from rs3gw.usage.models import SIZES, UsageDay
 
+# The least amount of stored data from which the share of large, erasure-coded objects is estimated.
 # Fewer bytes say little about the sizes of the objects to come.
 SAMPLE_BYTES_MIN = 2**28
+# The number of past days from which the growth is calculated.
 GROWTH_DAYS = 7
+# How long the calculated growth is cached.
 GROWTH_FRESH_SECONDS = 60.0
 
 
@@ -39,16 +50,20 @@ def current() -> RoomLeft:
 
 
 def free_bytes() -> int | None:
-    """Return `current().free_bytes` from the members' last reports, for the idle worker."""
+    """Return the bytes that clients can still write, by the members' last answers.
+
+    No member is asked, so that the worker of an idle node can call this.
+    """
     return room_answer.writable_bytes(_facts(member_figures.known_peer_figures()))
 
 
 def capacity_bytes() -> int | None:
-    """Return what would fit if all disks were empty. No member is asked."""
+    """Return how many bytes of objects would fit if all disks were empty. No member is asked."""
     return room_answer.capacity_bytes(_facts(member_figures.known_peer_figures()))
 
 
 def _facts(answers: Mapping[str, Answer]) -> RoomFacts:
+    """Return the input of the calculation, from the members' `answers` and this node's own state."""
     plan, peers = body_holders.current_plan(), cluster.peers()
     silent = frozenset(
         peer.node_id
@@ -59,6 +74,7 @@ def _facts(answers: Mapping[str, Answer]) -> RoomFacts:
     spaces = {cluster.self_info().node_id: _space_in(member_figures.local_space())}
     for peer in peers:
         answer = answers.get(peer.node_id)
+        # An old answer of a silent member is used only if gossip has no figures of that member.
         is_usable = peer.node_id not in silent or peer.disk_total_bytes is None
         disk = answer.figures["disk"] if answer and is_usable else None
         spaces[peer.node_id] = _space_in(disk) if disk else _space_from_gossip(peer)
@@ -80,6 +96,7 @@ def _facts(answers: Mapping[str, Answer]) -> RoomFacts:
 
 
 def _space_in(disk: SpaceFigures | None) -> NodeSpace:
+    """Convert a node's figures. None, for objects at an S3 endpoint, means unlimited room."""
     if disk is None:
         return NodeSpace(UNLIMITED)
     room = Room(disk.get("room_bytes", disk["free_bytes"]), disk["total_bytes"])
@@ -87,6 +104,7 @@ def _space_in(disk: SpaceFigures | None) -> NodeSpace:
 
 
 def _space_from_gossip(peer: NodeInfo) -> NodeSpace:
+    """Return a member's space as the member has last announced it by gossip."""
     return NodeSpace(room_of(peer.node_id), peer.disk_free_bytes or 0)
 
 
@@ -102,12 +120,14 @@ def _working_disks() -> dict[str, int]:
 @cached_while_quiet
 @prepared_for_arguments
 def _growth_by_day(today: date) -> QuerySet[UsageDay, Any]:
+    """Return the query for pairs of a recent day and the growth of all buckets on that day."""
     days = today - timedelta(GROWTH_DAYS + 1), today
     rows = UsageDay.objects.filter(source=SIZES, day__range=days).values_list("day")
     return rows.annotate(Sum("growth_bytes"))
 
 
 def _read_growth() -> float | None:
+    """Return the recent growth in bytes per day; None if it is not known."""
     now = clock.utcnow()
     return daily_growth(dict(_growth_by_day(now.date())), now)
 

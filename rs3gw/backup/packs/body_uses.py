@@ -232,7 +232,11 @@ class BodyUses:
         )
 
     def _count(self, pieces: Iterable[tuple[int, int, int, int, int]]) -> None:
-        """Take the pack, number, total and size of pieces, and how many more of them are in use."""
+        """Update the totals of used bytes and bodies for pieces that came into use or went out of use.
+
+        Each item has a piece's pack, its number, the body's total of pieces, its size, and the
+        change: 1 if the piece is now in use, -1 if it no longer is, and otherwise 0.
+        """
         bodies, body_bytes, small_bytes, pack_bytes = before = self.amounts()
         used, small_bytes_max = Counter[int](), self._file.fact("small_bytes_max", 0)
         for pack_id, number, total, size_bytes, more in pieces:

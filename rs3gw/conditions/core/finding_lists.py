@@ -9,9 +9,10 @@ _RANKS = {name: rank for rank, name in enumerate(CONDITIONS)}
 
 
 def worst_first(findings: Iterable[Finding]) -> list[Finding]:
-    """Return the findings that the overview lists: by tone, as they are declared, and by node.
+    """Return the findings whose tone is not "ok", with the most severe first.
 
-    So every node puts the same finding first.
+    Findings of one tone are sorted as their conditions are declared, and then by node. So every
+    node puts the same finding first.
     """
     listed = (one for one in findings if one.tone != "ok")
     return sorted(

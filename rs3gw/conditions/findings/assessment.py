@@ -230,7 +230,10 @@ def _with_targets_and_limits(links: Sequence[LinkFacts]) -> list[LinkFacts]:
 def _with_reachability(
     link: LinkFacts, nodes: Sequence[NodeFacts], watch: WatchReport, workers: WorkerFacts
 ) -> LinkFacts:
-    """Mark a link whose destination is silent, or whose facts are old; it must not be green."""
+    """Return a link's facts, marked if its destination is unreachable or if they are out of date.
+
+    The overview must not show such a link as healthy.
+    """
     contact = watch.contacts.get(link.destination) if link.kind == "region" else None
     is_down = link.kind == "member" and any(
         node.node_id == link.destination and not node.is_up and node.counts for node in nodes
@@ -256,10 +259,11 @@ def _expects_worker() -> bool:
 
 
 def _worker_facts(tasks: Sequence[TaskStatus]) -> WorkerFacts:
+    """Return whether this node's worker has stopped, and which members' workers are silent."""
     sample = link_samples.last_sample()
     uptime = timedelta(seconds=clock.monotonic() - _started_at)
     is_idle = sample is not None and min(uptime, clock.utcnow() - sample.at) > IDLE_AFTER
-    # An unconfirmed node records no samples.
+    # An unconfirmed node records no samples, so their absence says nothing about its worker.
     is_down = (
         (is_idle or _expects_worker())
         and node_confirmation.is_confirmed()

@@ -48,6 +48,7 @@ def _index_findings() -> Iterator[Finding]:
 
 
 def _run_findings(statuses: list[node_backups.NodeBackup]) -> Iterator[Finding]:
+    """Yield a finding for each failed, incomplete or overdue backup of a node that is up."""
     for one in statuses:
         if not one.is_up:
             continue

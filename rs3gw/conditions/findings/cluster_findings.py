@@ -1,4 +1,9 @@
-"""Findings about how the nodes of this region work together: releases, settings and writes."""
+"""Reports problems in how the nodes of this region work together: releases, settings and writes.
+
+A region is a cluster of nodes, its members. A finding is one occurrence of a problem that is
+declared in `declared`; the overview page, the REST API, the metrics and the alerts all show the
+findings. The positional arguments of `finding` are its headline, its detail and its buttons.
+"""
 
 from collections.abc import Iterator, Sequence
 
@@ -17,11 +22,12 @@ from rs3gw.monitoring.core.state_facts import NodeFacts
 
 
 def cluster_findings(nodes: Sequence[NodeFacts]) -> list[Finding]:
-    """Return what the members disagree on, and what refuses, weakens or delays writes."""
+    """Return the findings about members that disagree, and about refused or delayed writes."""
     return [*_disagreement_findings(), *_write_mode_findings(nodes), *_backpressure_findings()]
 
 
 def _disagreement_findings() -> Iterator[Finding]:
+    """Yield findings for members that are too old, a foreign seed node, and differing settings."""
     for node in cluster.too_old_members():
         yield declared.RELEASE_TOO_OLD.finding(
             f"{node.node_id} {announced_levels.describe_too_old(node.level)}",
@@ -36,6 +42,7 @@ def _disagreement_findings() -> Iterator[Finding]:
 
 
 def _write_mode_findings(nodes: Sequence[NodeFacts]) -> Iterator[Finding]:
+    """Yield findings if too few nodes answer for a quorum, or for buckets with `sync` writes."""
     if settings.RS3GW_REPLICATION_MODE != "async" and not cluster.is_quorum_available():
         counted = sum(node.counts for node in nodes)
         answering = sum(node.counts and node.is_up and not node.is_suspect for node in nodes)
@@ -54,6 +61,7 @@ def _write_mode_findings(nodes: Sequence[NodeFacts]) -> Iterator[Finding]:
 
 
 def _backpressure_findings() -> Iterator[Finding]:
+    """Yield a finding if a member lags so far behind that writes may be delayed or refused."""
     waiting = member_backlog.current()
     decision = decide_backpressure(waiting, member_backlog.default_limits())
     if not decision.exceeds_soft_limit:

@@ -1,4 +1,12 @@
-"""Findings about things that wait for a person's decision."""
+"""Reports the things that wait for a person's decision, each with a button to the page for it.
+
+A finding is one occurrence of a problem that is declared in `declared`; the overview page, the REST
+API, the metrics and the alerts all show the findings. The positional arguments of `finding` are its
+headline, its detail and its buttons.
+
+A held delete has come from another region, and is not applied until a person approves it. A
+conflict is two writes of one key, of which neither knew the other.
+"""
 
 from collections.abc import Iterator
 
@@ -13,7 +21,7 @@ from rs3gw.conditions.findings.core.headline_and_findings import format_waiting_
 
 
 def decision_findings() -> Iterator[Finding]:
-    """Yield held deletes, quarantined objects, open conflicts and nodes that await approval."""
+    """Yield findings for held deletes, quarantined objects, open conflicts and waiting nodes."""
     if count := failures.held_deletes():
         yield declared.HELD_DELETES.finding(
             f"{count:,} deletes from another region wait for your decision",

@@ -36,6 +36,7 @@ def failed_disk_counts() -> dict[str, int]:
 
 
 def disk_findings() -> Iterator[Finding]:
+    """Yield a finding for each problem that any node has reported about one of its disks."""
     for node_id, problems in disk_reports.problems_by_node().items():
         for problem in (one for one in problems if not one.get("is_being_read")):
             finding = _disk_finding(node_id, problem).found_by(node_id)
@@ -59,6 +60,7 @@ def unknown_file_findings() -> Iterator[Finding]:
 
 
 def _disk_finding(node_id: str, disk: DiskProblem) -> Finding:
+    """Return the finding for one reported problem of a node's disk or data directory."""
     path = disk["path"]
     if disk["kind"] == SHARED:
         detail = disk["problem"] or f"{path} fail and fill together."
@@ -82,9 +84,11 @@ def _disk_finding(node_id: str, disk: DiskProblem) -> Finding:
 
 
 def _describe_failure(headline: str, disk: DiskProblem) -> tuple[str, str, str]:
+    """Return the tone, the headline and the advice for a failed disk, by the objects at risk."""
     count = disk["objects_at_risk"]
     if not count:
-        # That proves no safety: a recovered index does not know what a missing disk had.
+        # A count of zero does not prove that all objects are safe, because a recovered index does
+        # not know what a missing disk had.
         return "warn", headline, disk["problem"]
     if (elsewhere := other_regions_text()) and _was_only_copy(disk):
         objects = "1 object is" if count == 1 else f"{count:,} objects are"

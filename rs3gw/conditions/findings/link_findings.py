@@ -26,6 +26,7 @@ _refused_buckets = prepared(RefusedBucket.objects.all())
 
 
 def backlog_findings(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> list[Finding]:
+    """Return the findings about refused changes, late rules and the backlog of each link."""
     return [*_refusal_findings(), *_late_rule_findings(links), *_link_readings(nodes, links)]
 
 

@@ -1,4 +1,9 @@
-"""Findings of a node that shares its drives with MinIO's files."""
+"""Reports the problems of a node that shares its drives with the files of a former MinIO server.
+
+In a takeover, a node runs on MinIO's drives, and copies and checks MinIO's objects in the
+background. A finding is one occurrence of a problem that is declared in `declared`; the overview
+page, the REST API, the metrics and the alerts all show the findings.
+"""
 
 from collections.abc import Iterator
 
@@ -13,22 +18,26 @@ from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
 from rs3gw.storage.disks import disk_list
 
+# How long the two cached answers below are kept, so that frequent calls rarely touch the disks.
 FRESH_SECONDS = 60.0
 key_findings: Slot[[], list[Finding]] = Slot()
 takeover_findings: Slot[[], Iterator[Finding]] = Slot()
 
 
 def _why_folders_are_unsafe() -> list[str]:
+    """Return a warning for each of the node's folders that MinIO would take for a bucket."""
     disks = [disk.path for disk in disk_list.all_disks() if disk.is_working]
     return minio_drives.why_any_is_unsafe([settings.RS3GW_DATA_DIR, *disks])
 
 
 _unsafe_folders = Expiring(_why_folders_are_unsafe, FRESH_SECONDS)
-# A node without the drives checks their objects if it has replaced the node that had them.
+# Whether any bucket came from a takeover. That can be so on a node without MinIO's drives, which
+# checks those objects if it has replaced the node that had the drives.
 _has_taken_buckets = Expiring(prepared_exists(TakenBucket.objects.all()), FRESH_SECONDS)
 
 
 def minio_findings() -> Iterator[Finding]:
+    """Yield the findings about unsafe folders, MinIO's access keys and the takeover's progress."""
     if reasons := _unsafe_folders.get():
         yield declared.FOLDER_IN_MINIO.finding(detail=reasons[0], value=len(reasons))
     if settings.RS3GW_MINIO_DRIVES:

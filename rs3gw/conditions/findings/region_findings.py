@@ -190,6 +190,7 @@ def _has_refusal_finding(region: str) -> bool:
 
 
 def _incoming_link_findings(report: LinkReport, watch: WatchReport) -> Iterator[Finding]:
+    """Yield findings if another region reports changes for this one that are late or unknown."""
     if report.age_seconds > REPORT_STALE_SECONDS and any(one.waiting for one in report.links):
         yield declared.REGION_UNCHECKED.finding(
             f"Whether changes still wait in {report.name} is unknown",

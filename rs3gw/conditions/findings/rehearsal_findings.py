@@ -1,4 +1,8 @@
-"""The findings of a rehearsal. The links, backups and alerts in its data are not its own."""
+"""Reports the findings of a rehearsal, a node that only tries out the restore of a backup.
+
+The links, backups and alerts in a rehearsal's database belong to the real node, so findings about
+those would be wrong here.
+"""
 
 from collections.abc import Iterable, Iterator
 
@@ -21,6 +25,7 @@ _OWN_PROBLEMS = (
 
 
 def in_place_of(usual: Iterable[Finding]) -> Iterator[Finding]:
+    """Yield the rehearsal's findings, and those of the `usual` findings that concern this node."""
     report, buttons = rehearsal_report.current(), [Button("Open the check", "admin:rehearsal")]
     detail = f"{report.time_summary} {report.check_summary}"
     yield declared.REHEARSAL.finding(detail=detail, buttons=buttons)

@@ -123,7 +123,7 @@ def read_document(given: object, kinds: Iterable[SectionSchema]) -> dict[str, di
 
 
 def _advice_if_name_is_missing(kind: SectionSchema, objects: Mapping[Any, Any]) -> str:
-    """Return "" unless a field stands where the name of an object belongs."""
+    """Return advice if a field stands where the name of an object belongs; otherwise ""."""
     for key, value in objects.items():
         if key in kind.defaults and not isinstance(value, dict | None):
             name = kind.only_name or "NAME"

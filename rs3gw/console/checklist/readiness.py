@@ -93,6 +93,7 @@ def needs_protection() -> bool:
 
 
 def protection() -> Remedy | None:
+    """Return what to do so that a disk may fail without the loss of objects; None if one may."""
     if goal := first_goal.awaited():
         advice = f"The protection of the settings is not set yet. {first_goal.why_it_waits(goal)}"
         return Remedy(advice.strip(), "rs3gw protection")

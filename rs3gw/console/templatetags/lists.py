@@ -79,5 +79,6 @@ def has_rows_to_filter(page: ChangeList) -> bool:
 
 @register.inclusion_tag("admin/list_table.html")
 def list_table(page: ChangeList) -> dict[str, Any]:
+    """Return the context for a list's table: its headers, and the HTML cells of each row."""
     headers, rows = list_cells.headers_and_rows(page)
     return {"headers": headers, "rows": rows}
