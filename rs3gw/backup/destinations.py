@@ -113,7 +113,10 @@ class FolderDestination:
         names = []
         with self._explained():
             with suppress(FileNotFoundError), os.scandir(self._path / folder) as entries:
-                names = [folder + e.name + "/" * e.is_dir(follow_symlinks=False) for e in entries]
+                names = [
+                    folder + entry.name + ("/" if entry.is_dir(follow_symlinks=False) else "")
+                    for entry in entries
+                ]
             for name in sorted(names):
                 if name.endswith("/") and (name > after or after.startswith(name)):
                     yield from self.walk(name, after)

@@ -79,9 +79,12 @@ def number(text: str) -> Decimal:
     text = normalize(text)
     if both := re.fullmatch(r"([1-9]\d{0,2})[.,](\d{3})", text):
         fraction = both[2].rstrip("0") or "0"
+        if len(fraction) == 3:
+            # Three decimals would be just as ambiguous in the advice.
+            fraction += "0"
         raise Unreadable(
             f"{text} has different meanings in different countries. Write {both[1]}{both[2]} "
-            f"or {both[1]}.{fraction}{'0' * (len(fraction) == 3)}."
+            f"or {both[1]}.{fraction}."
         )
     with suppress(Unreadable):
         return Decimal(count(text))
@@ -187,7 +190,9 @@ def time_of_day(text: str) -> time:
     if re.fullmatch(TIME_OF_DAY, text):
         hour, minute, second = [*map(int, re.findall(r"\d+", text)), 0, 0][:3]
         if "m" in text:
-            hour = hour % 12 + 12 * ("p" in text) if 1 <= hour <= 12 else -1
+            first_hour = 12 if "p" in text else 0
+            # With am or pm, any other hour is invalid, and `time` refuses the -1.
+            hour = first_hour + hour % 12 if 1 <= hour <= 12 else -1
         with suppress(ValueError):
             return time(hour, minute, second)
     raise Unreadable("Write a time of day such as 08:00 or 6:30 pm.")

@@ -100,8 +100,8 @@ def _own_targets(request: HttpRequest) -> list[TargetStatus]:
     """
     errors = dict(NotificationTarget.objects.values_list("name", "error"))
     return [
-        replace(one, error=errors.get(one.name, "")) if one.state == "ok" else one
-        for one in status.all_target_statuses()
+        replace(target, error=errors.get(target.name, "")) if target.state == "ok" else target
+        for target in status.all_target_statuses()
     ]
 
 

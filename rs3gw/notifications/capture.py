@@ -130,7 +130,8 @@ def queue_event(
 ) -> ReplicationEvent:
     """Queue an event for these targets, and return it with the notifications in its payload."""
     # A stream is sent in the order of its numbers, so events that are found late have their own.
-    stream, earliest, seq = f"{event.actor:016x}{'-late' * is_late}", event.hlc, event.seq
+    stream = f"{event.actor:016x}-late" if is_late else f"{event.actor:016x}"
+    earliest, seq = event.hlc, event.seq
     if event.origin_region != settings.RS3GW_REGION:
         # A copy may be years old. It has waited only since it arrived.
         stream, seq = f"{identity.load().actor:016x}-copies", 0

@@ -36,9 +36,12 @@ def _combine_target(by_node: Mapping[str, TargetStatus]) -> RegionTarget:
     State and error are those of the worst node. Figures of the queue, of which each node has a
     copy, take the maximum. Figures that each node counts for itself are added up.
     """
-    node_id, worst = min(
-        by_node.items(), key=lambda one: (_WORST_FIRST.index(one[1].state), not one[1].error)
-    )
+
+    def rank(node_id: str) -> tuple[int, bool]:
+        return _WORST_FIRST.index(by_node[node_id].state), not by_node[node_id].error
+
+    node_id = min(by_node, key=rank)
+    worst = by_node[node_id]
     copies = by_node.values()
     status = replace(
         worst,

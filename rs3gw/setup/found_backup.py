@@ -134,7 +134,8 @@ def _find(flags: Mapping[str, Any], key: str, variables: Mapping[str, str]) -> F
         except SetupError as error:
             raise SetupError(error.message.replace(str(key_file), flags["key_file"].name)) from None
         secrets = {path.name: path.read_text("utf-8") for path in map(Path, found["files"])}
-    options += ["--allow-damage"] * flags["allow_damage"]
+    if flags["allow_damage"]:
+        options.append("--allow-damage")
     return FoundBackup(
         **found["backup"], secrets=secrets, key=key, options=options, variables=variables
     )

@@ -145,7 +145,9 @@ def local_space() -> SpaceFigures | None:
 
 def _local_file_systems() -> Iterator[FileSystemSpace]:
     """Yield the space of each file system in use; those on one drive share their `disk` number."""
-    in_use = [d for d in disk_list.all_disks() if d.is_working and d.use == DiskUse.IN_USE]
+    in_use = [
+        disk for disk in disk_list.all_disks() if disk.is_working and disk.use == DiskUse.IN_USE
+    ]
     for number, group in enumerate(by_drive(sorted(in_use, key=lambda disk: disk.free_bytes))):
         for device in sorted({disk.device for disk in group}):
             folders = [disk for disk in group if disk.device == device]

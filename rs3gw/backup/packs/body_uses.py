@@ -241,9 +241,11 @@ class BodyUses:
         used, small_bytes_max = Counter[int](), self._file.fact("small_bytes_max", 0)
         for pack_id, number, total, size_bytes, more in pieces:
             used[pack_id] += more * (size_bytes + PIECE_OVERHEAD_BYTES)
-            bodies += more * (number == 0)
+            if number == 0:
+                bodies += more
             body_bytes += more * size_bytes
-            small_bytes += more * size_bytes * (total == 1 and size_bytes <= small_bytes_max)
+            if total == 1 and size_bytes <= small_bytes_max:
+                small_bytes += more * size_bytes
         pack_bytes += sum(map(self._change_use, used, used.values()))
         if (amounts := Amounts(bodies, body_bytes, small_bytes, pack_bytes)) != before:
             self._file.set_fact("amounts", amounts)

@@ -173,7 +173,9 @@ class RegionBackup:
 
     def _require_space(self, *, has_small_bodies: bool) -> None:
         manifest, folder = self.head.manifest, settings.RS3GW_DATA_DIR
-        size_bytes = manifest["index_bytes"] + has_small_bodies * manifest["small_body_bytes"]
+        size_bytes = manifest["index_bytes"]
+        if has_small_bodies:
+            size_bytes += manifest["small_body_bytes"]
         disk = shutil.disk_usage(folder)
         needed = RESTORE_GROWTH * size_bytes + disk_reserve.reserve_bytes(disk.total)
         if connection.vendor == "sqlite" and disk.free < needed:

@@ -35,7 +35,7 @@ def describe(line: str) -> str:
 def line_of(name: str) -> str:
     """Return the ID of the instance in a backup's file name; "" for the original instance."""
     found = re.search(rf"{LINE_PATTERN}\.[^.]*\Z", name)
-    return (found and found[1]) or ""
+    return found[1] if found and found[1] else ""
 
 
 def moment_of(name: str) -> datetime:

@@ -14,9 +14,14 @@ def worst_first(findings: Iterable[Finding]) -> list[Finding]:
     Findings of one tone are sorted as their conditions are declared, and then by node. So every
     node puts the same finding first.
     """
-    listed = (one for one in findings if one.tone != "ok")
+    listed = (finding for finding in findings if finding.tone != "ok")
     return sorted(
-        listed, key=lambda one: (_tone_rank(one), _RANKS.get(one.id, len(_RANKS)), one.node)
+        listed,
+        key=lambda finding: (
+            _tone_rank(finding),
+            _RANKS.get(finding.id, len(_RANKS)),
+            finding.node,
+        ),
     )
 
 

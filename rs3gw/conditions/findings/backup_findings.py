@@ -49,24 +49,24 @@ def _index_findings() -> Iterator[Finding]:
 
 def _run_findings(statuses: list[node_backups.NodeBackup]) -> Iterator[Finding]:
     """Yield a finding for each failed, incomplete or overdue backup of a node that is up."""
-    for one in statuses:
-        if not one.is_up:
+    for status in statuses:
+        if not status.is_up:
             continue
         last = "It has no good backup yet."
-        if one.last_backup_at:
-            last = f"The last one is from {one.last_backup_at:%d %B %Y, %H:%M} UTC."
-        if one.problem:
+        if status.last_backup_at:
+            last = f"The last one is from {status.last_backup_at:%d %B %Y, %H:%M} UTC."
+        if status.problem:
             headline = ""
-            if one.importing_buckets and one.state is not BackupState.FAILED:
-                headline = f"The backup “{one.schedule}” of {one.node_id} is incomplete"
+            if status.importing_buckets and status.state is not BackupState.FAILED:
+                headline = f"The backup “{status.schedule}” of {status.node_id} is incomplete"
             yield declared.BACKUP_FAILED.finding(
                 headline,
-                detail=one.problem,
+                detail=status.problem,
                 advice=last,
                 buttons=[OPEN_BACKUPS],
-                about=one.schedule,
-            ).found_by(one.node_id)
-        if one.is_overdue:
+                about=status.schedule,
+            ).found_by(status.node_id)
+        if status.is_overdue:
             yield declared.BACKUP_OVERDUE.finding(
-                detail=last, buttons=[OPEN_BACKUPS], about=one.schedule
-            ).found_by(one.node_id)
+                detail=last, buttons=[OPEN_BACKUPS], about=status.schedule
+            ).found_by(status.node_id)

@@ -39,11 +39,15 @@ def incomplete_mirror_findings() -> Iterator[Finding]:
 
 def _catch_up_findings(notice: Notice, *, behind: str, ahead: str) -> Iterator[Finding]:
     if notice.count:
-        number = f"{'at least ' * (notice.count >= LOST_COUNT_MAX)}{notice.count:,}"
+        number = f"{notice.count:,}"
+        if notice.count >= LOST_COUNT_MAX:
+            number = f"at least {number}"
         objects = "object" if notice.count == 1 else "objects"
         headline = f"{behind} has lost the last change of {number} {objects}"
         is_cut = len(notice.buckets) >= LOST_BUCKETS_MAX or notice.count >= LOST_COUNT_MAX
-        names = ", ".join(notice.buckets) + " and perhaps others" * is_cut
+        names = ", ".join(notice.buckets)
+        if is_cut:
+            names += " and perhaps others"
         where = f" Buckets: {names}." if notice.buckets else ""
         detail = (
             f"They were written or deleted after the backup from which {behind} was restored."

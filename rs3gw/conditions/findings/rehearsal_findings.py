@@ -38,4 +38,4 @@ def in_place_of(usual: Iterable[Finding]) -> Iterator[Finding]:
         )
     if count := report.unreadable_objects:
         yield declared.REHEARSAL_UNREADABLE.finding(value=count, buttons=buttons)
-    yield from (one for one in usual if one.condition in _OWN_PROBLEMS)
+    yield from (finding for finding in usual if finding.condition in _OWN_PROBLEMS)

@@ -29,7 +29,7 @@ def current() -> list[Finding]:
     links = repr([report.links for report in topology.all_link_reports()])
     found = [*_stored(contacts, links), *machine_findings(), *_task_findings(), *_stopped_workers()]
     found += protection_findings(protection_status.current())
-    found = [one.found_by(node) for one in found]
+    found = [finding.found_by(node) for finding in found]
     member_findings.announce(found)
     return [*found, *member_findings.news(found, is_of_region=True)]
 

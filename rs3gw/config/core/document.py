@@ -47,8 +47,9 @@ class BadConfiguration(Rs3gwError):
         self.problems = [Problem(one) if isinstance(one, str) else one for one in problems]
         # Messages quote the document, which may contain control characters.
         lines = ["".join(c if c.isprintable() else "?" for c in one.text) for one in self.problems]
-        more = len(lines) - PROBLEMS_MAX
-        super().__init__("\n".join(lines[:PROBLEMS_MAX] + [f"and {more} more"] * (more > 0)))
+        if len(lines) > PROBLEMS_MAX:
+            lines = [*lines[:PROBLEMS_MAX], f"and {len(lines) - PROBLEMS_MAX} more"]
+        super().__init__("\n".join(lines))
 
 
 class BadField(ValueError):

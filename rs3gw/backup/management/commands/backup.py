@@ -427,7 +427,8 @@ def _to_serve(
     if _is_of_region(options):
         location, found = _find(key, options)
         words = [*serve_backup.words_for(location.plan, found.file), "--first-node"]
-        words += ["--allow-damage"] * options["allow_damage"]
+        if options["allow_damage"]:
+            words.append("--allow-damage")
         return serve_backup.Restorable(found.manifest, words, key, location.secret_key)
     is_file = options["file"] != "-" and os.path.isfile(options["file"])  # noqa: PTH113
     return Path(options["file"]) if is_file else _open_input(options)
