@@ -80,7 +80,7 @@ def _jobs_of_all(
 @page("work/<str:action>/", "work-action")
 @require_POST
 def job_action_view(request: HttpRequest, action: str) -> HttpResponse:
-    """Apply an action of `ACTION_MESSAGES` to the job in the form's field `work`, and redirect back.
+    """Apply an action of `ACTION_MESSAGES` to the job in the field `work`, and redirect back.
 
     An action on one node's job is refused unless the request's address names that node.
     """

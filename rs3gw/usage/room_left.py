@@ -63,7 +63,7 @@ def capacity_bytes() -> int | None:
 
 
 def _facts(answers: Mapping[str, Answer]) -> RoomFacts:
-    """Return the input of the calculation, from the members' `answers` and this node's own state."""
+    """Return the input of the calculation, from the members' `answers` and this node's state."""
     plan, peers = body_holders.current_plan(), cluster.peers()
     silent = frozenset(
         peer.node_id

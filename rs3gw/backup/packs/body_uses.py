@@ -232,7 +232,7 @@ class BodyUses:
         )
 
     def _count(self, pieces: Iterable[tuple[int, int, int, int, int]]) -> None:
-        """Update the totals of used bytes and bodies for pieces that came into use or went out of use.
+        """Update the totals of used bytes and bodies for pieces that came into or went out of use.
 
         Each item has a piece's pack, its number, the body's total of pieces, its size, and the
         change: 1 if the piece is now in use, -1 if it no longer is, and otherwise 0.
