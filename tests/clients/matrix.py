@@ -97,7 +97,7 @@ def run_client(entry, node):
     """Run one client in a process of its own, with a time limit."""
     result = Result(entry.name, node.transport)
     if missing := entry.missing():
-        result.error = f"{missing} is missing: `make s3-clients` installs it"
+        result.error = f"{missing} is missing: `make test-part PART=client-table` installs it"
         return result
     seconds, errors_before = CLIENT_SECONDS * patience(), node.server_errors()
     with tempfile.TemporaryDirectory(prefix="rs3gw-client-") as name:

@@ -7,7 +7,9 @@ from tests.clients.step_names import STEP_NAMES
 ROOT = Path(__file__).resolve().parents[2]
 TEMPLATE = Path(__file__).with_name("page.md")
 DOCUMENT = ROOT / "docs/reference/s3-clients.md"
-OUT_OF_DATE = "docs/reference/s3-clients.md is out of date: `make s3-clients` rewrites it"
+OUT_OF_DATE = (
+    "docs/reference/s3-clients.md is out of date: `make test-part PART=client-table` rewrites it"
+)
 
 
 def _one_line(text, limit=160):

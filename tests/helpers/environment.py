@@ -18,13 +18,12 @@ import pytest
 
 from tests.helpers.programs import FORBIDDEN
 from tests.helpers.servers import SCRATCH, PostgresServer, scratch_directory
+from tests.parts import QUICK
 
 MEMORY, MEMORY_BYTES_MIN = "/dev/shm", 6 * 2**30
 WORKERS_MAX = 8
-WITH_REAL_NODES = [
-    Path(__file__).resolve().parents[1] / name
-    for name in ("browser", "clients", "faults", "life", "real_nodes")
-]
+TESTS = Path(__file__).resolve().parents[1]
+WITH_REAL_NODES = [TESTS / name for name in ("browser", "clients", "faults", "life", "real_nodes")]
 
 
 def _can_use_memory():
@@ -89,6 +88,8 @@ def pytest_configure(config):
     # A shell ignores SIGINT for its background jobs, and nodes would inherit that.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     if config.args_source is pytest.Config.ArgsSource.TESTPATHS:
+        # Plain `pytest` runs the quick part, which must pass without further programs.
+        config.args = [str(found) for path in QUICK.paths for found in sorted(TESTS.glob(path))]
         os.environ[FORBIDDEN] = "1"
 
 

@@ -189,7 +189,7 @@ class RabbitServer(_Server):
 
     def start(self, certificate):
         root, self.tls_port, self._names = INSTALLED.parent / "rabbitmq", free_port(), _Server()
-        assert root.is_dir(), "RabbitMQ is missing here: run `make apt`"
+        assert root.is_dir(), "RabbitMQ is missing here: run `make test-tools`"
         # Otherwise Erlang starts a name server that outlives the run.
         epmd = [next(root.glob("erlang/erts-*/bin/epmd")), "-address", "127.0.0.1"]
         self._names._launch([*ENDS_WITH_US, *epmd, "-port", str(self._names.port)])

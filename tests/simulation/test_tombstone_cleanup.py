@@ -27,7 +27,7 @@ def test_deletes_stay_deleted_and_metadata_stays_bounded(block):
         try:
             aftermath.check_all(region)
         except AssertionError as error:
-            raise AssertionError(f"make simulate SEED={seed}: {error}") from error
+            raise AssertionError(f"make test-part PART=simulations SEED={seed}: {error}") from error
 
 
 @pytest.mark.parametrize("seed", seeds(10))

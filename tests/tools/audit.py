@@ -1,4 +1,4 @@
-"""Known holes in what a node is made of: `make audit`, and a part of `make test-all`.
+"""Looks for known vulnerabilities of the pinned packages: the parts `audit` and `advisories`.
 
 pip-audit asks PyPI, where it is installed. What it got no answer about is looked up in the
 advisories of GitHub that a package on PyPI carries; of that package nothing is installed or run.

@@ -1,6 +1,6 @@
 """An operator's first day with real nodes of two regions, and the pictures of it for the docs.
 
-`make screenshots` writes the pictures; without that the journey is a test like the others.
+`make test-part PART=screenshots` writes the pictures. Otherwise the journey is a plain test.
 """
 
 from contextlib import contextmanager

@@ -135,7 +135,7 @@ def change_user_and_policy(file, run, iam):
 def runner(place, report):
     """Return a function that runs OpenTofu in a folder, against the first node."""
     binary = next(PROVIDERS.glob("*/*/terraform-provider-aws*"), None)
-    assert binary, "The AWS provider is missing: `make programs` installs it"
+    assert binary, "The AWS provider is missing: `make test-tools` installs it"
     mirror = place / "mirror/registry.opentofu.org/hashicorp/aws" / binary.parent.parent.name
     mirror.mkdir(parents=True)
     (mirror / binary.parent.name).symlink_to(binary.parent)

@@ -33,7 +33,7 @@ UNAVAILABLE = 503
 # The default: how long a stopping node goes on serving, so that a balancer notices.
 WITH_BALANCER = {"RS3GW_DRAIN_SECONDS": "3"}
 # For a person who wants to read the nodes' logs afterwards.
-KEEP = bool(os.environ.get("PROBE_KEEP"))
+KEEP = bool(os.environ.get("KEEP_NODES"))
 
 
 def wait_until(predicate, deadline_seconds, what):

@@ -1,4 +1,4 @@
-"""The REST API of a real node against its own description: `make fuzz-api`.
+"""The REST API of a real node against its own description: `make test-part PART=fuzz-api`.
 
 Schemathesis makes requests from the description, right and wrong ones, and compares the answers
 with it. It lives in an environment of its own, `.venv-schema`.

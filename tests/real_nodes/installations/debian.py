@@ -84,7 +84,7 @@ class Network:
 @contextmanager
 def new_network():
     assert os.geteuid() == 0, "only root can boot machines"
-    assert (SYSTEMS / ".installed").exists(), "run `make debian`"
+    assert (SYSTEMS / ".installed").exists(), "run `make test-part PART=installations`"
     script = "ip link add switch up type bridge && echo ready && exec cat"
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
     with ExitStack() as stack:

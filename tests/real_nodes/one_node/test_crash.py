@@ -1,4 +1,4 @@
-"""A loaded node is killed a few times, and once in each operation; `make crash` does more."""
+"""A loaded node is killed a few times, and once in each operation; `tests/faults` does more."""
 
 import contextlib
 import sqlite3

@@ -1,6 +1,6 @@
 """Power is lost at each call of a write, of coding, of a repair, and of the way back to copies.
 
-That takes `EVERY_CUT=1`, as in `make crash`; otherwise a few calls are tried.
+That takes `EVERY_CUT=1`, as in the part `power-cuts`; otherwise a few calls are tried.
 """
 
 import os

@@ -1,6 +1,6 @@
 """All nodes lose their power at each sync, rename and commit of a write.
 
-That takes `EVERY_CUT=1`, as in `make crash`; otherwise every fifth call is tried.
+That takes `EVERY_CUT=1`, as in the part `power-cuts`; otherwise every fifth call is tried.
 """
 
 import os

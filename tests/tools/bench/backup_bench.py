@@ -1,4 +1,4 @@
-"""A region's backup beside `rclone copy` and restic, and its restore: `make bench-backup`."""
+"""A region's backup beside `rclone copy` and restic, and its restore: `make bench WHAT=backup`."""
 
 import argparse
 import hashlib

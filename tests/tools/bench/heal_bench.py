@@ -1,4 +1,4 @@
-"""How fast a region heals, beside how fast it works when nothing is broken: `make bench-heal`.
+"""How fast a region heals, beside how fast it works when nothing is broken: `make bench WHAT=heal`.
 
     python -m tests.tools.bench.heal_bench [--only rebuild] [--share 0.2] [--write-docs]
 

@@ -1,4 +1,4 @@
-"""How the throughput of a region grows with its nodes: `make bench-nodes`.
+"""How the throughput of a region grows with its nodes: `make bench WHAT=nodes`.
 
 One machine has too few cores to show that in rates. So it measures the processor time of a request
 in regions of 1, 3 and 5 nodes, and computes the rate with one core for each node.

@@ -1,4 +1,4 @@
-"""What a node costs with more and more objects: `make bench-scale`.
+"""What a node costs with more and more objects: `make bench WHAT=scale`.
 
 python -m tests.tools.bench.scale_bench [--objects 10000000] [--write-docs]
 """

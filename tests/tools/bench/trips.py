@@ -1,4 +1,4 @@
-"""How many functions of ours, in how many files, a request or an event passes: `make trips`.
+"""Counts how many functions of ours, in how many files, a request or an event passes.
 
 Two nodes run as always, with a counter in each thread. Each request is sent some times, one after
 the other. Some S3 requests also open a connection or renew a cache, so only those with the fewest

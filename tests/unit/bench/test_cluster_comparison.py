@@ -1,4 +1,4 @@
-"""Options and tables of `make bench` and `make bench-nodes`."""
+"""Options and tables of `make bench` and `make bench WHAT=nodes`."""
 
 import shutil
 

@@ -1,1 +1,1 @@
-"""The harness of `make s3-clients`, without a client."""
+"""The harness of `make test-part PART=client-table`, without a client."""

@@ -16,8 +16,6 @@ PROGRAMS = {
     "mkfs.ext4": "e2fsprogs",
     "gcc": "gcc",
 }
-# What test runners take for "skipped".
-CANNOT = 77
 
 
 def missing():
@@ -42,5 +40,5 @@ def missing():
 
 if __name__ == "__main__":
     reasons = missing()
-    sys.stdout.writelines(f"chaos: skipped, {reason}\n" for reason in reasons)
-    sys.exit(CANNOT if reasons else 0)
+    sys.stdout.writelines(f"The lab cannot run here: {reason}\n" for reason in reasons)
+    sys.exit(1 if reasons else 0)

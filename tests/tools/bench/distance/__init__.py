@@ -1,1 +1,1 @@
-"""Benchmarks on a long line: `make bench-regions`."""
+"""Benchmarks on a long line: `make bench WHAT=regions`."""

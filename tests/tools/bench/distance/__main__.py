@@ -1,4 +1,4 @@
-"""Replication between two sites on a long line: `make bench-regions`.
+"""Replication between two sites on a long line: `make bench WHAT=regions`.
 
 python -m tests.tools.bench.distance --stores rs3gw --rows 100k,lag --before HEAD~1
 """

@@ -1,4 +1,4 @@
-"""Runs new seeds of the random takeovers, or replays some: `make takeovers`.
+"""Runs new seeds of the random takeovers, or replays some: `make test-part PART=takeovers`.
 
 Each seed gets a pytest process of its own, so that a crash or a timeout ends only that seed.
 """
@@ -58,7 +58,9 @@ def main():
         failed = [str(seed) for seed, has_passed in results.items() if not has_passed]
         say(f"{len(results) - len(failed)} of {len(results)} seeds passed.")
         if failed:
-            say(f'Replay the others with `make takeovers SEED="{" ".join(failed)}"`.')
+            say(
+                f'Replay the others with `make test-part PART=takeovers SEED="{" ".join(failed)}"`.'
+            )
     return 1 if failed else 0
 
 

@@ -19,7 +19,7 @@ class TakeoverDiffers(AssertionError):
 
     def __init__(self, recording, stage, details):
         seed, layout = recording.seed, recording.session.layout
-        replay = f"Replay it with `make takeovers SEED={seed}`."
+        replay = f"Replay it with `make test-part PART=takeovers SEED={seed}`."
         super().__init__(f"Seed {seed} ({layout}), {stage}: {details}\n{replay}")
 
 
