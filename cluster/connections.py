@@ -1,9 +1,12 @@
-"""Connections to other nodes: TLS as configured, pooled while idle.
+"""Opens HTTP connections to other nodes, with TLS as configured, and pools the idle connections.
 
-Within a region, RS3GW_CLUSTER_TLS decides. With `optional`, a node that does not speak TLS yet is
-called without it for a minute. An address with `https://` needs a trusted authority.
-With `auto`, and for other addresses of regions, the certificate needs a proof instead, which
-`cluster.transport` asks for.
+A member is a node of this region. For members, the setting RS3GW_CLUSTER_TLS decides about TLS.
+With `optional`, a node that does not speak TLS yet is called without it for a minute. An address
+that begins with `https://` needs a certificate from a trusted authority.
+
+With `auto`, and for the other addresses of regions, no authority checks the certificate. The peer
+must instead prove that the certificate is its own, with the secret that both sides share.
+`cluster.transport` asks for that proof before it sends a request.
 """
 
 import http.client
@@ -23,13 +26,18 @@ from rs3gw.common import clock, process_state
 from rs3gw.common.allowed_addresses import LOOPBACK, refusal_reason
 
 logger = logging.getLogger(__name__)
+# The most idle connections that are kept for one address, and for how many seconds each is kept.
 IDLE_CONNECTIONS_MAX = 48
 IDLE_SECONDS_MAX = 20.0
+# For how many seconds a member is called without TLS after TLS has failed, if that is allowed.
 PLAIN_SECONDS = 60.0
+# The most addresses for which a TLS session, or the fact that they speak TLS, is remembered.
 SESSIONS_MAX = 1000
 
 
 class _Pool:
+    """The idle connections of this process by address, each with the time when it became idle."""
+
     def __init__(self) -> None:
         self._idle: dict[str, list[tuple[float, http.client.HTTPConnection]]] = {}
         self._lock = threading.Lock()
@@ -60,11 +68,13 @@ class _Pool:
             idle.append((now, connection))
 
     def close_idle(self, address: str) -> None:
+        """Close all idle connections to an address."""
         with self._lock:
             for _, connection in self._idle.pop(address, []):
                 connection.close()
 
     def clear(self) -> None:
+        """Close all idle connections, and forget the TLS sessions and failures."""
         with self._lock:
             idle, self._idle = self._idle, {}
         for connections in idle.values():
@@ -75,16 +85,21 @@ class _Pool:
 
 
 def _was_closed(connection: http.client.HTTPConnection) -> bool:
-    """Nothing else arrives on an idle connection."""
+    """Return whether the peer has closed an idle connection.
+
+    The socket is then readable, and nothing else arrives on an idle connection.
+    """
     poller = select.poll()
     poller.register(connection.sock, select.POLLIN)
     return bool(poller.poll(0))
 
 
 pool = process_state.resettable(_Pool())
+# The last TLS session for each host and port, with the context that it belongs to.
 _sessions: dict[tuple[str, int], tuple[ssl.SSLContext, ssl.SSLSession]] = {}
+# For each address at which TLS has failed, the monotonic time until which it is called without.
 _plain_until: dict[str, float] = {}
-# Where a node itself, not a proxy, has last spoken TLS or asked for it.
+# The addresses at which a node itself, and not a proxy, has last spoken TLS or asked for it.
 _tls_addresses: set[str] = process_state.resettable(set())
 
 
@@ -105,7 +120,10 @@ class MemberConnection(http.client.HTTPConnection):
 
 
 class RegionConnection(http.client.HTTPConnection):
-    """A connection to another region. An admin entered its address, so some are forbidden."""
+    """A connection without TLS to another region, which refuses forbidden addresses.
+
+    An admin has entered the address, so it could name an internal service.
+    """
 
     def connect(self) -> None:
         super().connect()
@@ -113,6 +131,7 @@ class RegionConnection(http.client.HTTPConnection):
 
 
 def _require_allowed_address(sock: socket.socket) -> None:
+    """Close a socket and raise `AddressRefused` if its peer has a forbidden IP address."""
     # Loopback is allowed: regions may share a machine, and only nodes accept these requests.
     reason = refusal_reason(str(sock.getpeername()[0]), {LOOPBACK, *settings.RS3GW_LOCAL_TARGETS})
     if reason:
@@ -167,6 +186,7 @@ class TlsConnection(http.client.HTTPSConnection):
         )
 
     def keep_session(self) -> None:
+        """Remember this connection's TLS session, so that the next connection can resume it."""
         session = self.sock.session if isinstance(self.sock, ssl.SSLSocket) else None
         if session is not None and session.has_ticket:
             if len(_sessions) >= SESSIONS_MAX:
@@ -177,10 +197,14 @@ class TlsConnection(http.client.HTTPSConnection):
 def connect(
     address: str, *, is_member: bool, timeout_seconds: float, plain: Plain = Plain.ALLOWED
 ) -> http.client.HTTPConnection:
-    """Return a new connection. Without TLS, it connects with its first request.
+    """Return a new connection to an address, with TLS if the settings and the peer allow it.
 
-    `is_member` is whether the address is a node of this region. Before anything is sent, the peer
+    A connection without TLS connects only at its first request. Before anything is sent, the peer
     must prove what `fingerprint_to_prove` returns.
+
+    Args:
+        is_member: Whether the address is that of a node of this region.
+        plain: Whether, and on which condition, the peer may be called without TLS.
     """
     mode, encrypted = certificates.tls_mode(), None
     tries_tls = mode is not TlsMode.OFF or address in _tls_addresses
@@ -196,24 +220,30 @@ def connect(
 def connect_plain(
     address: str, timeout_seconds: float, *, is_member: bool
 ) -> http.client.HTTPConnection:
+    """Return a connection without TLS, which connects at its first request."""
     _tls_addresses.discard(address)
     kind = MemberConnection if is_member else RegionConnection
     return kind(*_host_and_port(address), timeout=timeout_seconds)
 
 
 def fingerprint_to_prove(connection: http.client.HTTPConnection, plain: Plain) -> str:
-    """Return what the peer must prove before it is trusted; "" for nothing."""
+    """Return the certificate fingerprint that the peer must confirm; "" if no proof is needed.
+
+    Without TLS the result may be the constant `PLAIN`. The peer then confirms that it has no TLS.
+    """
     if isinstance(connection, TlsConnection):
         return connection.fingerprint
     return "" if plain is Plain.ALLOWED else certificate_proofs.PLAIN
 
 
 def record_tls_to_node(address: str) -> None:
+    """Remember that the node at an address speaks TLS or asks for it."""
     if len(_tls_addresses) < SESSIONS_MAX:
         _tls_addresses.add(address)
 
 
 def has_tls_to_node(address: str) -> bool:
+    """Return whether the node at an address is known to speak TLS."""
     return address in _tls_addresses
 
 
@@ -223,6 +253,10 @@ def _host_and_port(address: str) -> tuple[str, int]:
 
 
 def _connect_https(address: str, timeout_seconds: float, *, is_member: bool) -> TlsConnection:
+    """Connect to an `https://` address, and check its certificate against the authorities.
+
+    In the automatic modes, an untrusted certificate is accepted for now, and needs a proof.
+    """
     context = certificates.region_tls_context().get()
     connection = TlsConnection(
         *_host_and_port(address),
@@ -244,7 +278,11 @@ def _connect_https(address: str, timeout_seconds: float, *, is_member: bool) -> 
 def _connect_for_proof(
     address: str, timeout_seconds: float, plain: Plain, *, is_member: bool
 ) -> TlsConnection | None:
-    """Return a connection with an unchecked certificate, None if the peer is called without TLS."""
+    """Connect with TLS but without checking the certificate; return None if the peer has no TLS.
+
+    Raises:
+        TlsMissing: The peer has no TLS, and `plain` forbids calling it without.
+    """
     context = certificate_proofs.client_context()
     connection = TlsConnection(
         *_host_and_port(address),

@@ -1,4 +1,13 @@
-"""Background tasks of the event log and of repairs."""
+"""Declares the worker's background tasks that send the event log and repair the region's data.
+
+Each task is a thin entry point, and the work is in the module that it calls. The first line of a
+task's docstring is shown to operators. A task returns when it wants to run next: `AGAIN` at its
+next interval, `IDLE` only after the next database commit, or at a given time.
+
+A lane is the queue of changes from this node's log to one destination. A stream is a side queue of
+a lane, for large objects. A tombstone is the record of a delete. An evicted node has lagged so far
+that the others no longer keep their changes for it.
+"""
 
 import random
 from datetime import timedelta
@@ -47,6 +56,7 @@ TRIM_SECONDS = settings.RS3GW_TRIM_INTERVAL_SECONDS
 
 @worker_init.connect
 def _start_relay(**_: object) -> None:
+    """Start the relay that passes the web processes' wake-ups on, when the worker starts."""
     notifier.start_relay()
 
 
@@ -81,12 +91,14 @@ def sweep(**_: object) -> NextRun:
 
 
 def _update_lanes() -> None:
+    """Release the lanes whose sender has died, and create the lanes for new destinations."""
     lanes.free_abandoned_lanes()
     _create_lanes_and_links()
 
 
 @cached_while_quiet
 def _create_lanes_and_links() -> None:
+    """Create the missing rows of lanes and links. The cache skips this until the next commit."""
     cluster_selectors.read_fresh_snapshot()
     traffic_tables.run_unwatched(lanes.ensure_lanes)
     traffic_tables.run_unwatched(link_breakers.ensure_rows)
@@ -254,6 +266,7 @@ def run_disk_jobs(**_: object) -> NextRun:
 
 
 def _disk_round(_states: object) -> bool:
+    """Run one round of the disks' jobs. The argument only serves as the key of the cache."""
     return disk_jobs.disk_round()
 
 

@@ -1,4 +1,10 @@
-"""Names the cause of a failed request to another node, with the advice that fits it."""
+"""Turns a failed request to another node into a cause, a description and advice for the operator.
+
+The callers pass in what went wrong: a socket error, the result of a TLS handshake, or an error
+response. Each function here returns a `Diagnosis`, whose message appears in logs and in the admin.
+The peer is the node that was called. It may be a member of this region or a node of a paired
+region, and the advice depends on which (`Link`).
+"""
 
 import json
 from collections.abc import Mapping
@@ -9,12 +15,15 @@ from urllib.parse import urlsplit
 from cluster.core import announced_levels
 from cluster.core.listening import is_loopback
 
+# The most bytes of a foreign server's response that are quoted. A node's message may be twice that.
 TEXT_CHARS_MAX = 300
 # How a port with RS3GW_CLUSTER_TLS=require begins its answer to a plain request.
 TLS_ONLY_ANSWER = b"400 Bad Request"
 
 
 class Cause(StrEnum):
+    """The kind of a failure. `INSTANCE` means that two copies of one region are running."""
+
     NETWORK = "network"
     TLS = "tls"
     KEY = "key"
@@ -24,7 +33,7 @@ class Cause(StrEnum):
 
 
 class SignatureFault(StrEnum):
-    """Why a signature was refused: `fault` in the answer `NotAPeer`."""
+    """Why a peer refused a request's signature: the field `fault` of its error `NotAPeer`."""
 
     KEY = "key"
     CLOCK = "clock"
@@ -32,7 +41,7 @@ class SignatureFault(StrEnum):
 
 
 class Link(StrEnum):
-    """As what a node calls; the values begin the scopes of signatures."""
+    """The role in which this node calls a peer. Each value is the prefix of a signature's scope."""
 
     MEMBER = ""
     NEW_NODE = "join"
@@ -41,30 +50,41 @@ class Link(StrEnum):
 
     @classmethod
     def of_scope(cls, scope: str) -> "Link":
+        """Return the role for a signature's scope, such as `pair:west`; `MEMBER` by default."""
         return next((link for link in cls if link == scope.partition(":")[0]), cls.MEMBER)
 
     @property
     def is_in_region(self) -> bool:
+        """Whether the peer is a node of this region, or of the region that this node is joining."""
         return self in (Link.MEMBER, Link.NEW_NODE)
 
 
 @dataclass(frozen=True, slots=True)
 class Diagnosis:
-    """`found` follows the peer's address in a sentence. `cause` is None for any other refusal."""
+    """The explanation of one failed request.
+
+    Attributes:
+        cause: The kind of the failure; None for a refusal of any other kind.
+        found: What was observed, as words that follow the peer's address in a sentence.
+        advice: What the operator should do.
+    """
 
     cause: Cause | None
     found: str
     advice: str = ""
 
     def finding(self, address: str) -> str:
+        """Return the sentence that describes the failure, beginning with the label of its cause."""
         label = _LABELS[self.cause] if self.cause else ""
         return f"{label}{address} {self.found}."
 
     def message(self, address: str) -> str:
+        """Return the sentence that describes the failure, followed by the advice."""
         return f"{self.finding(address)} {self.advice}".rstrip()
 
 
-# A message begins with its cause, because lanes and links store and pass on only its text.
+# The label with which a message begins. Replication stores and passes on only the text of an error,
+# so `split_message` recovers the cause from the label.
 _LABELS = {
     Cause.NETWORK: "Network error: ",
     Cause.TLS: "TLS error: ",
@@ -73,7 +93,7 @@ _LABELS = {
     Cause.VERSION: "Other version: ",
     Cause.INSTANCE: "Other instance: ",
 }
-# The causes with which a peer is running, as words that follow its name.
+# The causes that show that the peer is running, each with words that follow the peer's name.
 PROBLEMS: dict[str, str] = {
     Cause.TLS: "is cut off by a TLS error",
     Cause.KEY: "is cut off by a wrong key",
@@ -111,9 +131,10 @@ UNPROVEN_CERTIFICATE = Diagnosis(
 _ISSUE = "`rs3gw cluster-ca issue`"
 _SET_CLOCKS = "Set the clocks of both machines, best with NTP."
 _SAME_AUTHORITY = "Give all nodes certificates of one authority, in RS3GW_CLUSTER_TLS_DIR."
-# OpenSSL's results of checking a certificate.
+# OpenSSL's numeric results of checking a certificate (`X509_V_ERR_*`).
 _NOT_YET_VALID, _EXPIRED, _OTHER_NAME = 9, 10, (62, 64)
 _UNKNOWN_AUTHORITY = (2, 7, 18, 19, 20, 21)
+# OpenSSL's names for the errors that occur when the peer answers without TLS.
 _NOT_TLS = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "PACKET_LENGTH_TOO_LONG")
 # The TLS alerts with which a peer refuses this node's certificate.
 _OWN_CERTIFICATE = {
@@ -123,6 +144,7 @@ _OWN_CERTIFICATE = {
     "BAD_CERTIFICATE": ("it is not valid there", f"Check its dates, or renew it with {_ISSUE}."),
     "CERTIFICATE_REQUIRED": ("none was sent", "A proxy between nodes must pass TCP through."),
 }
+# For each role: which key the peer has refused, and the advice.
 _WRONG_KEY = {
     Link.MEMBER: (
         "this node's key: the signature does not match",
@@ -142,7 +164,7 @@ _WRONG_KEY = {
         "Pair the regions again with a new token.",
     ),
 }
-# These refusals bring their own advice.
+# The cause and the description for a peer's error code. The peer's own message is the advice.
 _BY_CODE = {
     "TlsRequired": (Cause.TLS, "refuses requests without TLS"),
     "WrongCertificate": (Cause.TLS, "needs this node's own TLS certificate"),
@@ -155,6 +177,7 @@ _BY_CODE = {
 
 
 def no_answer(reason: str) -> Diagnosis:
+    """Explain a request that got no response, for the given reason."""
     return Diagnosis(Cause.NETWORK, f"does not answer: {reason}", NO_ANSWER_ADVICE)
 
 
@@ -182,17 +205,20 @@ def refused_token_address(address: str) -> Diagnosis:
 
 
 def too_old(level: int = 0) -> Diagnosis:
+    """Explain that the peer runs a release that is too old; `level` is its protocol level."""
     found = announced_levels.describe_too_old(level)
     return Diagnosis(Cause.VERSION, found, announced_levels.upgrade_advice())
 
 
 def unknown_authority(link: Link) -> Diagnosis:
+    """Explain a certificate from an authority that this node does not know."""
     advice = "Put that authority into RS3GW_REGION_CA on every node of this region."
     found = f"{_UNTRUSTED}: its authority is unknown"
     return Diagnosis(Cause.TLS, found, _SAME_AUTHORITY if link.is_in_region else advice)
 
 
 def other_node(certified_id: str, wanted_id: str) -> Diagnosis:
+    """Explain a certificate that names another node than the node that was called."""
     return Diagnosis(
         Cause.TLS,
         f"has the certificate of {certified_id or 'no node of this region'}, not of "
@@ -202,7 +228,7 @@ def other_node(certified_id: str, wanted_id: str) -> Diagnosis:
 
 
 def of_certificate(code: int, detail: str, link: Link) -> Diagnosis:
-    """Explain why this node refuses a peer's certificate."""
+    """Explain why this node refuses a peer's certificate, from OpenSSL's code and message."""
     if code in _UNKNOWN_AUTHORITY:
         return unknown_authority(link)
     if code == _NOT_YET_VALID:
@@ -241,6 +267,7 @@ def of_refusal(status: int, body: bytes, link: Link) -> Diagnosis:
 
 
 def _of_signature(facts: Mapping[str, object], link: Link) -> Diagnosis | None:
+    """Explain a refused signature from the `facts` in the peer's error, or return None."""
     fault, ahead = facts.get("fault"), facts.get("ahead_seconds")
     if fault == SignatureFault.CLOCK and isinstance(ahead, int):
         side = "behind" if ahead > 0 else "ahead of"
@@ -256,7 +283,7 @@ def _of_signature(facts: Mapping[str, object], link: Link) -> Diagnosis | None:
 
 
 def _of_bare_response(status: int, body: bytes, link: Link) -> Diagnosis | None:
-    """Explain a response that no view of a node has written."""
+    """Explain an error response that is not a node's JSON, such as a proxy's; None if unknown."""
     if status == 400 and (body.startswith(TLS_ONLY_ANSWER) or b"HTTPS" in body):
         advice = "Begin its address with https://."
         if link.is_in_region:
@@ -272,6 +299,7 @@ def _of_bare_response(status: int, body: bytes, link: Link) -> Diagnosis | None:
 
 
 def refusal_code(body: bytes) -> str:
+    """Return the error code in the body of a peer's response, or "" if it has none."""
     return _read_refusal(body)[0]
 
 
@@ -295,5 +323,8 @@ def split_message(message: str) -> tuple[Cause | None, str]:
 
 
 def is_same_failure(cause: str, first: str, second: str) -> bool:
-    """Return whether two messages of one cause report one failure; a clock's offset varies."""
+    """Return whether two messages with the same cause report the same failure.
+
+    Messages about a wrong clock always do, although the number of seconds in them varies.
+    """
     return first == second or cause == Cause.CLOCK

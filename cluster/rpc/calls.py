@@ -1,14 +1,17 @@
-"""Calls an endpoint of one peer, or of several at once.
+"""Calls a declared endpoint on one other node (a peer), or on several peers at once.
 
-Every call ends in a response of the declared type, or in one of three errors:
+Every call ends in a response of the endpoint's declared type, or in one of three errors:
 
-- `PeerUnreachable`: no connection, or silence for the timeout. The peer is now failing; see
-  `recent_failures`. It may still have carried out the request.
-- `PeerRefused`: a status of 400 or more. So is an endpoint that its level lacks.
+- `PeerUnreachable`: there was no connection, or no answer within the timeout. The peer now counts
+  as failing; see `recent_failures`. It may still have carried out the request.
+- `PeerRefused`: the status was 400 or more, or the peer's release lacks the endpoint.
 - `BrokenAnswer`: the response does not have the declared format.
 
-Within its timeout, a request whose connection is lost is sent again over a new one. So it ends soon
-after a network cut does; see `cluster.member_sockets`.
+A request to a frequent endpoint travels as a frame if possible: a small message on a long-lived
+connection, or stream, to a node of this region (`member_streams`). Other requests use HTTP.
+
+Within its timeout, a request whose connection is lost is sent again over a new connection, if its
+endpoint is idempotent. So it ends soon after a network cut does; see `cluster.member_sockets`.
 """
 
 import logging
@@ -40,21 +43,24 @@ from rs3gw.common import clock
 logger = logging.getLogger(__name__)
 Request = TypeVar("Request")
 Answer = TypeVar("Answer")
+# An encoded request: its path with the query, its body, and its content type.
 _Encoded = tuple[str, bytes, str]
-# `start_calls` itself sends frames that fit any socket's buffer, and waits so long for answers.
+# `start_calls` sends a frame of up to this many bytes in the caller's thread, because it fits into
+# any socket's buffer and so cannot block.
 INLINE_BYTES_MAX = 8192
+# How many seconds `start_calls` waits for the answers to such frames before threads take over.
 INLINE_SECONDS = 0.05
 
 
 @dataclass(frozen=True, slots=True)
 class PeerGroup:
-    """Nodes of which any may respond, such as a paired region. They share the timeout of a call.
+    """Several nodes of which any one may answer a call, such as those of a paired region.
 
-    They are tried in order, those that are failing last.
+    They are tried in order, the failing nodes last, and they share the timeout of the call.
 
     Attributes:
-        node_timeout_seconds: The most that one node gets of the timeout.
-        skip_seconds: Try a failing node only once in this time, so that few callers wait for it.
+        node_timeout_seconds: The largest part of the timeout that one node gets.
+        skip_seconds: A failing node is tried only once in this time, so that few callers wait.
     """
 
     name: str
@@ -68,9 +74,9 @@ Peer = NodeInfo | transport.PeerClient | PeerGroup
 
 @dataclass(frozen=True, slots=True)
 class Replies(Generic[Answer]):
-    """The results of calls by the peer's name: its node id, else its address, or the group's name.
+    """The results of calls, by the peer's name: its node ID, its address, or the group's name.
 
-    A peer is in neither `answers` nor `errors` if the wait ended early.
+    A peer is in neither `answers` nor `errors` if the wait ended before it answered.
     """
 
     answers: dict[str, Answer] = field(default_factory=dict)
@@ -78,6 +84,7 @@ class Replies(Generic[Answer]):
     round_trip_seconds: dict[str, float] = field(default_factory=dict)
 
     def refused_with(self, status: int) -> list[str]:
+        """Return the names of the peers that answered with this HTTP error status."""
         return [
             name
             for name, error in self.errors.items()
@@ -102,7 +109,7 @@ def call_with_headers(
     endpoint: Endpoint[Request, Answer],
     request: Request,
 ) -> tuple[Answer, Mapping[str, str]]:
-    """Like `call`, with the headers by lower-case name."""
+    """Send a request like `call`; return the response, and its headers by lower-case name."""
     encoded, timeout = endpoint.encode(request), endpoint.timeout_seconds
     response = _Exchange(client, endpoint, encoded, timeout).finish()
     return _decode(client.name, endpoint, response.body), response.headers
@@ -150,7 +157,11 @@ class PendingCalls(Generic[Answer]):
         until: Callable[[Mapping[str, Answer]], bool] | None = None,
         seconds_max: float = math.inf,
     ) -> Replies[Answer]:
-        """Return the results when all are there, `until` is true, or the time is up."""
+        """Wait for the calls, and return the results so far.
+
+        The wait ends when all peers have answered, when `until` accepts the answers, or when the
+        timeout or `seconds_max` has passed. Only after the timeout do missing peers get an error.
+        """
         replies, left_seconds = self._replies, self.deadline - clock.monotonic()
         release_database()
         with self._changed:
@@ -164,10 +175,12 @@ class PendingCalls(Generic[Answer]):
             return Replies(dict(replies.answers), errors, dict(replies.round_trip_seconds))
 
     def timeout_error(self, name: str) -> PeerTimeout:
+        """Return the error for a peer that has not answered within the timeout."""
         found = f"does not answer within {self._timeout_seconds:g} s"
         return PeerTimeout.at(name, Diagnosis(Cause.NETWORK, found, NO_ANSWER_ADVICE))
 
     def run(self, name: str, get_answer: Callable[[], Answer]) -> None:
+        """Call `get_answer` in this thread, and record its answer or its error for the peer."""
         started, path = clock.monotonic(), self._endpoint.path
         try:
             if started >= self.deadline:
@@ -185,6 +198,7 @@ class PendingCalls(Generic[Answer]):
             self.add_answer(name, answer, clock.monotonic() - started)
 
     def start(self, name: str, get_answer: Callable[[], Answer]) -> None:
+        """Call `run` in one of the background threads for this peer and endpoint."""
         key = name, self._endpoint.method, self._endpoint.path
         if not threads.submit(key, partial(self.run, name, get_answer)):
             self.add_error(name, PeerUnreachable(f"Too many requests wait for {name}."))
@@ -210,9 +224,11 @@ def start_calls(
     timeout_seconds: float | None = None,
     on_answer: Callable[[str, Answer], None] | None = None,
 ) -> PendingCalls[Answer]:
-    """Send each peer its own request; `on_answer` also gets late responses.
+    """Start sending each peer its own request, and return the object on which to wait.
 
-    It waits only for frames, and only briefly: waking other threads would cost more than they do.
+    Small frames are sent from this thread, which also waits `INLINE_SECONDS` for their answers,
+    because waking other threads would cost more than such a call. Everything else runs in the
+    background. `on_answer` is called for every answer, even after the caller has stopped waiting.
     """
     timeout = endpoint.timeout_seconds if timeout_seconds is None else timeout_seconds
     by_name = {_peer_name(peer): (peer, request) for peer, request in requests}
@@ -242,6 +258,7 @@ def _peer_name(peer: Peer) -> str:
 
 
 def _call(peer: Peer, endpoint: Endpoint[Any, Answer], encoded: _Encoded, timeout: float) -> Answer:
+    """Send an encoded request to a node, or to any node of a group, and decode the answer."""
     if isinstance(peer, PeerGroup):
         return _call_any(peer, endpoint, encoded, timeout)
     client = transport.client(peer) if isinstance(peer, NodeInfo) else peer
@@ -251,6 +268,7 @@ def _call(peer: Peer, endpoint: Endpoint[Any, Answer], encoded: _Encoded, timeou
 def _call_any(
     group: PeerGroup, endpoint: Endpoint[Any, Answer], encoded: _Encoded, timeout: float
 ) -> Answer:
+    """Try the nodes of a group in turn, and return the first answer or raise the best error."""
     deadline = clock.monotonic() + timeout
     failure: PeerError = PeerUnreachable(f"{group.name} does not answer.")
     for client in sorted(group.clients, key=lambda one: recent_failures.has_failed(one.name)):
@@ -267,7 +285,7 @@ def _call_any(
 
 
 class _Exchange(Generic[Answer]):
-    """A request to one node: as a frame if a stream is free and stays whole, else by HTTP."""
+    """One request to one node: a frame if a stream is free and does not break, and else HTTP."""
 
     def __init__(
         self,
@@ -285,22 +303,25 @@ class _Exchange(Generic[Answer]):
         self._response: transport.PeerResponse | None = None
 
     def send_at_once(self) -> bool:
-        """Send it as a frame if that needs no wait; return whether it was sent."""
+        """Send the request as a frame if that needs no wait, and return whether it was sent."""
         if len(self._body) <= INLINE_BYTES_MAX:
             with suppress(TimeoutError):
                 self._send_frame(INLINE_SECONDS)
         return self._stream is not None
 
     def is_answered_by(self, ends_at: float) -> bool:
+        """Wait for the frame's answer until `ends_at` (monotonic); return whether it came."""
         with suppress(TimeoutError):
             # Rounded, because each other timeout costs a system call.
             self._receive_frame(max(0.001, round(ends_at - clock.monotonic(), 2)))
         return self._response is not None
 
     def answer(self) -> Answer:
+        """Complete the request, and return the decoded answer."""
         return _decode(self._name, self._endpoint, self.finish().body)
 
     def finish(self) -> transport.PeerResponse:
+        """Complete the request, record its outcome in `recent_failures`; return the response."""
         try:
             response = self._send_until_answered()
         except PeerUnreachable as error:
@@ -314,7 +335,7 @@ class _Exchange(Generic[Answer]):
         return response
 
     def _send_until_answered(self) -> transport.PeerResponse:
-        """Return the response; replace each lost connection while the timeout has not passed."""
+        """Return the response. After a lost connection, send again while the timeout allows."""
         left_seconds = self._timeout
         deadline = clock.monotonic() + left_seconds
         while True:
@@ -332,6 +353,7 @@ class _Exchange(Generic[Answer]):
                     raise
 
     def _finish_frame(self) -> transport.PeerResponse | None:
+        """Send the frame if not yet done, and return its response; None if HTTP must be used."""
         try:
             self._send_frame(self._timeout)
             self._receive_frame(self._timeout)
@@ -345,11 +367,13 @@ class _Exchange(Generic[Answer]):
         return self._response and self._client.raise_if_refused(self._response)
 
     def _send_frame(self, seconds: float) -> None:
+        """Try to send the request as a frame. Only the first call has an effect."""
         if self._tries_frame:
             self._tries_frame = False
             self._stream = member_streams.send(self._client, self._target, self._body, seconds)
 
     def _receive_frame(self, seconds: float) -> None:
+        """Wait for the response to a sent frame. If the stream breaks, there is no response."""
         if self._stream is None:
             return
         try:
@@ -363,6 +387,7 @@ class _Exchange(Generic[Answer]):
 
 
 def _decode(name: str, endpoint: Endpoint[Any, Answer], body: bytes) -> Answer:
+    """Parse the body of a peer's response. Raises `BrokenAnswer` if it has another format."""
     try:
         return endpoint.answer.decode(body)
     except PARSE_ERRORS as error:

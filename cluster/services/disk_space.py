@@ -1,6 +1,10 @@
-"""Free space of each node's disks, and how much of it bodies may use, sent by gossip.
+"""Measures this node's disk space, sends it to the other nodes, and stores what they report.
 
-A node that stores objects at an S3 endpoint reports none. Small changes are not stored.
+Two figures travel by gossip, as sections of the status report. The space is the free and the total
+bytes of a node's disks; a node that stores objects at an S3 endpoint reports none. The room is the
+number of bytes of bodies (objects' data) that the node still accepts, and 0 means that it is full.
+Both are stored in the node's row of the membership table. Small changes are not stored, so that
+they cause no commits.
 """
 
 import shutil
@@ -20,25 +24,25 @@ from rs3gw.common.slots import Slot
 ByteCount = Annotated[int, msgspec.Meta(ge=0, le=2**62)]
 # Free and total bytes; None for a node without a data disk.
 Space = tuple[ByteCount, ByteCount] | None
-# The room of a nearly full node is stored when it has changed by this part of it,
+# The room of a nearly full node is stored when it has changed by this fraction of itself.
 ROOM_CHANGE_FRACTION_MIN = 0.05
-# and by more than the commit that stores it can use up.
+# A change must also exceed this many bytes, which is more than the commit that stores it uses up.
 ROOM_CHANGE_BYTES_MIN = 128 * 2**10
 
 
-# The free and total bytes of the node's disks; None if its bodies are in the data directory.
+# Returns the free and total bytes of the node's disks; None if bodies are in the data directory.
 space_of_disks: Slot[[], tuple[int, int] | None] = Slot()
-# The bytes of bodies that the node still takes.
+# Returns the room of this node.
 own_room_bytes: Slot[[], int] = Slot()
 
 
 def measure() -> tuple[int, int]:
-    """Return the free and total bytes for large objects."""
+    """Return the free and the total bytes of the storage in which this node keeps large objects."""
     return space_of_disks() or measure_data_directory()
 
 
 def measure_data_directory() -> tuple[int, int]:
-    """Return free and total bytes; like `df`, leave out what is reserved for others."""
+    """Return the free and total bytes of the data directory, without reserved blocks, like `df`."""
     usage = shutil.disk_usage(settings.RS3GW_DATA_DIR)
     return usage.free, usage.used + usage.free
 
@@ -57,6 +61,7 @@ def _own_space() -> Space:
 
 
 def _store_space(node_id: str, space: Space) -> None:
+    """Store a node's free and total bytes in its row, if they have changed noticeably."""
     row = selectors.snapshot().rows.get(node_id)
     if row is None:
         return
@@ -75,7 +80,7 @@ def _store_space(node_id: str, space: Space) -> None:
 
 
 def store_own_space() -> None:
-    """Store this node's figures; all peers hear at once that it is full, or has room again."""
+    """Store this node's space and room. If it has become full or has room again, tell all peers."""
     node_id = identity.load().node_id
     _store_space(node_id, _own_space())
     room_bytes = own_room_bytes()
@@ -86,6 +91,7 @@ def store_own_space() -> None:
 
 
 def _store_room(node_id: str, room_bytes: int) -> None:
+    """Store a node's room in its row, if it has changed noticeably."""
     row = selectors.snapshot().rows.get(node_id)
     if row is not None and _has_room_changed(row, room_bytes):
         Node.objects.filter(pk=row.pk).update(room_bytes=room_bytes)
@@ -93,6 +99,7 @@ def _store_room(node_id: str, room_bytes: int) -> None:
 
 
 def _has_room_changed(row: Node, room_bytes: int) -> bool:
+    """Return whether a node's room differs enough from the stored value to be stored again."""
     if not row.room_bytes or not room_bytes:
         return row.room_bytes != room_bytes
     step_bytes = min(

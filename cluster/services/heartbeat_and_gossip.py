@@ -1,8 +1,13 @@
-"""The worker's two ticks: heartbeats to all peers, and gossip with a few.
+"""Runs the worker's two periodic membership steps: heartbeats to all peers, and gossip with a few.
+
+A peer is another node of the region, and a tick is one run of a step. Heartbeats feed the failure
+detector. Gossip spreads the membership table, and the sections of this node's status report
+(`cluster.reports`). The electorate is the set of nodes among which majorities are counted; while
+nodes join or leave, both the former and the current set count.
 
 A tick reads the table only after a commit, and writes only changes. While nothing changes, a peer
 gets gossip only every `SECTION_RESEND_SECONDS`, and while only objects change, every
-`PROGRESS_TICKS`. `now` is in monotonic seconds.
+`PROGRESS_TICKS`. The argument `now` is in seconds of the monotonic clock.
 """
 
 import json
@@ -49,13 +54,17 @@ from rs3gw.common import commit_detection, node_confirmation
 from rs3gw.common.commit_detection import Marks
 
 logger = logging.getLogger(__name__)
+# The longest waits, in seconds, for the answers to heartbeats and to gossip.
 HEARTBEAT_WAIT_SECONDS_MAX = 2.0
 GOSSIP_WAIT_SECONDS_MAX = 1.0
+# After how many seconds an unchanged section is sent to a peer again.
 SECTION_RESEND_SECONDS = 10.0
+# While only objects change, a peer gets gossip after this many ticks.
 PROGRESS_TICKS = 10
 
 
 def heartbeat_tick(now: float) -> None:
+    """Send a heartbeat to every peer, and update liveness and membership from the answers."""
     if not conf.is_enabled():
         return
     memory, before = worker_memory(), selectors.read_fresh_snapshot()
@@ -104,7 +113,7 @@ def _probe_silent_peers(memory: WorkerMemory, peers: list[NodeInfo], now: float)
 def _handle_heartbeat_response(
     memory: WorkerMemory, peer: NodeInfo, answer: HeartbeatAnswer, before: Snapshot, now: float
 ) -> bool:
-    """Handle the response to a heartbeat; return whether both nodes know each other's state."""
+    """Record a peer's answer to a heartbeat; return False if the two nodes need to gossip."""
     if answer["node_id"] != peer.node_id:
         logger.warning("%s answers as %s, not as %s", peer.address, answer["node_id"], peer.node_id)
         return False
@@ -115,7 +124,7 @@ def _handle_heartbeat_response(
 
 
 def _record_answer(memory: WorkerMemory, node_id: str, now: float) -> None:
-    """Tell the failure detector, and all that avoid a silent member, that it has answered."""
+    """Tell the failure detector, and code that avoids silent peers, that a peer has answered."""
     memory.observe(node_id, now)
     try:
         hooks.member_answered(node_id)
@@ -189,7 +198,7 @@ def gossip_tick(now: float, rng: random.Random) -> None:
 
 
 def _peers_of_tick(snapshot: Snapshot, rng: random.Random) -> list[str]:
-    """Return the addresses of a few random peers, and of all that work if a section needs that."""
+    """Return the addresses to gossip with: a few random peers, or all if a section requires it."""
     addresses = list(choose_peers(snapshot.peers, other_seeds(snapshot), rng))
     if reports.is_any_for_all(hooks.member_sections()):
         addresses += [peer.address for peer in snapshot.peers if peer.is_routable]
@@ -223,6 +232,7 @@ def _gossip_if_needed(
 def _gossip_with(
     memory: WorkerMemory, addresses: Iterable[str], now: float
 ) -> Mapping[str, GossipReply]:
+    """Send each address the table's digest and the due sections; merge and return the replies."""
     snapshot = selectors.snapshot()
     sections = reports.produce_all(hooks.member_sections())
     texts = {name: json.dumps(value, sort_keys=True) for name, value in sections.items()}
@@ -246,7 +256,7 @@ def _gossip_with(
 def _due_sections(
     memory: WorkerMemory, address: str, texts: Mapping[str, str], now: float
 ) -> list[str]:
-    """Return the sections that changed, or that a peer has not received in the last seconds."""
+    """Return the names of the sections that have changed or are due to be repeated for a peer."""
     due = []
     for name, text in texts.items():
         sent_text, sent_at = memory.sections_sent.get((address, name), ("", 0.0))
@@ -256,6 +266,7 @@ def _due_sections(
 
 
 def _merge_reply(memory: WorkerMemory, address: str, reply: GossipReply, now: float) -> None:
+    """Merge the membership records in a peer's reply, and record that the peer has answered."""
     is_known = any(node.address == address for node in selectors.members())
     if not is_known and address in conf.cluster_config().other_seeds():
         member_table.record_seed_contact(address, reply.node_id)
@@ -284,5 +295,6 @@ def _send_missing_records(replies: Mapping[str, GossipReply]) -> None:
 
 
 def _gossip_wait_seconds() -> float:
+    """Return the timeout of a gossip request: the interval of gossip, within fixed bounds."""
     interval = conf.cluster_config().gossip_interval.total_seconds()
     return max(0.5, min(GOSSIP_WAIT_SECONDS_MAX, interval))

@@ -1,7 +1,10 @@
-"""Connections between nodes: each node's view of its peers.
+"""Records which nodes of the region can reach which, to diagnose partial network failures.
 
-A node stores its own view when it changes, and sends it by gossip. In a large region only problems
-are sent. Round trips, and the views of the other nodes, stay in memory.
+A view is what one node, the observer, knows about one other node, its peer: whether the peer counts
+as alive, whether the last heartbeat to it was answered, and the round-trip time. A node stores its
+own views in `PeerView` rows when they change, and sends them to the others by gossip. In a large
+region only the views with problems are sent. Round-trip times, and the views of the other nodes,
+stay in memory, so that an idle node writes nothing.
 """
 
 from collections.abc import Mapping, Sequence
@@ -19,11 +22,14 @@ from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.json_codec import Amount
 from rs3gw.common.prepared_query import prepared
 
+# The most views in one report. A node with more peers reports only those with a problem.
 VIEWS_SENT_MAX = 50
+# For how many seconds a peer must have been silent before `unreachable_peers` lists it.
 UNREACHABLE_AFTER_SECONDS = 45.0
-# Up to the year 2248, which a `datetime` can hold.
+# A Unix time in milliseconds. The bound is the year 2248, which a `datetime` can still hold.
 _Milliseconds = Annotated[int, msgspec.Meta(ge=0, lt=2**43)]
-# By peer: its liveness, whether the observer reaches it, the round trip, and since when in ms.
+# A node's views as gossip carries them, by the peer's ID: the peer's liveness, whether the observer
+# reaches it, the round-trip time in milliseconds, and since when this state has lasted.
 Views = dict[str, tuple[Liveness, bool, Amount, _Milliseconds]]
 _own_view = cached_while_quiet(
     prepared(
@@ -35,9 +41,10 @@ _own_view = cached_while_quiet(
 def store_local_reachability(
     peers: Sequence[NodeInfo], round_trips_seconds: Mapping[str, float]
 ) -> None:
-    """Store how this node sees its peers after a round of heartbeats.
+    """Store this node's views of its peers after a round of heartbeats.
 
-    `round_trips_seconds` has the peers that responded, by address.
+    Args:
+        round_trips_seconds: The round-trip time of each peer that has responded, by its address.
     """
     own_id, now = identity.load().node_id, clock.utcnow()
     stored = {row.node_id: row for row in _own_view() if row.observer == own_id}
@@ -73,6 +80,7 @@ def unreachable_peers() -> list[str]:
 
 
 def _views_to_send() -> Views:
+    """Return this node's views in the form in which gossip carries them."""
     rows = [selectors.ROUND_TRIPS.current(row, asks_others=False) for row in _own_view()]
     if len(rows) > VIEWS_SENT_MAX:
         rows = [row for row in rows if not row.reaches or row.liveness != Liveness.ALIVE]
@@ -86,7 +94,7 @@ SECTION: Section[Views] = Section("views", Views, for_members=_views_to_send, is
 
 
 def _reported_views(observer: str) -> list[PeerView]:
-    """Return how another node sees its peers, as rows that are not saved; none if unknown."""
+    """Return the views that another node has reported, as unsaved rows; [] without a report."""
     last = SECTION.received(observer)
     return [
         PeerView(
@@ -113,6 +121,7 @@ def one_way_links(rows: Sequence[PeerView]) -> list[tuple[str, str]]:
 
 
 def reachability_matrix() -> tuple[list[str], list[PeerView]]:
+    """Return the names of all nodes, and all known views among them, sorted by observer."""
     names = [node.node_id for node in selectors.members()]
     reported = (row for node in selectors.peers() for row in _reported_views(node.node_id))
     rows = (row for row in (*selectors.peer_views(), *reported) if row.node_id in names)
@@ -120,6 +129,6 @@ def reachability_matrix() -> tuple[list[str], list[PeerView]]:
 
 
 def delete_departed_views() -> None:
-    """Delete all stored views but those that this node has of the current members."""
+    """Delete all stored views except this node's own views of the current members."""
     names = [node.node_id for node in selectors.members()]
     PeerView.objects.exclude(observer=identity.load().node_id, node_id__in=names).delete()

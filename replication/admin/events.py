@@ -1,4 +1,10 @@
-"""The page "Events": the failed deliveries of every node, grouped by cause."""
+"""Serves the admin page "Events", which shows the changes that replication fails to deliver.
+
+A `Delivery` row records a change that did not arrive at its destination. It is either retried
+automatically, or parked until an operator retries or skips it. Every node has its own rows. The
+main view collects the failures of all nodes and groups them by cause. Its links lead to the list of
+one node's changes for one cause, and its buttons are relayed to the node that owns the rows.
+"""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -32,8 +38,9 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.pages import page, respond
 from rs3gw.common.web.results import passed_over, show_result
 
+# The most failed changes that the list of one group shows.
 PAGE_ROWS = 50
-# Changes with the same values failed for the same reason.
+# The fields that identify a group of failures. `kind` is the kind of the destination.
 GROUP_FIELDS = ("cause", "kind", "destination", "state")
 # Label and target of the link to the page where an operator can fix a cause.
 PAGES: Mapping[str, tuple[str, str]] = {
@@ -46,7 +53,7 @@ PAGES: Mapping[str, tuple[str, str]] = {
 
 
 class GroupForm(forms.Form):
-    """Changes that failed for one reason, or one of them."""
+    """Selects a group of failed changes, or one of them by `delivery`; `reason` explains a skip."""
 
     cause = forms.CharField(max_length=24, required=False)
     kind = forms.CharField(max_length=6, required=False)
@@ -69,6 +76,7 @@ def events_page(request: HttpRequest) -> HttpResponse:
 
 @with_node_values(list[Failure], lambda request: failures.failures())
 def _failures_page(request: HttpRequest, nodes: NodeValues[list[Failure]]) -> HttpResponse:
+    """Render the groups of failures of all nodes, those that need an operator first."""
     found = [(node_id, failure) for node_id, own in nodes.known.items() for failure in own]
     found.sort(key=lambda one: not one[1].needs_person)
     node_counts = Counter(_group_query(failure) for _, failure in found)
@@ -87,6 +95,7 @@ def _failures_page(request: HttpRequest, nodes: NodeValues[list[Failure]]) -> Ht
 
 
 def _group_query(failure: Failure) -> str:
+    """Return the query string that selects a failure's group."""
     return urlencode({name: getattr(failure, name) for name in GROUP_FIELDS})
 
 
@@ -99,6 +108,7 @@ def _fix_link(failure: Failure) -> dict[str, str]:
 
 
 def _failed_changes_page(request: HttpRequest) -> HttpResponse:
+    """Render the list of this node's failed changes in one group, or of one such change."""
     form = GroupForm(request.GET)
     asked = form.cleaned_data if form.is_valid() else {}
     if asked.get("delivery"):
@@ -152,6 +162,7 @@ def retry_or_skip_failures(request: HttpRequest) -> HttpResponse:
 
 
 def _retry_or_skip(request: HttpRequest, data: dict[str, Any]) -> None:
+    """Retry or skip the selected changes, depending on the pressed button, and show the result."""
     delivery, reason = data.pop("delivery"), data.pop("reason")
     if "retry" in request.POST:
         if delivery:

@@ -1,9 +1,15 @@
-"""Keeps the rows of buckets as `replication.log.core.bucket_names` decides.
+"""Applies the creations and deletions of buckets, so that all nodes end with the same bucket rows.
 
-A row is one generation of a bucket name, from its creation to its deletion. The generations of one
-name and owner are one bucket; its home row has the objects, and the other rows are aliases of it.
-Whenever the facts about a name change, `recompute_bucket_rows` runs, so every node ends
-with the same buckets. `create_seq` is 0 while only the delete of a generation has arrived.
+Nodes create and delete buckets concurrently, and learn of each other's changes in any order. So a
+`Bucket` row stands for one generation of a name, from one creation to its deletion, and is
+identified by its incarnation, a UUID. The generations with the same name and owner form one bucket,
+or family. Its home (or primary) row has the objects, and the other rows are aliases of it. If two
+owners have created the same name, one bucket loses the name and is renamed.
+
+A deletion carries a causal context, `seen`: a vector clock of the changes that the deleting node
+knew. Only those changes are deleted with the bucket. Whenever the facts about a name change,
+`recompute_bucket_rows` derives the rows anew, by the rules in `replication.log.core.bucket_names`.
+A row's `create_seq` is 0 while only the deletion of its generation has arrived.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -56,7 +62,9 @@ _IS_NAME_USED = (
     "UNION ALL SELECT 1 FROM replication_register WHERE scope = %s"
 )
 _LOCK_NAME = "SELECT pg_advisory_xact_lock(hashtext('bucket'), hashtext(%s))"
+# The creation stamp of a generation whose creation has not arrived yet.
 _UNKNOWN = Stamp(0, 0, 0)
+# The bits of a writer's ID that number the shard of the log. The other bits identify the node.
 SHARD_MASK = 0xFF
 _SERVED = frozenset({FamilyState.LIVE, FamilyState.DELETE_CONFLICT})
 # In these states, an object that comes or goes may change whether the bucket is served.
@@ -67,13 +75,13 @@ _STATES_DEPENDING_ON_OBJECTS = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class ResolvedBucket:
-    """The bucket that stores an incarnation's objects; changes in `seen` were deleted with it."""
+    """The row that stores an incarnation's objects, and the changes deleted with the bucket."""
 
     bucket: Bucket
     seen: VectorClock
 
     def is_covered_by_delete(self, event: ReplicationEvent) -> bool:
-        """Return whether the causal context of a bucket delete covers this event."""
+        """Return whether an event was known to a deletion of the bucket, and so is deleted too."""
         return self.seen.covers(event.actor, event.seq)
 
     def depends_on_objects(self) -> bool:
@@ -87,7 +95,7 @@ class ResolvedBucket:
 
 
 def apply_create(*, name: str, incarnation: str, owner: str, region: str, stamp: Stamp) -> Bucket:
-    """Apply the creation of a bucket on any node; return its home row."""
+    """Apply the creation of a bucket, made on this or another node, and return its home row."""
     row = _find_generation_or_lock_name(name, incarnation)
     if row is None and stamp.seq and name != INTERNAL_BUCKET and _is_unused_name(name, incarnation):
         return _insert_first_generation(name, incarnation, owner, region, stamp)
@@ -105,9 +113,10 @@ def apply_create(*, name: str, incarnation: str, owner: str, region: str, stamp:
 
 
 def _find_generation_or_lock_name(name: str, incarnation: str) -> Bucket | None:
-    """Return an incarnation's row; if there is none, only this transaction may insert it.
+    """Return an incarnation's row. If there is none, lock the name and return None.
 
-    Each batch with a change of a new bucket creates it, and PostgreSQL runs batches side by side.
+    The lock lets only this transaction insert the row. It is needed because every batch with a
+    change in a new bucket creates the bucket, and PostgreSQL runs batches side by side.
     """
     row = storage_selectors.find_exact_incarnation(incarnation)
     if row is None and connection.vendor == "postgresql":
@@ -117,7 +126,11 @@ def _find_generation_or_lock_name(name: str, incarnation: str) -> Bucket | None:
 
 
 def _lock_name(name: str) -> None:
-    """Keep others from computing the rows of a name, which changes in any shard may do."""
+    """Lock a bucket name until the transaction ends. SQLite needs no lock, having one writer.
+
+    The locks of the log's shards are not enough, because a change in any shard may recompute a
+    name.
+    """
     if connection.vendor == "postgresql":
         fetch_one(_LOCK_NAME, (name,))
 
@@ -131,6 +144,7 @@ def _is_unused_name(name: str, incarnation: str) -> bool:
 def _insert_first_generation(
     name: str, incarnation: str, owner: str, region: str, stamp: Stamp
 ) -> Bucket:
+    """Insert the row of a bucket whose name was never used, so that nothing is recomputed."""
     bucket = bucket_rows.insert_bucket(
         name=name, incarnation=UUID(incarnation), owner=owner, region=region, stamp=stamp
     )
@@ -159,9 +173,12 @@ def mark_deleted(bucket: Bucket, *, stamp: Stamp, seen: VectorClock) -> list[str
 
 
 def delete_context(history: VectorClock, fetched: Mapping[int, int]) -> VectorClock | None:
-    """Return the context for deleting a bucket with this history; None if changes are missing.
+    """Return the causal context with which to delete a bucket; None if changes are still missing.
 
-    `fetched` has the numbers up to which this bucket's changes were fetched ahead of their lanes.
+    Args:
+        history: The changes that the bucket's rows here have seen.
+        fetched: For each writer, the number up to which this bucket's changes were fetched
+            directly, ahead of normal replication.
     """
     frontiers = selectors.frontiers()
     members = {node.actor for node in cluster_selectors.members()}
@@ -188,7 +205,7 @@ def apply_delete(event: ReplicationEvent, incarnations: Sequence[str], seen: Vec
 
 
 def apply_delete_from_snapshot(incarnation: str, hlc: int, seen: VectorClock) -> None:
-    """Copy a bucket's deletion from a member."""
+    """Apply a bucket's deletion that was copied from another node's state, without an event."""
     bucket = Bucket.objects.get(incarnation=incarnation)
     _record_delete(bucket, hlc, seen)
     recompute_bucket_rows(base_name(bucket))
@@ -224,7 +241,7 @@ def find_known_bucket(incarnation: str) -> ResolvedBucket | None:
 
 
 def earlier_delete_context(incarnation: str) -> VectorClock:
-    """Return this region's part of the delete contexts of earlier buckets of the same name."""
+    """Return this region's changes that were deleted with earlier buckets of the same name."""
     # Each batch to another region asks, and few names had an earlier bucket.
     if fetch_one(_HAS_EARLIER, (UUID(incarnation).hex,)) is None:
         return VectorClock()
@@ -240,6 +257,7 @@ def earlier_delete_context(incarnation: str) -> VectorClock:
 
 
 def _merged_delete_context(rows: Iterable[Bucket]) -> VectorClock:
+    """Return the union of the changes that the deletions of these generations have seen."""
     seen = VectorClock()
     for generation in rows:
         seen = seen.merge(VectorClock.from_json(generation.delete_context))
@@ -247,7 +265,11 @@ def _merged_delete_context(rows: Iterable[Bucket]) -> VectorClock:
 
 
 class BucketResolver:
-    """The buckets of a batch, each looked up once; missing ones are created from `records`."""
+    """Finds the bucket for each event of a batch, with a cache.
+
+    A bucket that is unknown here is created from `records`, the descriptions that came with the
+    batch.
+    """
 
     def __init__(self, records: Mapping[str, Mapping[str, object]]) -> None:
         self._records = records
@@ -303,6 +325,7 @@ def other_incarnations(incarnation: str) -> list[str]:
 
 
 def is_deleted(incarnation: str) -> bool:
+    """Return whether an incarnation was deleted and is no longer served."""
     generation = storage_selectors.find_exact_incarnation(incarnation)
     return bool(generation and generation.delete_hlc and generation.state == BucketState.DELETED)
 
@@ -364,12 +387,16 @@ def _merge_into_primary_row(family: BucketFamily, rows: Mapping[str, Bucket]) ->
 
 
 def _purge_leftover_objects(deleted: Bucket, seen: VectorClock) -> None:
-    """A bucket's delete may overtake those of its objects, and its row may stay for ever."""
+    """Remove the versions covered by `seen` from a bucket row that is no longer served.
+
+    A bucket's deletion may overtake the deletes of its objects, and its row may stay for ever.
+    """
     if bucket_rows.live_versions(deleted).exists():
         bucket_rows.purge_versions(deleted, seen)
 
 
 def _save_family_rows(family: BucketFamily, rows: Mapping[str, Bucket], name: str) -> None:
+    """Store the name, state and settings of a bucket's home row, and make the others aliases."""
     home = rows[family.home]
     for incarnation in family.incarnations:
         if incarnation != family.home:
@@ -418,6 +445,7 @@ def _columns_from_settings(counted: Iterable[Bucket]) -> dict[str, str]:
 
 
 def _generation_from_row(row: Bucket, name: str) -> BucketGeneration:
+    """Convert a row into the plain value on which `bucket_names` decides."""
     stamp = Stamp(row.create_actor, row.create_seq, row.create_hlc)
     return BucketGeneration(
         incarnation=str(row.incarnation),
@@ -433,6 +461,7 @@ def _generation_from_row(row: Bucket, name: str) -> BucketGeneration:
 def _insert_generation(
     name: str, incarnation: str, owner: str, region: str, stamp: Stamp
 ) -> Bucket:
+    """Insert a generation as deleted. `recompute_bucket_rows` then gives it its real state."""
     return bucket_rows.insert_bucket(
         name=_base_name(name, incarnation),
         incarnation=UUID(incarnation),
@@ -453,6 +482,7 @@ def _end_uploads(generation: Bucket, delete_hlc: int) -> None:
 
 
 def _record_delete(bucket: Bucket, hlc: int, seen: VectorClock) -> None:
+    """Merge a deletion's time and causal context into a generation's row."""
     if hlc > (bucket.delete_hlc or 0):
         _end_uploads(bucket, hlc)
     context = VectorClock.from_json(bucket.delete_context).merge(seen)
@@ -466,6 +496,7 @@ def _load_primary_row(incarnation: str) -> Bucket:
 
 
 def primary_row(bucket: Bucket) -> Bucket:
+    """Return the home row of a generation, which is the row that has the bucket's objects."""
     return bucket.alias_of or bucket
 
 
@@ -475,5 +506,6 @@ def base_name(bucket: Bucket) -> str:
 
 
 def _base_name(name: str, incarnation: str) -> str:
+    """Return a bucket's name without the suffix that it got when it lost a name conflict."""
     base, mark, _ = name.rpartition(conflict_name("", ""))
     return base if mark and name == conflict_name(base, incarnation) else name

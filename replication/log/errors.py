@@ -1,4 +1,9 @@
-"""Errors of replication."""
+"""Defines the errors that writes, reads and replication can raise.
+
+Each class has the error `code` that an S3 or REST client gets, and says whether a retry can help. A
+bucket's write mode says how many nodes of the region must confirm a write. A standby is the region
+of a mirror that only answers reads, while the main region takes the writes.
+"""
 
 from cluster.errors import PeerRefused
 from replication.core.failure_causes import Cause
@@ -7,7 +12,10 @@ from rs3gw.common.errors import Rs3gwError
 
 
 class WriteRefused(Rs3gwError):
-    """`reason` says why, without what a client should do."""
+    """A write was refused before anything was stored.
+
+    `reason` says why, without the advice on what the client should do.
+    """
 
     code = "SlowDown"
     retryable = True
@@ -22,13 +30,16 @@ class WriteRefused(Rs3gwError):
 
 
 class SenderEvicted(Rs3gwError):
-    """A batch comes from a member that was evicted, so its events could undo deletes."""
+    """A batch comes from a node that was evicted for lagging, so its events could undo deletes."""
 
     default_message = "The sender of these changes was evicted: it must join again."
 
 
 class WritesHeld(WriteRefused):
-    """Clients retry this error, and reach the main region once their address points there."""
+    """This region refuses writes to a bucket, because another region is the bucket's main region.
+
+    Clients retry after this error, and reach the main region once their address points there.
+    """
 
     code = "ServiceUnavailable"
 
@@ -55,6 +66,8 @@ class CreationRefused(WritesHeld):
 
 
 class ReadRefused(Rs3gwError):
+    """A read cannot be answered with the consistency that the bucket requires."""
+
     code = "SlowDown"
     retryable = True
     default_message = (
@@ -63,6 +76,8 @@ class ReadRefused(Rs3gwError):
 
 
 class KeyClaimed(Rs3gwError):
+    """Another conditional write holds the lock on the key."""
+
     code = "ConditionalRequestConflict"
     retryable = True
     default_message = (
@@ -71,6 +86,8 @@ class KeyClaimed(Rs3gwError):
 
 
 class BucketStillFilling(Rs3gwError):
+    """A bucket cannot be deleted, because changes in it have not reached this node yet."""
+
     code = "OperationAborted"
     retryable = True
     default_message = (
@@ -80,6 +97,8 @@ class BucketStillFilling(Rs3gwError):
 
 
 class BacklogTooLong(Rs3gwError):
+    """A write was refused, because too many earlier changes have not been replicated yet."""
+
     code = "SlowDown"
     retryable = True
     default_message = (
@@ -91,7 +110,7 @@ class BacklogTooLong(Rs3gwError):
 class WriteIndeterminate(Rs3gwError):
     """The change is stored and will be delivered, but too few nodes confirmed it in time.
 
-    `acked` includes this node.
+    `acked` is the number of nodes that have confirmed it, including this node.
     """
 
     code = "SlowDown"
@@ -149,11 +168,15 @@ class ObjectsLeave(ControlError):
 
 
 class StaleEdit(ControlError):
+    """An edit was based on a state that somebody else has changed since."""
+
     code = "Conflict"
     default_message = "Someone changed this in the meantime. Check the current state and try again."
 
 
 class UploadSettling(Rs3gwError):
+    """A multipart upload cannot be used now, because another node is completing it."""
+
     code = "ServiceUnavailable"
     retryable = True
     default_message = (
@@ -162,7 +185,10 @@ class UploadSettling(Rs3gwError):
 
 
 class DestinationRefused(PeerRefused):
-    """A destination refused a request or must not be contacted; its breaker records `outcome`."""
+    """A destination has refused a request, or must not be contacted.
+
+    `outcome` is what the circuit breaker of the link to that destination records.
+    """
 
     code = "DestinationRefused"
 

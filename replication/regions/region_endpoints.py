@@ -1,4 +1,15 @@
-"""The endpoints with which regions pair, compare copies, fail over and report on each other."""
+"""Declares the endpoints with which regions pair, compare copies, fail over and report their state.
+
+An `Endpoint` gives the method, the path and the formats of one request on the cluster port. Both
+the caller (`cluster.rpc.call`) and the view use the same declaration. `scopes` says who may call:
+by default the nodes of this region (members), with `pair` a paired region, and with `invite` a
+region that has a pairing token. The `#:` comment above an endpoint is copied into the table of
+requests in `docs/internals/wire-protocol.md`, which its links refer to.
+
+A mirror is an agreement that one region keeps a copy of everything in another, and a fail-over
+changes which of the two takes the writes. An incarnation is the UUID of a bucket, and a dot is the
+writer and the sequence number of a change.
+"""
 
 from typing import Annotated, Any, NotRequired, TypedDict
 
@@ -23,6 +34,8 @@ NodeCount = Annotated[int, msgspec.Meta(ge=0, le=10_000)]
 
 
 class Addresses(TypedDict):
+    """The addresses at which the nodes of a region can be reached."""
+
     endpoints: list[str]
 
 
@@ -36,6 +49,8 @@ class LastMirror(TypedDict):
 
 
 class PairRequest(Addresses):
+    """The request of a region that wants to pair, with its name and the settings that it shares."""
+
     region: str
     last_mirror: NotRequired[LastMirror]
     uses_tls: NotRequired[bool]
@@ -44,6 +59,8 @@ class PairRequest(Addresses):
 
 
 class SealedKey(TypedDict):
+    """A pairing key, encrypted with a secret that both regions have."""
+
     key: str
 
 
@@ -95,6 +112,8 @@ SHARES = Endpoint(
 
 
 class PermissionAnswer(TypedDict):
+    """Why a bucket's changes would be refused ("" if not), and whether the bucket is a copy."""
+
     refusal: str
     is_copy: bool
 
@@ -104,7 +123,12 @@ class RuleList(TypedDict):
 
 
 class LinkList(TypedDict):
-    """`nodes` has the number of nodes that are up, and of all nodes."""
+    """A region's report on its replication links.
+
+    Attributes:
+        nodes: The number of its nodes that are up, and of all its nodes.
+        read_through: The buckets for which the receiver may read missing objects from this region.
+    """
 
     nodes: tuple[NodeCount, NodeCount]
     links: Any
@@ -215,6 +239,8 @@ TRACE = Endpoint(
 
 
 class DrillStep(TypedDict):
+    """One action in the test bucket of a drill, which is the rehearsal of a fail-over."""
+
     bucket: str
     action: str
 
@@ -252,6 +278,8 @@ class TakeOverRequest(TypedDict):
 
 
 class SumCheck(TypedDict):
+    """A request about the checksums of the index; `bodies` extends it to the objects' files."""
+
     bodies: bool
 
 
@@ -335,6 +363,8 @@ NODE_REPORTS = Endpoint(
 
 
 class Offer(TypedDict):
+    """The buckets for which the receiver may read missing objects from the sending region."""
+
     buckets: list[Any]
 
 
@@ -343,6 +373,8 @@ class ForwardedOffer(Offer):
 
 
 class EntryRequest(TypedDict):
+    """Names the object version that a region wants to read; no `version_id` means the latest."""
+
     bucket: str
     key: str
     version_id: str | None
@@ -355,6 +387,8 @@ class EntryAnswer(TypedDict):
 
 
 class PieceRequest(EntryRequest):
+    """Names a range of bytes of the version with the given dot."""
+
     dot: tuple[int, int]
     data_key: str
     start: int
@@ -427,6 +461,8 @@ class SettingSummaries(TypedDict):
 
 
 class SettingNames(TypedDict):
+    """The names of shared settings, by their scope."""
+
     names: dict[str, list[str]]
     nonce: NotRequired[str]
 

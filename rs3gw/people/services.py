@@ -1,4 +1,13 @@
-"""People, their roles, second factors and API tokens."""
+"""Creates and changes the people who log in, with their roles, second factors and API tokens.
+
+The admin, the REST API and the commands all call these functions. A person is a Django `User` with
+a `Person` row. Viewers, operators and admins are staff, who see the whole region. A member sees
+only the teams (accounts) that they belong to. A person of single sign-on has no password here.
+
+A person may exist on one node only, on all nodes of the region, or be shared with paired regions. A
+higher layer does that replication, and is reached through the slots (callbacks) below. A source is
+a login or token from which other credentials were made; ending it ends those too (`sources`).
+"""
 
 import hashlib
 import secrets
@@ -27,10 +36,12 @@ from rs3gw.people.models import ApiToken, Person
 from rs3gw.people.one_time_codes import AuthenticateForm
 
 USERNAME_PATTERN = r"^[\w.@+-]{1,150}$"
+# The number of random bytes in an API token.
 TOKEN_BYTES = 32
+# The most API tokens that one person may have.
 TOKENS_MAX = 100
-# Only people read the time of the last use, so one write a minute is enough.
-# Later uses stay in memory, so that monitoring with a token does not keep the disk awake.
+# The time of a token's last use is written to the database at most once a day. Later uses stay in
+# memory, so that monitoring with a token does not keep the disk awake.
 LAST_USED_INTERVAL_SECONDS = 86_400
 _LAST_USE = LiveColumns(ApiToken, "last_used_at", subject=["id"])
 OWN_PERSON_REFUSAL = (
@@ -40,10 +51,11 @@ OWN_PERSON_REFUSAL = (
 ENDED_PASSWORD_REFUSAL = "This password is no longer valid. Ask an admin for a new one."  # noqa: S105
 # Revokes the token with a digest on all other nodes.
 publish_revocation: Slot[[str], None] = Slot()
-# These tell all nodes of a person of single sign-on: a block, and their groups or their removal.
+# These replicate, for the sign-on ID of a person, whether the person is blocked, and the person's
+# groups at the provider (None if the person was removed).
 publish_block: Slot[[str, bool], None] = Slot()
 publish_groups: Slot[[str, Sequence[str] | None], None] = Slot()
-# These give the region's other nodes the row of such a person, and remove it by the person's ID.
+# These replicate the user of such a person to the region's other nodes, and its removal.
 publish_sign_on_person: Slot[[User], None] = Slot()
 publish_sign_on_removal: Slot[[str], None] = Slot()
 
@@ -113,11 +125,12 @@ def must_set_up_second_factor(user: User) -> bool:
 
 
 def person_for_user(user: User) -> Person:
-    """Return a user's row, or a new one that is not saved yet."""
+    """Return a user's `Person` row, or a new one that is not saved yet."""
     return getattr(user, "person", None) or Person(user_id=user.pk)
 
 
 def set_second_factor_required(user: User, *, is_needed: bool) -> None:
+    """Set whether this person must use a second factor, and record a change in the audit log."""
     if person_for_user(user).needs_second_factor != is_needed:
         fields = {"needs_second_factor": is_needed}
         audit_trail.record_change(
@@ -127,7 +140,10 @@ def set_second_factor_required(user: User, *, is_needed: bool) -> None:
 
 
 def can_be_shared(user: Any) -> bool:
-    """Return False for single sign-on, which is shared otherwise, and individual permissions."""
+    """Return whether a person can be replicated: one with a password, a role, and no sign-on.
+
+    People of single sign-on are replicated in another way, and individual permissions are not.
+    """
     return bool(user.has_usable_password() and role_of(user) and not user.socialaccount_set.all())
 
 
@@ -137,7 +153,7 @@ def is_shared_with_regions(user: Any) -> bool:
 
 
 def sole_node_of(row: object) -> str:
-    """Return this node's name if a row is a person whom the region's other nodes do not have."""
+    """Return this node's name if `row` is a user who exists only here; otherwise ""."""
     if not isinstance(row, User):
         return ""
     person = getattr(row, "person", None)
@@ -146,18 +162,22 @@ def sole_node_of(row: object) -> str:
 
 
 def is_local_to_region(user: Any) -> bool:
+    """Return whether a person is marked as this region's own, whom no other region can change."""
     return person_for_user(user).is_shared_with_regions is False
 
 
 def inherit_sharing(user: User, *, creator: Any) -> None:
-    """Share a new person if their creator is shared, who must not gain a login of the region."""
+    """Share a new person with the paired regions if their creator is shared.
+
+    Otherwise a shared admin could create a login that only this region controls.
+    """
     if is_shared_with_regions(creator):
         shared = {"is_shared_with_regions": True}
         user.person, _ = Person.objects.update_or_create(user=user, defaults=shared)
 
 
 def share_with_all_nodes(user: User) -> None:
-    """Let a person replace those of the same name on the other nodes of the region."""
+    """Replicate a person to all nodes of the region, replacing people of the same name there."""
     if not settings.RS3GW_CLUSTER_ENABLED:
         raise NotSharedError("This is a standalone node. Add a node first.")
     if not user.is_active or not can_be_shared(user):
@@ -195,7 +215,7 @@ def set_role(user: User, role: Role | None, *, member_id: str = "") -> None:
 
 
 def store_role(user: User, role: Role | None, member_id: str) -> None:
-    """Save a role in this node's rows only, and end nothing that the former role has made."""
+    """Save a role in this node's rows. Unlike `set_role`, this ends no memberships or keys."""
     if members.is_member(user) != (role == Role.MEMBER):
         fields = {"member_id": (member_id or secrets.token_hex(12)) if role == Role.MEMBER else ""}
         user.person, _ = Person.objects.update_or_create(user=user, defaults=fields)
@@ -209,13 +229,16 @@ def store_role(user: User, role: Role | None, member_id: str) -> None:
 
 
 def set_accounts(user: User, accounts: Mapping[str, TeamRole] | None = None) -> None:
-    """Give a member these accounts, or keep theirs; their keys stop if they were blocked."""
+    """Set a member's teams, or rewrite the current ones if None; do nothing for other people.
+
+    The rewrite also stops the member's keys if the member is blocked.
+    """
     if members.is_member(user):
         members.write_roles(user, members.assigned_accounts(user) if accounts is None else accounts)
 
 
 def spread_block(user: User) -> None:
-    """Carry a block, or its end, to single sign-on at other nodes and to the memberships."""
+    """Replicate that a person was blocked or unblocked, and re-enable an unblocked member."""
     if sign_on_id := person_for_user(user).sign_on_id:
         publish_block(sign_on_id, not user.is_active)
     if user.is_active and members.is_member(user):
@@ -223,6 +246,7 @@ def spread_block(user: User) -> None:
 
 
 def check_accounts(role: Role | str | None, accounts: Mapping[str, TeamRole] | None) -> None:
+    """Raise an error unless the teams are valid for the role. Only members can have teams."""
     if role == Role.MEMBER:
         members.check_accounts(accounts or ())
     elif accounts:
@@ -293,7 +317,7 @@ def revoke_token(token: ApiToken) -> None:
 
 
 def find_valid_token(text: str) -> ApiToken | None:
-    """Return a valid token, and record its use."""
+    """Return the row of the token with this text and record its use; None if it is not valid."""
     row = ApiToken.objects.select_related("user__person").filter(digest=_digest(text)).first()
     now = clock.utcnow()
     if row is None or not row.user.is_active or (row.expires_at and row.expires_at <= now):
@@ -315,7 +339,10 @@ def has_lapsed(user: User) -> bool:
 
 
 def has_ended_password(user: User) -> bool:
-    """Return whether a password outlived its end, as when another node renamed its person."""
+    """Return whether a person's password was ended elsewhere, but is still stored on this node.
+
+    That can happen when another node has renamed the person. The last admin is never locked out.
+    """
     login_id = person_for_user(user).login_id
     if not login_id or not sources.has_ended([login_id]) or is_local_to_region(user):
         return False
@@ -324,6 +351,7 @@ def has_ended_password(user: User) -> bool:
 
 
 def token_last_used_at(token: ApiToken) -> datetime | None:
+    """Return when a token was last used, including uses that are only recorded in memory."""
     return _LAST_USE.current(token).last_used_at
 
 
@@ -349,6 +377,13 @@ def change_person(  # noqa: PLR0913  (one for each field)
     needs_second_factor: bool | None = None,
     accounts: Mapping[str, TeamRole] | None = None,
 ) -> User:
+    """Change the given fields of a person, replicate the change, and return the user.
+
+    A field that is None stays as it is.
+
+    Raises:
+        LastAdminError: The change would leave no active admin.
+    """
     if role or accounts:
         check_accounts(role or role_of(user), accounts)
     if (role is not None and role != Role.ADMIN) or is_active is False:
@@ -374,6 +409,7 @@ def change_person(  # noqa: PLR0913  (one for each field)
 
 
 def remove_person(user: User) -> None:
+    """Delete a person, with their memberships and everything that was made with their login."""
     check_not_last_admin(user)
     audit_trail.record_change("person", user.get_username(), {"role": role_of(user)}, None)
     set_accounts(user, {})
@@ -389,6 +425,7 @@ def remove_person(user: User) -> None:
 
 
 def check_not_last_admin(user: User) -> None:
+    """Raise `LastAdminError` if the user is the last admin, or the region's last own admin."""
     admins = User.objects.filter(is_superuser=True, is_active=True)
     others = admins.exclude(pk=user.pk)
     if user.is_superuser and not others.exists():

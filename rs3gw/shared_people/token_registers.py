@@ -1,8 +1,13 @@
-"""Gives all nodes the same API tokens: one register for each, named by the token's hash.
+"""Replicates API tokens to all nodes of the region, and to paired regions that share people.
 
-A register names its person by origin, or by the ID of single sign-on, so it has no effect where the
-name is somebody else's. Revoking deletes the register, and no write can bring it back. Every other
-source that has ended, such as a login, is a deleted register here too.
+Each token has a register, a small replicated value, which is named by the token's hash (`digest`).
+Every node keeps its `ApiToken` rows in step with the registers. A register names the token's person
+by a unique ID (the person's `origin`, or the ID of single sign-on), and not by user name. So it has
+no effect on a node where the name belongs to somebody else.
+
+Revoking a token deletes its register, and no later write can bring the register back. A token also
+lists its sources, the login and the tokens from which it was made, and ends when any of them ends.
+The end of such a source is replicated as a deleted register here too.
 """
 
 import re
@@ -31,7 +36,9 @@ from rs3gw.people.core.roles import Role
 from rs3gw.people.models import ApiToken, EndedSource, Person
 
 Value = Mapping[str, Any]
+# The greatest length of each text in a token from another region.
 _TEXT_CHARS_MAX = {"person": 64, "username": 150, "name": 100}
+# The latest time that is accepted from another region, in Unix milliseconds.
 _YEAR_9000_MS = 221_845_392_000_000
 _unpublished_ends = prepared(EndedSource.objects.filter(is_published=False))
 _shared_people = prepared(Person.objects.filter(Q(shared_name__gt="") | Q(sign_on_id__gt="")))
@@ -43,6 +50,14 @@ _tokens_of_shared_people = prepared(
 
 
 class TokenValue(TypedDict):
+    """The value of a token's register.
+
+    Attributes:
+        person: The unique ID of the token's person.
+        expires_ms: When the token expires, in Unix milliseconds; 0 for never.
+        is_shared: Whether the token is shared with paired regions.
+    """
+
     person: str
     username: str
     name: str
@@ -54,18 +69,22 @@ class TokenValue(TypedDict):
 
 
 def has_neighbours() -> bool:
-    """Return whether the region has other nodes; for a member, one that is joining counts too."""
+    """Return whether the region has other nodes. Once this node has joined, joining nodes count."""
     return cluster.quorum_size() > 1 or bool(cluster.peers() and cluster.self_info().is_member)
 
 
 def should_replicate_tokens() -> bool:
-    """Return whether other nodes or regions need tokens and used codes."""
+    """Return whether any other node or region needs the tokens and the used one-time codes."""
     has_members = settings.RS3GW_CLUSTER_ENABLED and has_neighbours()
     return bool(has_members or pairing_keys.partners(Share.PEOPLE))
 
 
 def pending_changes() -> Iterator[Callable[[], ReplicationEvent | None]]:
-    """Yield the steps that publish this node's tokens, and create those that it lacks."""
+    """Yield a function for each difference between the local rows and the registers, to mend it.
+
+    The functions publish ended sources and this node's new tokens, revoke tokens whose source has
+    ended, and create the rows that this node lacks.
+    """
     if not should_replicate_tokens():
         return
     for ended in _unpublished_ends():
@@ -94,10 +113,12 @@ def pending_changes() -> Iterator[Callable[[], ReplicationEvent | None]]:
 
 
 def is_revoked(digest: str) -> bool:
+    """Return whether a token's register was written once and has been deleted."""
     return bool(TOKENS.last_write_hlc(digest)) and TOKENS.read(digest) is None
 
 
 def _publish(digest: str, value: TokenValue) -> ReplicationEvent | None:
+    """Write a token's register. If the token was revoked meanwhile, delete its row instead."""
     if is_revoked(digest):
         ApiToken.objects.filter(digest=digest).delete()
         return None
@@ -105,6 +126,7 @@ def _publish(digest: str, value: TokenValue) -> ReplicationEvent | None:
 
 
 def publish_revocation(digest: str) -> None:
+    """Delete a token's register, and after the commit wait briefly for the other nodes."""
     if should_replicate_tokens() or TOKENS.read(digest):
         # The audit log names the token itself; its hash would mean nothing there.
         with audit_trail.collect_changes():
@@ -113,13 +135,14 @@ def publish_revocation(digest: str) -> None:
 
 
 def apply_tokens_of_person(origin: str) -> None:
-    """Create the tokens that arrived before their person."""
+    """Create the rows of a person's tokens, whose registers may have arrived before the person."""
     for digest, value in TOKENS.read_all().items():
         if value["person"] == origin:
             _apply(digest, value)
 
 
 def _apply(digest: str, value: TokenValue | None) -> None:
+    """Create or delete this node's row of a token to match its register."""
     rows = ApiToken.objects.filter(digest=digest)
     if value is None:
         sources.end(digest)
@@ -147,7 +170,11 @@ def _apply(digest: str, value: TokenValue | None) -> None:
 
 
 def _may_own_token(person: Person | None, value: Value) -> bool:
-    """Return whether a token may act for a person; another region cannot make one for anybody."""
+    """Return whether a token may act for a person.
+
+    A shared token may act only for a shared person. Otherwise another region could make tokens for
+    this region's own people.
+    """
     if person is None or person.user_id is None:
         return False
     return _is_shared_with_regions(person) or not value["is_shared"]
@@ -158,6 +185,7 @@ def _is_shared_with_regions(person: Person) -> bool:
 
 
 def _id_of(person: Person) -> str:
+    """Return the ID by which a register names a person."""
     return person.origin if person.shared_name else person.sign_on_id
 
 
@@ -176,7 +204,11 @@ def _to_register_value(token: ApiToken) -> TokenValue:
 
 
 def validate_remote_token(digest: str, value: Any) -> registers.Value:
-    """Validate another region's token; raises `ValueError`."""
+    """Validate a token's register from another region, and return it with only the known fields.
+
+    Raises:
+        ValueError: The name or the value is malformed.
+    """
     if not re.fullmatch("[0-9a-f]{64}", digest):
         raise ValueError("the name of the token is not a hash")
     if value is None:
@@ -196,7 +228,11 @@ def validate_remote_token(digest: str, value: Any) -> registers.Value:
 
 
 def _keeps(current: TokenValue | None, other: TokenValue | None) -> bool:
-    """A revocation stays. So do the sources, which events stored by 807d75d1 leave out."""
+    """Return whether a register's current value wins over a concurrent one, even a later one.
+
+    A revocation always wins. So does a value with `sources` over one without, because the build
+    807d75d1 stored events that leave them out.
+    """
     return bool(other and (not current or ("sources" in current and "sources" not in other)))
 
 

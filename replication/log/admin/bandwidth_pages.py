@@ -1,4 +1,9 @@
-"""Bandwidth limits in the admin."""
+"""Serves the admin pages that list, add, change and delete bandwidth limits.
+
+A limit caps the bytes per second that replication sends to other regions. Limits are replicated to
+all nodes, so changes go through `bandwidth_limits` and never save the model directly. The list also
+shows the limits that are set in replication rules, and the current rates of all nodes.
+"""
 
 from typing import Any
 
@@ -28,6 +33,8 @@ from rs3gw.storage.selectors import SERVED_STATES
 
 
 class LimitForm(forms.ModelForm):  # type: ignore[type-arg]
+    """The form that adds or changes a limit."""
+
     bytes_per_second = RateField(
         label="Limit",
         required=False,
@@ -50,9 +57,11 @@ class LimitForm(forms.ModelForm):  # type: ignore[type-arg]
             self.fields["scope"].choices = choices  # type: ignore[attr-defined]
 
     def clean_bytes_per_second(self) -> int:
+        """Return the rate, or 0 (no limit) if the field was left empty."""
         return self.cleaned_data["bytes_per_second"] or 0
 
     def clean_per_node(self) -> bool:
+        """Return whether the limit is for each node. A missing field keeps the stored choice."""
         chosen = self.cleaned_data["per_node"]
         return bool(self.instance.per_node if chosen is None else chosen)
 
@@ -79,7 +88,7 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
         return respond(request, "replication/bandwidth.html", context, live=["bandwidth_limits"])
 
     def share_view(self, request: HttpRequest) -> HttpResponse:
-        """Convert a limit for each node to one that the nodes share."""
+        """Handle the button that turns a limit for each node into a limit that the nodes share."""
         scope, _, name = request.POST.get("limit", "").partition("/")
         if not request.user.has_perm(bandwidth_rows.permission_to_convert(scope)):
             raise PermissionDenied
@@ -102,6 +111,7 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
         return limit.title
 
     def warnings_about(self, row: BandwidthLimit) -> list[str]:
+        """Return warnings for a saved limit that has no effect, or that cannot be shared yet."""
         if reason := _why_no_traffic(row):
             return [reason]
         if not row.bytes_per_second and not any(
@@ -129,7 +139,10 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
 
 
 def _why_no_traffic(limit: BandwidthLimit) -> str:
-    """Return why this region sends no objects that a limit applies to; "" if it may."""
+    """Return a warning if this region sends nothing that the limit applies to; otherwise "".
+
+    That is also the case on a standby, the region of a mirror that only receives.
+    """
     rules = BucketReplicationConfig.in_effect.filter(is_enabled=True)
     if limit.scope == LimitScope.BUCKET:
         rules = rules.filter(bucket=limit.name)

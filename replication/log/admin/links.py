@@ -1,4 +1,10 @@
-"""Links in the admin: their state, and the actions that pause, probe or force them."""
+"""Serves the admin list of replication links, with actions that pause, probe or force them.
+
+A link (`PeerLink`) is this node's connection to another node or region for one kind of traffic. It
+has a circuit breaker: the breaker opens after repeated failures, which stops sending, and closes
+again when a probe succeeds. An operator can force the breaker open or closed for a time. Pausing is
+separate from that, and acts on the link's lanes, the queues of changes for its destination.
+"""
 
 from collections.abc import Iterable
 from typing import Any
@@ -19,9 +25,12 @@ from rs3gw.common import clock
 from rs3gw.common.web.admin import badge, state_badge, truncated_cell
 from rs3gw.common.web.results import show_result
 
+# The longest time for which a link can be forced, in minutes, and the most digits that are parsed.
 MINUTES_MAX = operator_actions.FORCE_SECONDS_MAX // 60
 MINUTES_DIGITS = 5
+# The colour of the badge for each state of the circuit breaker.
 TONES = {LinkState.CLOSED: "ok", LinkState.HALF_OPEN: "warn", LinkState.OPEN: "bad"}
+# Why a breaker has opened, in words. "It" is the destination.
 CAUSES = {
     Outcome.UNREACHABLE: "It cannot be reached",
     Outcome.FAILED: "It answers with errors",
@@ -84,6 +93,7 @@ class PeerLinkAdmin(AdminWithEstimates):
 
     @admin.display(description="State", ordering="state")
     def status(self, link: PeerLink) -> SafeString:
+        """Return a badge for a link's state. A forced or paused state hides that of the breaker."""
         wanted = link_breakers.breaker_from_row(link).forced(clock.now())
         if wanted is not None:
             return badge("Forced off" if wanted is BreakerState.OPEN else "Forced on", "info")
@@ -145,6 +155,7 @@ class PeerLinkAdmin(AdminWithEstimates):
         show_result(request, f"Links no longer forced: {len(queryset)}.", _why_stopped(queryset))
 
     def _force(self, request: HttpRequest, queryset: QuerySet[PeerLink], *, is_open: bool) -> None:
+        """Force the links' breakers open (off) or closed (on) for the minutes given in the form."""
         text = request.POST.get("minutes", "").strip() or "60"
         minutes = int(text) if text.isdecimal() and len(text) <= MINUTES_DIGITS else 0
         if not 0 < minutes <= MINUTES_MAX:
@@ -158,7 +169,7 @@ class PeerLinkAdmin(AdminWithEstimates):
 
 
 def _ends(links: Iterable[PeerLink]) -> list[tuple[str, str]]:
-    """Return the kind and the name of each destination, once."""
+    """Return the distinct destinations of the links, as sorted pairs of kind and name."""
     return sorted({(link.kind, link.destination) for link in links})
 
 
@@ -167,8 +178,10 @@ def _destinations(links: Iterable[PeerLink]) -> str:
 
 
 def _lanes_of(links: Iterable[PeerLink]) -> list[Lane]:
+    """Return all lanes to the destinations of the links."""
     return [lane for end in _ends(links) for lane in failures.lanes_to_destination(*end)]
 
 
 def _why_stopped(links: Iterable[PeerLink]) -> list[str]:
+    """Return a warning for each reason why sending to the links' destinations is still stopped."""
     return [reason for end in _ends(links) for reason in stopped_lanes.reasons_for(*end)]

@@ -1,4 +1,10 @@
-"""`/api/bandwidth`: current bandwidth and its limits."""
+"""Serves `/api/bandwidth`, which shows the rates of replication and sets or lifts its limits.
+
+A limit caps the bytes per second that this region sends to other regions. Its scope says what it
+covers: all such traffic (`node`), or the traffic to one region, of one bucket or of one rule. A
+lane is this node's queue of changes for one destination. The docstrings and help texts below appear
+in the OpenAPI description.
+"""
 
 from typing import Any
 
@@ -62,6 +68,7 @@ class LimitInUseSerializer(LimitSerializer):
         fields = [*LimitSerializer.Meta.fields, "current_bytes_per_second", "peak_bytes_per_second"]
 
     def to_representation(self, instance: Any) -> dict[str, Any]:
+        """Serialize a `LimitInUse`, which has the limit's row and its measured rates."""
         return {
             **LimitSerializer(instance.row).data,
             "current_bytes_per_second": round(instance.current_bytes_per_second, 1),

@@ -1,13 +1,16 @@
-"""Computes the stable frontier of a region, and which tombstones can be collected.
+"""Computes which changes all nodes of a region have, and so which old records can be removed.
 
-Each member reports how far it has applied each writer's changes, and up to where none of a writer's
-events is left in its log.
+Every change is an event, numbered by its writer (`actor`). A member is a node of the region. Each
+member reports its frontiers (the number up to which it has applied each writer's events) and up to
+which number a writer's events have left its log. A tombstone is the record of a delete, and
+siblings are the concurrent values of one version of a key.
 
-- An event that every registered member has applied, and every lane has passed, can leave the log.
-  Failed members count, evicted ones do not.
+- An event that every registered member has applied, and that has been sent to every destination,
+  can leave the log. Failed members count. Evicted members, which must catch up by other means,
+  do not.
 - A tombstone keeps older values of its key from coming back. It can go once no such value can
-  arrive: everyone has applied all that it follows, no log has any of that, and every change that a
-  member made before it knew the tombstone is here.
+  arrive: every member has applied all changes that precede it, no log has any of them, and every
+  change that a member made before it knew the tombstone is here.
 - A write that has lost to a tombstone can go earlier, because the tombstone stays and beats the
   write again if it arrives once more.
 
@@ -23,13 +26,13 @@ from rs3gw.storage.core.siblings import Dot, PickWinner, Sibling, last_write, wi
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MemberProgress:
-    """The progress that a member last reported, all of it at one moment.
+    """The progress that a member last reported. All its fields describe the same moment.
 
     Attributes:
-        writers: Its own writer ids, one for each shard of its log.
-        frontiers: The number up to which it has applied each writer's changes; all of its own.
-        settled: For its own writers and those of other regions: the number up to which none of
-            their events is in its log, so it will not send them any more.
+        writers: The member's own writer IDs, one for each shard of its log.
+        frontiers: For each writer, the number up to which the member has applied all changes.
+        settled: For its own writers and those of other regions, the number up to which no event is
+            left in its log. The member will not send those events any more.
     """
 
     writers: frozenset[int] = frozenset()
@@ -59,7 +62,8 @@ class CommonProgress:
     def is_settled(self, value: Sibling) -> bool:
         """Return whether no change that precedes a value, or is concurrent with it, can arrive.
 
-        What it follows may be by a writer whose disk is gone; nobody sends that any more.
+        Preceding changes of a writer that has no log any more are ignored, because nobody can send
+        them.
         """
         stamp = value.stamp
         if self.ahead or not self._is_stable_and_trimmed(stamp.actor, stamp.seq):
@@ -79,10 +83,11 @@ class CommonProgress:
         return dot not in logged_here
 
     def _is_stable_and_trimmed(self, actor: int, seq: int) -> bool:
+        """Return whether all members have applied an event, and no log still has it."""
         return seq <= self.stable.get(actor, 0) and seq <= self.settled.get(actor, seq)
 
     def has_reached(self, mark: Mapping[int, int]) -> bool:
-        """Return whether everyone has applied a mark, and no log has anything up to it."""
+        """Return whether all events up to each writer's number in `mark` are stable and trimmed."""
         return not self.ahead and all(
             self._is_stable_and_trimmed(actor, seq)
             for actor, seq in mark.items()
@@ -115,11 +120,13 @@ def common_progress(
 
 
 def _min_frontiers(frontiers: Sequence[Mapping[int, int]]) -> VectorClock:
+    """Return the lowest frontier of each writer that occurs in all the reports."""
     actors = set(frontiers[0]).intersection(*frontiers[1:])
     return VectorClock({actor: min(known[actor] for known in frontiers) for actor in actors})
 
 
 def _is_peer_ahead(report: MemberProgress, own: MemberProgress) -> bool:
+    """Return whether a member has made changes that this node has not applied yet."""
     return any(own.frontiers.get(a, 0) < report.frontiers.get(a, 0) for a in report.writers)
 
 
@@ -135,7 +142,7 @@ def _trimmed_frontiers(everyone: Sequence[MemberProgress]) -> dict[int, int]:
 
 
 def remote_writers(everyone: Iterable[MemberProgress]) -> frozenset[int]:
-    """Return the writers of other regions that members report."""
+    """Return the IDs of the writers of other regions that occur in the members' reports."""
     known = list(everyone)
     of_members = {actor for report in known for actor in report.writers}
     return frozenset({actor for report in known for actor in report.settled} - of_members)

@@ -1,4 +1,11 @@
-"""The report of a node about its links, for its own region and for others."""
+"""Defines the report in which a node describes its replication links, and its JSON encoding.
+
+A link is the replication from one node to another node of its region (a member) or to another
+region. Each node reports the state and the backlog of its links to the members, together with its
+use of shared bandwidth limits. A paired region gets only sums over all nodes
+(`aggregate_region_links`). Reports are sent often, so each link and each limit is encoded as a list
+of its fields in the order of their declaration. The parsers treat their input as untrusted.
+"""
 
 import math
 from collections.abc import Iterable, Mapping, Sequence
@@ -6,6 +13,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from itertools import chain
 
+# Bounds on a received report, so that a faulty sender cannot use up memory: the number of links and
+# of limits, and the characters of a destination's name and of an error message.
 LINKS_MAX = 500
 LIMITS_MAX = 500
 NAME_CHARS_MAX = 63
@@ -13,7 +22,7 @@ PROBLEM_CHARS_MAX = 200
 
 
 class LinkStatus(StrEnum):
-    """The state of a link, the worst last."""
+    """The state of a link, from best to worst: working, paused, held back, or failing."""
 
     GOES = "goes"
     PAUSED = "paused"
@@ -23,13 +32,15 @@ class LinkStatus(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReportedLink:
-    """A link as its own node reports it.
+    """The state and the backlog of one link, as the sending node reports them.
 
     Attributes:
-        kind: `member` or `region`.
-        waiting: Number of changes that have not arrived.
-        lag_seconds: Age of the oldest of them.
-        parked: Number of changes that need an operator.
+        kind: `member` or `region`, the kind of the destination.
+        way: The state of the link.
+        waiting: The number of changes that have not arrived yet.
+        lag_seconds: The age of the oldest waiting change.
+        parked: The number of changes that were refused and need an operator.
+        problem: The last error message, or "".
     """
 
     kind: str
@@ -48,13 +59,14 @@ class ReportedLink:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReportedLimit:
-    """A node's use of a bandwidth limit. Only its own region gets this.
+    """A node's use of one bandwidth limit. Only the nodes of its own region get this.
 
     Attributes:
-        rate_bytes_per_second: What the node sends under the limit.
+        rate_bytes_per_second: The rate at which the node sends under the limit.
         peak_bytes_per_second: The region's highest rate that the node knows of.
-        used: With `need`, its `limit_lending.Demand`, in fractions of the limit.
-        loans: The fractions of the limit that it lends, by the node that may use them.
+        used: The fraction of the limit that the node has used lately.
+        need: The fraction of the limit that the node asks for.
+        loans: The fractions of the limit that the node lends, by the ID of the borrowing node.
     """
 
     rate_bytes_per_second: float = 0.0
@@ -69,11 +81,12 @@ class ReportedLimit:
 
 @dataclass(frozen=True, slots=True)
 class NodeLinks:
-    """What a node reports to the other members about its links.
+    """The whole report of a node to the other members.
 
     Attributes:
-        limits: The bandwidth limits that it uses or lends now, by `scope/name`.
-        renewed_ms: When it measured those. Loans expire, so gossip must repeat even equal ones.
+        limits: The bandwidth limits that the node uses or lends now, by `scope/name`.
+        renewed_ms: When the limits were measured, in Unix milliseconds. Loans expire, and this
+            time makes the report change, so that gossip repeats it even if the loans are the same.
     """
 
     links: Sequence[ReportedLink] = ()
@@ -102,12 +115,14 @@ def node_links_from_json(value: object) -> NodeLinks:
 
 
 def _limits_from_json(value: object) -> dict[str, ReportedLimit]:
+    """Parse the reported limits by name. Raises `ValueError` for malformed input."""
     if not isinstance(value, dict) or len(value) > LIMITS_MAX:
         raise ValueError("expected limits by name")
     return {name: _reported_limit(fields) for name, fields in value.items()}
 
 
 def _reported_limit(fields: object) -> ReportedLimit:
+    """Parse the list of fields of one limit. Raises `ValueError` for malformed input."""
     # A later release may add fields.
     if not isinstance(fields, list) or len(fields) < 5 or not isinstance(fields[4], dict):
         raise ValueError("a limit is malformed")
@@ -122,10 +137,10 @@ def _reported_limit(fields: object) -> ReportedLimit:
 
 
 def links_from_json(value: object) -> list[ReportedLink]:
-    """Read the reports of another node.
+    """Parse a list of reported links.
 
     Raises:
-        ValueError: They have another form, or are too many.
+        ValueError: The list is malformed or too long.
     """
     if not isinstance(value, list) or len(value) > LINKS_MAX:
         raise ValueError("expected a list of links")
@@ -133,6 +148,7 @@ def links_from_json(value: object) -> list[ReportedLink]:
 
 
 def _reported_link(fields: object) -> ReportedLink:
+    """Parse the list of fields of one link. Raises `ValueError` for malformed input."""
     if not isinstance(fields, list) or len(fields) != len(ReportedLink.__dataclass_fields__):
         raise ValueError("a link is malformed")
     kind, destination, way, *numbers, problem = fields
@@ -154,6 +170,7 @@ def _reported_link(fields: object) -> ReportedLink:
 
 
 def _parse_number(value: object) -> float:
+    """Return a JSON value if it is a finite, non-negative number; else raise `ValueError`."""
     if isinstance(value, bool) or not isinstance(value, int | float):
         raise ValueError("expected a number")
     if not math.isfinite(value) or not 0 <= value < 2**63:
@@ -164,11 +181,14 @@ def _parse_number(value: object) -> float:
 def aggregate_region_links(
     nodes: Iterable[Sequence[ReportedLink]], may_know: frozenset[str]
 ) -> list[ReportedLink]:
-    """Return a region's links to others: the sums over its nodes, and the worst state.
+    """Combine the reports of a region's nodes into one link for each destination region.
+
+    Counts and rates are summed, and the worst state and lag are taken. Error messages are left out,
+    because the result goes to another region.
 
     Args:
-        nodes: The reports of its nodes.
-        may_know: The regions that the asking region may know about. It never gets error messages.
+        nodes: The links that each node has reported.
+        may_know: The destination regions that the asking region may know about.
     """
     by_region: dict[str, list[ReportedLink]] = {}
     for link in chain.from_iterable(nodes):

@@ -1,8 +1,21 @@
-"""Applies the events that other nodes send, each of them once.
+"""Applies the batches of replicated events that other nodes send, each event at most once.
+
+An event is the record of one change: a write, a delete or a new setting. Its identity, called a
+dot, is the number of its writer (`actor`) and that writer's sequence number (`seq`). A batch comes
+either from a member, which is another node of this region, or from a paired region. Events of other
+regions are not trusted, and pass a `Gate` first, which may refuse or rewrite them.
 
 Events and the record that they were applied are committed in one transaction. So a batch that
 arrives again, in part or in another order, changes nothing. An event that cannot be applied does
-not stop the others. Events of other regions pass a `Gate` first.
+not stop the others. The sender gets a result code for each event:
+
+- `applied`, `duplicate`, `superseded` (a newer change wins) and `stale_bucket` (the bucket is gone)
+  all count as delivered.
+- `need_body` asks for the object's bytes, its body, to be sent first.
+- `retry` asks for the event to be sent again later, and `parked` leaves it to an operator.
+
+A dot names only one row of the index. If the same version arrives for a second place in this
+region, such as another bucket, that place gets a stand-in: a row that refers to the original.
 """
 
 import logging
@@ -73,13 +86,18 @@ from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.version_attributes import VersionDot
 
 logger = logging.getLogger(__name__)
-# Keeps the write lock for less than 100 ms.
+# The most work in one transaction, counted in events of a bucket without versioning. It keeps the
+# database's write lock for less than 100 ms.
 TRANSACTION_EVENTS_MAX = 170
-# So many events of a bucket without versions take as long as a version, or a bucket or setting.
+# The cost, in the same unit, of an event that writes a version, and of one that changes a bucket or
+# a setting.
 VERSION_COST = 2
 SETTING_COST = 8
-# A key that is written often has many versions, which are read for each of its writers.
+# The cost of a further version of the same key in one batch. A key that is written often has many
+# versions, which are read for each of its writers.
 REPEATED_KEY_COST = 10
+# For each kind of event that changes a bucket's setting: the name of the setting ("" if the payload
+# names it), and the payload's field with the new text ("" if the event deletes the setting).
 SETTING_NAMES = {
     EventKind.PUT_BUCKET_POLICY: ("policy", "policy"),
     EventKind.DELETE_BUCKET_POLICY: ("policy", ""),
@@ -88,8 +106,9 @@ SETTING_NAMES = {
     EventKind.PUT_BUCKET_SETTING: ("", "text"),
     EventKind.DELETE_BUCKET_SETTING: ("", ""),
 }
-# Repairs rows of the index that this process found damaged.
+# Repairs the rows of the index that this process has found damaged. `rs3gw.wiring` connects it.
 repair_damaged_rows: Slot[[], object] = Slot()
+# Returns a row if this node has a lane (a queue of events) to anywhere but the given region.
 _OTHER_LANE = (
     "SELECT 1 FROM replication_lane WHERE destination_kind = 'member' OR destination <> %s"
 )
@@ -97,17 +116,23 @@ _OTHER_LANE = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sender:
-    """The node that signed a batch; another `region` has the name under which it is paired."""
+    """The node that signed a batch. Another region is named as it was paired with this region."""
 
     node_id: str
     region: str
 
     def is_member(self) -> bool:
+        """Return whether the sender is a node of this region."""
         return self.region == settings.RS3GW_REGION
 
 
 class _Applied(NamedTuple):
-    """The outcome of a transaction; `shards` are those of the log that have new entries."""
+    """The outcome of one transaction.
+
+    Attributes:
+        shards: The shards (partitions) of this node's log to which events were appended.
+        frontiers: For each writer, the number up to which all its events are applied now.
+    """
 
     results: list[ItemResult]
     shards: set[int]
@@ -115,20 +140,21 @@ class _Applied(NamedTuple):
 
 
 class _ApplyError(Exception):
-    """An event of a batch cannot be applied."""
+    """An event has failed, so the transaction must be repeated with a savepoint for each event."""
 
 
 class _BatchState:
     """The working state of a batch while its events are applied.
 
     Attributes:
-        gate: None for a batch of a member.
-        newer: For events that readers do not see: what they see instead, by dot.
-        logged: Dots of events from another region that this node's log has already.
-        written: Dots of events that were written together, before the others.
-        may_be_elsewhere: Dots of events whose version may be stored in another place here.
-        has_savepoints: Whether an event of this batch has failed before.
-        sent_through: The numbers up to which a node of another region has sent all its changes.
+        gate: The checks for another region's events; None for a batch from a member.
+        newer: For each event that has lost to a concurrent change, the change that has won.
+        logged: The dots of events from another region that this node's log has already.
+        written: The dots of the events that `_write_in_bulk` has stored ahead of the others.
+        may_be_elsewhere: The dots of events whose version may be stored here as a stand-in.
+        has_savepoints: Whether this is the second attempt, after an event has failed.
+        places: Finds the bucket on this node that an event belongs to.
+        sent_through: For each writer, the number up to which the other region has sent everything.
     """
 
     def __init__(self, batch: Batch, sender: Sender, gate: Gate | None) -> None:
@@ -152,14 +178,16 @@ def apply_batch(
     is_admitted: bool = False,
     on_frontiers: Callable[[Mapping[int, int]], None] = lambda _: None,
 ) -> list[ItemResult]:
-    """Apply a batch and return the result of each of its events, in their order.
+    """Apply a batch, and return the result of each of its events, in their order.
 
     Args:
-        is_admitted: Whether the gate has admitted these events before, and held them back.
-        on_frontiers: Gets the frontiers of the batch's writers after each commit.
+        is_admitted: Whether the gate has checked these events earlier and then held them back for
+            an operator's decision. They are then not validated again.
+        on_frontiers: Is called after each commit with the number up to which each writer's events
+            are applied.
 
     Raises:
-        SenderEvicted: The sender is a member that was evicted.
+        SenderEvicted: The sender is a member that was evicted for lagging too far behind.
     """
     gate = None if sender.is_member() else region_hooks.gate(batch, sender.region)
     with Arrivals() as files:
@@ -203,7 +231,10 @@ def apply_batch(
 
 
 def _transaction_ranges(events: Sequence[ReplicationEvent]) -> Iterator[tuple[int, int]]:
-    """Split events into at least one range, each of which holds the write lock briefly."""
+    """Yield the (start, end) index ranges of the events to commit in one short transaction each.
+
+    There is always at least one range, even for no events.
+    """
     start = cost = 0
     versioned_keys: set[tuple[str, str]] = set()
     for index, event in enumerate(events):
@@ -228,6 +259,8 @@ def _commit_events(
     gate: Gate | None,
     files: Arrivals,
 ) -> _Applied:
+    """Apply events in one transaction. If any fails, repeat with a savepoint for each event."""
+
     def apply(*, has_savepoints: bool = False) -> _Applied:
         _refuse_evicted_member(sender)
         applied = _apply_all(
@@ -256,15 +289,16 @@ def _refuse_evicted_member(sender: Sender) -> None:
 def _item_result(
     event: ReplicationEvent, code: str, reason: str = "", newer: ConcurrentWinner | None = None
 ) -> ItemResult:
+    """Return the result to report to the sender for one event."""
     return ItemResult(actor=event.actor, seq=event.seq, code=code, reason=reason, newer=newer)
 
 
 def _validate_events(
     batch: Batch, sender: Sender, gate: Gate | None, files: Arrivals
 ) -> tuple[list[ReplicationEvent], dict[Dot, ItemResult]]:
-    """Return the events that can be applied now, and the results of the others.
+    """Check a batch's events; return those to apply now, and the results of the others by dot.
 
-    This needs no lock, so it happens before the transaction.
+    The checks need no lock, so they run before the transaction. They also store attached bodies.
     """
     accepted: list[ReplicationEvent] = []
     refused: dict[Dot, ItemResult] = {}
@@ -295,6 +329,7 @@ def _validate_events(
 
 
 def _check_clock_skew(event: ReplicationEvent) -> ItemResult | None:
+    """Return a refusal if an event's timestamp is too far in the future, and otherwise None."""
     newest = max(event.hlc, decided_hlc(entry_conversion.placement_decision(event)))
     ahead_ms = hlc.drift_ms(newest, clock.now_ms())
     if ahead_ms <= settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000:
@@ -304,6 +339,7 @@ def _check_clock_skew(event: ReplicationEvent) -> ItemResult | None:
 
 
 def _check_register_scope(event: ReplicationEvent) -> ItemResult | None:
+    """Return a refusal if an event writes a kind of setting that this release does not know."""
     scope = str(event.payload.get("scope", ""))
     if registers.is_defined(scope):
         return None
@@ -314,7 +350,7 @@ def _check_register_scope(event: ReplicationEvent) -> ItemResult | None:
 def _store_and_check_bodies(
     events: Sequence[ReplicationEvent], batch: Batch, sender: Sender, files: Arrivals
 ) -> dict[Dot, ItemResult]:
-    """Store the bodies that are attached for these events; return the refusals of the events."""
+    """Store the bodies attached to a batch, and return the refusals of events with bad bodies."""
     puts = [event for event in events if event.kind == EventKind.PUT_OBJECT]
     lacking = None if sender.is_member() else _take_from_region(puts, batch, sender.region, files)
     results = (_check_bodies(event, batch, lacking) for event in puts)
@@ -324,9 +360,10 @@ def _store_and_check_bodies(
 def _take_from_region(
     puts: Sequence[ReplicationEvent], batch: Batch, region: str, files: Arrivals
 ) -> set[str]:
-    """Store the attached bodies of a region's objects; return the hashes that it has yet to send.
+    """Store the bodies that another region has attached; return the hashes it must still send.
 
-    Those are the bodies that this region lacks, and those that the sender has not shown to have.
+    The region must send the bodies that this region lacks. It must also send those that are here
+    but that it has not proven to have, because a hash alone must not give access to stored bytes.
     """
     named = {body for event in puts for body in entry_conversion.event_bodies(event)}
     stored = files.store_from_region(
@@ -347,10 +384,10 @@ def _take_from_region(
 def _check_bodies(
     event: ReplicationEvent, batch: Batch, lacking: set[str] | None
 ) -> ItemResult | None:
-    """Return a refusal if a body is broken, or is not here and must be.
+    """Return a refusal if an event's body is corrupt or missing, and None if the event may go on.
 
     Args:
-        lacking: The hashes that another region has yet to send; None for a member's batch.
+        lacking: The hashes that another region must still send; None for a member's batch.
     """
     is_from_member = lacking is None
     bodies_of = (
@@ -399,7 +436,7 @@ def _obsolete_code(event: ReplicationEvent) -> str:
 def _apply_all(
     events: Sequence[ReplicationEvent], state: _BatchState, *, has_savepoints: bool = False
 ) -> _Applied:
-    """Apply events in the caller's transaction.
+    """Apply events in the caller's transaction, skip duplicates, and record what was applied.
 
     Raises:
         _ApplyError: An event cannot be applied and there are no savepoints, so all must be undone.
@@ -445,7 +482,11 @@ def _apply_all(
 def _apply_or_redirect_to_stand_in(
     event: ReplicationEvent, state: _BatchState, *, is_duplicate: bool
 ) -> tuple[ItemResult, int | None]:
-    """Apply an event, or redirect it to a stand-in if its version is stored elsewhere here."""
+    """Apply an event to its own key, or to the stand-in that holds its version here.
+
+    Returns:
+        The event's result, and the shard of the log to which an event was appended, if any.
+    """
     if state.gate is not None and (event.actor, event.seq) in state.may_be_elsewhere:
         outcome = stand_ins.apply(
             event, state.places, state.batch.inline_bodies, state.gate.protect
@@ -464,7 +505,11 @@ def _apply_or_redirect_to_stand_in(
 def _apply_unless_protected(
     event: ReplicationEvent, state: _BatchState
 ) -> tuple[ItemResult, int | None]:
-    """Apply an event, unless the gate refuses it for what its key or its bucket has here."""
+    """Apply an event, unless the gate refuses it because its version or its bucket is protected.
+
+    Returns:
+        The event's result, and the shard of the log to which the event was appended, if any.
+    """
     dot = event.actor, event.seq
     is_checked = event.kind in entry_conversion.KEY_KINDS and dot not in state.written
     if state.gate is not None and is_checked and (place := state.places.find(event)):
@@ -481,7 +526,10 @@ def _apply_unless_protected(
 def _write_in_bulk(
     events: Sequence[ReplicationEvent], ranges: Mapping[int, AppliedRanges], state: _BatchState
 ) -> frozenset[Dot]:
-    """Store the new objects of a batch together, and the simple overwrites of a member."""
+    """Store a batch's simple object events with few SQL statements, and return their dots.
+
+    These are new objects and, in a member's batch, also plain overwrites.
+    """
     new = [e for e in events if entry_conversion.is_copy(e) or not ranges[e.actor].contains(e.seq)]
     new = [e for e in new if (e.actor, e.seq) not in state.may_be_elsewhere]
     try:
@@ -494,6 +542,7 @@ def _write_in_bulk(
 
 
 def _failure_result(event: ReplicationEvent, error: Exception) -> ItemResult:
+    """Return `retry` for an event that failed with a passing error, and `parked` for any other."""
     if isinstance(error, OperationalError):
         # The database is full or busy; the event is sent again.
         logger.warning("event %s.%s has to wait: %s", event.actor, event.seq, error)
@@ -513,7 +562,8 @@ def _failure_result(event: ReplicationEvent, error: Exception) -> ItemResult:
 def _duplicate_result(event: ReplicationEvent, state: _BatchState) -> ItemResult:
     """Return the result of an event that was applied before.
 
-    A writer may wait for it only now, so it learns what readers see instead.
+    For a member, the result names the concurrent change that has won over the event, if there is
+    one. The writing node may only now be waiting for this confirmation, and needs that fact.
     """
     result = _item_result(event, "duplicate")
     if event.kind not in entry_conversion.OBJECT_KINDS or not state.is_member:
@@ -528,10 +578,11 @@ def _duplicate_result(event: ReplicationEvent, state: _BatchState) -> ItemResult
 
 
 def _apply_event(event: ReplicationEvent, state: _BatchState) -> tuple[str, int | None]:
-    """Apply an event; return its result code, and the shard of this node's log that passes it on.
+    """Apply one event; return its result code, and the log shard to which it was appended.
 
-    Members send their changes to all others themselves. An event of another region reaches one
-    node, which logs it for its own region under the event's own dot.
+    The shard is None if the event is not logged here. A member sends its changes to all other
+    members itself. An event of another region reaches only one node, so that node appends the event
+    to its own log, under the event's original dot, to pass it on.
     """
     is_from_here = event.origin_region == settings.RS3GW_REGION
     is_local_only = not is_from_here and local_only_reason(event.kind, event.payload)
@@ -561,6 +612,7 @@ def _apply_event(event: ReplicationEvent, state: _BatchState) -> tuple[str, int 
 
 
 def _apply_object(event: ReplicationEvent, state: _BatchState) -> str:
+    """Merge an object's write or delete into the index, and return the result code."""
     dot = event.actor, event.seq
     if dot in state.written:
         return "applied"
@@ -587,6 +639,7 @@ def _apply_object(event: ReplicationEvent, state: _BatchState) -> str:
 
 
 def _apply_attribute(event: ReplicationEvent, state: _BatchState) -> str:
+    """Apply a change of a version's tags, access list or lock, and return the result code."""
     if state.places.find(event) is None:
         return "stale_bucket"
     version, attribute = entry_conversion.attribute_from_event(event)
@@ -599,6 +652,7 @@ def _apply_attribute(event: ReplicationEvent, state: _BatchState) -> str:
 
 
 def _apply_create_bucket(event: ReplicationEvent, state: _BatchState) -> str:
+    """Create a bucket. Its incarnation is a UUID that tells apart buckets of the same name."""
     state.places.clear_cache()
     bucket_state.apply_create(
         name=event.bucket,
@@ -611,6 +665,7 @@ def _apply_create_bucket(event: ReplicationEvent, state: _BatchState) -> str:
 
 
 def _apply_delete_bucket(event: ReplicationEvent, state: _BatchState) -> str:
+    """Delete the incarnations of a bucket that the event names."""
     state.places.clear_cache()
     named = event.payload.get("incarnations")
     incarnations = [str(i) for i in named] if isinstance(named, list) else []
@@ -621,6 +676,7 @@ def _apply_delete_bucket(event: ReplicationEvent, state: _BatchState) -> str:
 
 
 def _apply_setting(event: ReplicationEvent, state: _BatchState) -> str:
+    """Store or delete a bucket's setting unless a newer one is here; return the result code."""
     # A job sends the settings that its source has now, however old they are.
     if state.places.find(event) is None and not (
         entry_conversion.is_copy(event) and bucket_state.find_known_bucket(event.bucket_incarnation)
@@ -646,6 +702,7 @@ def _apply_setting(event: ReplicationEvent, state: _BatchState) -> str:
 
 
 def _apply_register(event: ReplicationEvent, state: _BatchState) -> str:
+    """Merge a replicated setting of the region, such as a user or rule; return the result code."""
     scope, name = str(event.payload["scope"]), str(event.payload["name"])
     value = event.payload.get("value")
     wins = register_store.write(
@@ -678,7 +735,7 @@ def shard_of(event: ReplicationEvent) -> int:
 
 
 def observe_clocks(events: Sequence[ReplicationEvent]) -> None:
-    """Advance this node's clocks, so that its later changes are ordered after these events.
+    """Advance this node's logical clocks, so that its later changes are ordered after these.
 
     Shards are locked in ascending order, so that two batches cannot wait for each other.
     """
@@ -697,10 +754,15 @@ def merge_in_bulk(
     *,
     may_replace: bool = False,
 ) -> frozenset[Dot]:
-    """Store the objects that `versions.merge_in_bulk` accepts, in the caller's transaction.
+    """Store the simple object events among `events` at once, and return their dots.
 
-    `events` are at most a few hundred, of any kind; `inline` has their small bodies by hash.
-    Return the dots of what was written: the other events have to be merged one by one.
+    This runs in the caller's transaction. `versions.merge_in_bulk` decides which events are simple
+    enough, and the caller must merge the others one by one.
+
+    Args:
+        events: At most a few hundred events, of any kind.
+        inline: The small bodies of the events, by hash.
+        may_replace: Whether events that overwrite an existing object may be stored too.
     """
     wanted = [
         e for e in events if e.kind in entry_conversion.OBJECT_KINDS and "changes" not in e.payload

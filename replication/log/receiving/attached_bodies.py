@@ -1,4 +1,10 @@
-"""Stores the bodies that arrive within another region's batch of events."""
+"""Stores the bodies that another region sends inside a batch of events.
+
+A body is the bytes of an object, named by its SHA-256. A sender attaches bodies of medium size to
+the batch, which saves separate requests. Their files are written before the batch's transaction.
+The database must also record which disk has each file, and that is done inside the batch's
+transaction, which saves one commit for each body.
+"""
 
 from collections.abc import Callable, Mapping
 from concurrent.futures import wait
@@ -14,11 +20,15 @@ from rs3gw.common import database
 from rs3gw.storage import rows
 from rs3gw.storage.disks import blobs
 
+# The key of the pool of background threads that store bodies.
 _THREADS = ("own", "STORE", "attached bodies")
 
 
 class Arrivals:
-    """The files of one batch. They are recorded in its transaction, which saves a commit each."""
+    """The files that were written for one batch; use it as a context manager around the batch.
+
+    At the end of the block, any file that no transaction has recorded is recorded by itself.
+    """
 
     def __init__(self) -> None:
         self._installed: list[blobs.StagedBody] = []
@@ -33,11 +43,12 @@ class Arrivals:
             body.ensure_recorded()
 
     def record(self) -> None:
+        """Record the disk of each new file. Call this inside the batch's transaction."""
         for body in sorted(self._installed, key=lambda one: one.sha256_hex):
             body.record_disk()
 
     def store_from_region(self, bodies: Mapping[str, bytes]) -> set[str]:
-        """Store the bodies of another region; return those that have their hash and are stored.
+        """Store bodies, given by hash, and return the hashes of those that are intact and stored.
 
         Raises:
             StorageError: The region is full, or its disks fail.
@@ -45,6 +56,7 @@ class Arrivals:
         return _store_at_once(bodies, self._store_final_form)
 
     def _store_final_form(self, sha256: str, data: bytes) -> bool:
+        """Store a body with the region's full redundancy; return whether it matches its hash."""
         blobs.reset_age(sha256)
         if blobs.is_on_disk(sha256):
             return rows.matches_hash(sha256, data)
@@ -53,6 +65,7 @@ class Arrivals:
         return self._install(sha256, arriving_bodies.PUSHED_BY_REGION.stage(body, [data]))
 
     def _install(self, sha256: str, body: blobs.StagedBody) -> bool:
+        """Move a staged body into place, or discard it and return False if its hash is wrong."""
         if body.sha256_hex != sha256:
             body.discard()
             return False
@@ -66,7 +79,11 @@ class Arrivals:
 
 
 def _store_at_once(bodies: Mapping[str, bytes], store: Callable[[str, bytes], bool]) -> set[str]:
-    """The bodies share their syncs, and wait for their holders together."""
+    """Call `store` for all bodies concurrently, and return the hashes for which it succeeded.
+
+    The bodies then share their disk syncs, and wait for other nodes together. A body that is not
+    done within the timeout of a batch is left out of the result.
+    """
     if len(bodies) <= 1:
         return {sha256 for sha256, data in bodies.items() if store(sha256, data)}
     started = {peer_threads.start(_THREADS, partial(store, *one)): one[0] for one in bodies.items()}

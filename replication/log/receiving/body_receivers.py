@@ -1,7 +1,13 @@
-"""Chooses the members that receive the bodies of another region.
+"""Chooses which nodes of this region receive the bodies that another region offers.
 
-The node that gets an event takes its bodies too while it has ample room. Otherwise each body goes
-to a member that will keep it, so an object may be larger than any node.
+A body is the bytes of an object, named by its SHA-256. Before it sends bodies, a region offers
+their names and sizes to one node here. The answer (`WantedBodies`) lists the bodies that are
+`wanted`, the byte ranges still `missing` of those begun earlier, and in `receivers` and
+`missing_at` the same for bodies that should go to another member, a node of this region.
+
+The node that gets the offer takes the bodies itself while it has ample room. Otherwise each body
+goes directly to a member that will keep it, so an object may be larger than any node. A taker is a
+member that accepts new bodies.
 """
 
 from collections.abc import Mapping, Sequence
@@ -19,15 +25,23 @@ from rs3gw.common import database, identity
 from rs3gw.common.releases import Level
 from rs3gw.storage.disks import partial_bodies
 
-# Many offers are under way at once, and spare copies stay for a while.
+# A node has ample room if it has this many times the offered bytes free. The factor is large
+# because many offers are under way at once, and spare copies stay for a while.
 AMPLE_FACTOR = 10
+# The seconds that are added to the timeout of an offer for each body, which may cost a disk seek.
 SEEK_SECONDS = 0.015
 
 
 def share_out(
     sizes: Mapping[str, int], own_answer: WantedBodies, other_bytes: tuple[int, int], sent_by: str
 ) -> WantedBodies:
-    """Return this region's answer to an offer of the region `sent_by`, given that of this node.
+    """Distribute the wanted bodies of an offer over the members, and return the region's answer.
+
+    Args:
+        sizes: The size of each offered body, by its hash.
+        own_answer: This node's answer for itself alone.
+        other_bytes: The bytes of the same batch's other offers: those sent, and those not yet sent.
+        sent_by: The offering region.
 
     Raises:
         RegionFull: The copies of these bodies do not fit together.
@@ -48,10 +62,11 @@ def share_out(
 
 
 def add_stored_bodies(sizes: Mapping[str, int], answer: WantedBodies, sent_by: str) -> WantedBodies:
-    """Add to an answer bodies that this region has, but that the region `sent_by` has to show.
+    """Add to an answer the bodies that are here already, but that the sender must prove to have.
 
-    Each body goes to the member that has its first spans, or else to the one with the most room.
-    A full region refuses nothing here, because a proof needs no room.
+    The region `sent_by` then sends a proof or the bytes. Each body is assigned to the member that
+    has received a part of it, or else to the member with the most room. A full region refuses
+    nothing here, because a proof needs no room.
     """
     own = identity.load().node_id
     begun = {own: partial_bodies.missing_ranges(sizes.items(), sent_by)}
@@ -83,7 +98,11 @@ def takes_bodies_itself(total_bytes: int) -> bool:
 
 
 def _room_beside(sent_bytes: int, unsent_bytes: int) -> dict[str, int]:
-    """Return what each member has left for one offer of a batch; what was sent has one copy."""
+    """Return each taker's free bytes, less the room that the rest of the batch will need.
+
+    Bytes that were sent already have one copy, and need room only for the others. The needed room
+    is divided among the takers in proportion to their free bytes.
+    """
     free_bytes = {node: write_room.free_bytes(node) for node in write_room.taker_ids()}
     due_bytes = write_room.copies_needed(free_bytes) * (sent_bytes + unsent_bytes) - sent_bytes
     total_bytes = max(1, sum(free_bytes.values()))
@@ -93,7 +112,11 @@ def _room_beside(sent_bytes: int, unsent_bytes: int) -> dict[str, int]:
 def _choose_receivers(
     sizes: Mapping[str, int], answers: Mapping[str, WantedBodies], free_bytes: dict[str, int]
 ) -> dict[str, str]:
-    """Return a member for each body that none has; the copies of those before it take room."""
+    """Return the receiving member for each body that no member has yet, by the body's hash.
+
+    A member that has begun to receive the body is preferred, and then one that will keep it. The
+    room for each body's copies is subtracted from `free_bytes`, which is changed in place.
+    """
     own, plan, takers = identity.load().node_id, body_holders.current_plan(), list(free_bytes)
     zones = {member.node_id: member.failure_domain for member in plan.members}
     wanted = {node: set(answer["wanted"]) for node, answer in answers.items()}
@@ -118,7 +141,11 @@ def _choose_receivers(
 def _offer_to_members(
     members: Sequence[NodeInfo], sizes: Mapping[str, int], sent_by: str
 ) -> dict[str, WantedBodies]:
-    """This also renews the age of their files, which nothing refers to yet."""
+    """Pass an offer on to other members, and return their answers by node ID.
+
+    The offer also renews the age of the files that they have of these bodies. Nothing refers to
+    those files yet, so they would otherwise be deleted as unused.
+    """
     offer = OfferedBodies(bodies=list(sizes.items()), take=list(sizes), sent_by=sent_by)
     seconds = WANTED_BODIES.timeout_seconds + SEEK_SECONDS * len(sizes)
     database.release_connections()
@@ -130,6 +157,7 @@ def _other_takers() -> list[NodeInfo]:
 
 
 def _answering_takers() -> list[NodeInfo]:
+    """Return the takers, including this node, that are up and have not just failed a request."""
     takers = write_room.taker_ids()
     return [
         node
@@ -140,7 +168,10 @@ def _answering_takers() -> list[NodeInfo]:
 
 
 def batch_receiver(size_bytes: int, node_id: str) -> NodeInfo | None:
-    """Return the member that takes a batch in place of one that lacks room for its bodies."""
+    """Return the member that should take a batch because `node_id` lacks room for its bodies.
+
+    The result is None if `node_id` can take the batch, or if there is no other choice.
+    """
     if size_bytes <= settings.RS3GW_INLINE_BODY_MAX_BYTES or not cluster_selectors.peers():
         return None
     if write_room.free_bytes(node_id) >= 2 * size_bytes:

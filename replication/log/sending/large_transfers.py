@@ -1,8 +1,13 @@
-"""Sends events that would delay their lane: large bodies, and rules that are out of bandwidth.
+"""Sends the events that would delay their lane: large objects, and those of rules out of bandwidth.
 
-The lane passes such an event and leaves a row in `Delivery`, which names a stream. One thread at a
-time sends a stream, for a limited turn. So neither a large body nor a low limit delays other
-events. A body that is interrupted goes on where it stopped.
+A lane sends the events of this node's log to one destination, in order. It passes over an event
+that would hold up the others, and leaves a `Delivery` row that names a stream, a side queue of the
+lane. One worker thread at a time sends a stream, for a limited turn. So neither a large body (the
+object's bytes) nor a low bandwidth limit delays other events. A body that is interrupted is resumed
+where it stopped.
+
+A parcel (`OutgoingEvent`) is an event with the rule that selects it. A portion is the parcels of
+one batch, each with its `Delivery` row.
 """
 
 import logging
@@ -48,12 +53,18 @@ from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import commit
 
 logger = logging.getLogger(__name__)
+# How many seconds a thread sends one stream before other streams get their turn.
 TURN_SECONDS = 60.0
+# The most events with large bodies that are read for one batch.
 LARGE_EVENTS_MAX = 64
+# When a stream has run empty, it waits up to this many seconds for the lane to add more events.
 GATHER_SECONDS = 0.2
+# After how many seconds an unprocessed message to start a stream expires.
 MESSAGE_SECONDS = 10.0
+# How far, in seconds at the rule's limit, a lane's batch may exceed that limit.
 OWED_SECONDS_MAX = 0.5
-# The streams that this process is sending, and whether each has got events since it last looked.
+# The streams that this process is sending, as (lane ID, name). The value says whether the stream
+# has got new events since it last read its rows.
 _sending: dict[tuple[int, str], bool] = {}
 _lock = threading.Lock()
 _VERSION = "SELECT 1 FROM storage_objectversion WHERE actor = %s AND seq = %s"
@@ -94,6 +105,7 @@ def split_lane_and_streams(
 
 
 def _choose_stream(lane: Lane, parcel: OutgoingEvent, small_bytes_max: int) -> str:
+    """Return the name of the stream for an event's bodies, or "" if the lane can send them."""
     # An object that no longer matches its rule is removed there, so no body is sent.
     wanted = [] if parcel.is_leaving else entry_conversion.event_bodies(parcel.event)
     if all(size <= min(small_bytes_max, throttling.BATCH_BYTES_MIN) for _, size in wanted):
@@ -177,9 +189,9 @@ def wake_streams(waiting: Iterable[tuple[int, str]]) -> None:
 
 
 def due_streams() -> list[tuple[int, str]]:
-    """Return each lane and stream that has something to send and that no thread is sending.
+    """Return (lane ID, stream) for each stream that has events and is not being sent here.
 
-    The rows are read one by one through an index, because there may be very many.
+    There may be very many rows, so the query jumps through an index from one stream to the next.
     """
     waiting: list[tuple[int, str]] = []
     last = next(iter(_first_stream()), None)
@@ -193,7 +205,7 @@ def due_streams() -> list[tuple[int, str]]:
 
 
 def send_stream(lane_id: int, stream: str, *, seconds_max: float = TURN_SECONDS) -> bool:
-    """Send a stream in order; return whether something is left when the turn ends."""
+    """Send a stream's events in order for one turn; return whether it needs another turn."""
     key = (lane_id, stream)
     with _lock:
         if key in _sending:
@@ -216,17 +228,21 @@ def send_stream(lane_id: int, stream: str, *, seconds_max: float = TURN_SECONDS)
 
 
 def send_all_streams(lane_id: int, *, seconds_max: float) -> None:
+    """Give each waiting stream of a lane one turn, in this thread."""
     for due_lane_id, stream in due_streams():
         if due_lane_id == lane_id:
             send_stream(lane_id, stream, seconds_max=seconds_max)
 
 
 def _rule_of_stream(lane: Lane, stream: str) -> Rule | None:
+    """Return the rule whose name is part of a stream's name, or None."""
     name = bandwidth_shares.rule_name_of_stream(stream)
     return rule_index.rules_to_region(lane.destination).by_name.get(name) if name else None
 
 
 class _StreamTurn:
+    """One turn of sending a stream. Several of its batches may be under way at once."""
+
     def __init__(
         self, lane: Lane, route: Route, stream: str, rule: Rule | None, deadline: float
     ) -> None:
@@ -265,6 +281,7 @@ class _StreamTurn:
         return has_more
 
     def _send_all(self, sender: Sender, in_flight: BatchesInFlight) -> bool:
+        """Start batch after batch; return True if the turn ended before the stream was empty."""
         rule_name = bandwidth_shares.rule_name_of_stream(self._stream)
         while not self._must_end():
             if portion := self._next_portion(sender):
@@ -305,7 +322,7 @@ class _StreamTurn:
         return waiting[:count]
 
     def _read_waiting(self, events_max: int) -> Retries:
-        """Return the next events of the stream that the destination still gets."""
+        """Read the stream's next due events, and drop those that the destination no longer gets."""
         while True:
             _sending[self._lane.pk, self._stream] = False
             rows = Delivery.objects.filter(
@@ -350,6 +367,7 @@ class _StreamTurn:
         return database.fetch_one(_VERSION, (event.actor, event.seq)) is not None
 
     def _start(self, sender: Sender, portion: Retries, in_flight: BatchesInFlight) -> None:
+        """Wait for bandwidth, and start sending the events of a portion that are still needed."""
         needed = [(row, parcel) for row, parcel in portion if self._is_still_needed(parcel)]
         _delete_rows({row.pk for row, _ in portion} - {row.pk for row, _ in needed})
         if not needed:
@@ -380,6 +398,7 @@ class _StreamTurn:
     def _record(
         self, portion: Retries, started: float, _: int, results: Sequence[ItemResult]
     ) -> None:
+        """Store the destination's results for a portion; delete the rows of delivered events."""
         lane, parcels = self._lane, [parcel for _, parcel in portion]
         acked = deliveries.record_results(lane, parcels, results, portion, started)[0]
         counters = lane_counters.take_row_updates(lane)

@@ -1,6 +1,12 @@
-"""Circuit breakers of the links to other nodes and regions.
+"""Keeps the circuit breakers of this node's links to other nodes and regions.
 
-All processes of a node share them as rows, which are written only when a breaker changes its state.
+A link is the traffic of one kind to one destination. Data traffic comes from lanes, the background
+queues of changes. Control traffic is what a client's request sends to a member, a node of this
+region. A breaker is closed while its link works. After repeated failures it opens, and nothing is
+sent. When a probe is due it becomes half open, and one request tests the link.
+
+`core.circuit_breaker` has the rules. All processes of a node share the breakers as `PeerLink` rows,
+which are written only when a breaker changes its state. Each process counts its own failures.
 """
 
 import logging
@@ -40,9 +46,13 @@ from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared
 
 logger = logging.getLogger(__name__)
+# For how many seconds a process uses the rows that it has read.
 CACHE_SECONDS = 0.5
+# After a success on a healthy link, further successes are not recorded for this many seconds.
 STEADY_SECONDS = 1.0
+# For how many seconds after a failed request the clients' requests skip a member.
 SKIP_SECONDS = 1.0
+# How often the update of a row is tried while other processes keep changing the row.
 CHANGE_ATTEMPTS = 5
 Change = Callable[[Breaker], Breaker]
 
@@ -61,7 +71,7 @@ def link_key_from_row(row: PeerLink) -> LinkKey:
 
 
 def breaker_from_row(row: PeerLink) -> Breaker:
-    """Return the breaker of a row; a probe that a wrong clock has set too far ahead is due."""
+    """Convert a row into a breaker. A probe that a wrong clock put too far ahead becomes due."""
     probe_at = _to_timestamp(row.probe_at)
     longest = settings.RS3GW_BREAKER_OPEN_MAX_SECONDS + BreakerLimits().probe_seconds
     if probe_at > clock.now() + longest:
@@ -81,6 +91,7 @@ def breaker_from_row(row: PeerLink) -> Breaker:
 
 
 def _breaker_columns(breaker: Breaker) -> dict[str, object]:
+    """Return the values of the columns in which a breaker is stored."""
     return {
         "state": breaker.state.value,
         "since": _to_datetime(breaker.since),
@@ -108,6 +119,7 @@ class RequestNotSent(cluster_transport.PeerUnreachable):
 
 
 def lane_key(lane: Lane) -> LinkKey:
+    """Return the key of the breaker that a lane's traffic passes."""
     return LinkKey(str(lane.destination_kind), lane.destination, LinkTraffic.DATA.value)
 
 
@@ -133,7 +145,7 @@ _all_links = cached_while_quiet(prepared(PeerLink.objects.all()))
 
 
 class _Breakers:
-    """The breakers as this process knows them, with the results that it has counted itself."""
+    """This process's cache of the breakers, with the failures that it has counted itself."""
 
     def __init__(self) -> None:
         self._lock = threading.RLock()
@@ -162,7 +174,7 @@ class _Breakers:
         return clock.monotonic() < self._steady_until.get(key, 0.0)
 
     def get(self, key: LinkKey) -> Breaker:
-        """Return a breaker; its row may have been read half a second ago."""
+        """Return a link's breaker, from rows that may be up to `CACHE_SECONDS` old."""
         with self._lock:
             is_old = clock.monotonic() - self._read_at >= CACHE_SECONDS
             if is_old:
@@ -176,6 +188,7 @@ class _Breakers:
             return self.with_counts(key, self._rows.get(key, Breaker()))
 
     def put(self, key: LinkKey, breaker: Breaker) -> None:
+        """Cache a breaker that this process has just computed, including its counts."""
         has_failed = any(map(itemgetter(1), breaker.recent))
         is_steady = breaker.state is BreakerState.CLOSED and not has_failed
         with self._lock:
@@ -200,13 +213,17 @@ class _Breakers:
 
 
 _breakers = _Breakers()
+# The links for which this process has a background probe under way.
 _probing: set[LinkKey] = set()
 clear_cache = process_state.on_reset(_breakers.forget)
 get = _breakers.get
 
 
 def send_permission(key: LinkKey) -> Permission:
-    """Return what may be sent; on PROBE only the caller probes, and must `record_outcome`."""
+    """Return whether the caller may send on a link, must wait, or is to probe it.
+
+    Only one caller gets `PROBE`, and that caller must report the result with `record_outcome`.
+    """
     now = clock.now()
     allowed = get(key).permission(now)
     if allowed is not Permission.PROBE:
@@ -215,6 +232,7 @@ def send_permission(key: LinkKey) -> Permission:
 
 
 def _claim_probe(key: LinkKey, now: float) -> bool:
+    """Try to become the one caller that probes a link, and return whether that succeeded."""
     claimed = False
 
     def claim(breaker: Breaker) -> Breaker:
@@ -226,6 +244,7 @@ def _claim_probe(key: LinkKey, now: float) -> bool:
 
 
 def next_try_at(key: LinkKey) -> datetime:
+    """Return the earliest time at which something may be sent on a link."""
     return clock.from_ms(int(get(key).next_try_at(clock.now()) * 1000))
 
 
@@ -283,7 +302,7 @@ def classify_error(error: Exception) -> Outcome | None:
 
 
 def is_breaker_open(node_id: str) -> bool:
-    """Return whether writers must not wait for a member; start a probe if one is due."""
+    """Return whether a member's control link is out of use, and start a probe if one is due."""
     if _breakers.is_known_closed(node_id):
         return False
     key = member_key(node_id)
@@ -305,6 +324,7 @@ def should_skip_member(node_id: str) -> bool:
 
 
 def usable_members(nodes: Iterable[NodeInfo]) -> list[NodeInfo]:
+    """Return those of the nodes that `should_skip_member` does not exclude."""
     return [node for node in nodes if not should_skip_member(node.node_id)]
 
 
@@ -334,11 +354,11 @@ def on_member_message(node_id: str) -> None:
 
 
 def on_member_answered(node_id: str) -> None:
-    """End what a member's silence has caused, because it has answered a heartbeat or gossip.
+    """Use a member again, because it has answered a heartbeat or gossip after being silent.
 
-    Writers use the member again at once. Its lanes first probe it, so that they begin with small
-    batches. The failure detector's verdict is not enough for this: it does not change in a short
-    cut, nor while only the member's own requests get through.
+    Clients' writes use the member again at once. Its lanes first probe it, so that they begin with
+    small batches. The failure detector's verdict is not enough for this, because the verdict does
+    not change in a short network cut, nor while only the member's own requests get through.
     """
     recent_failures.record_response(node_id)
     key = member_key(node_id)
@@ -356,6 +376,7 @@ def on_member_recovered(node_id: str) -> None:
 
 
 def _probe_member_early(node_id: str, reschedule: Callable[..., Breaker]) -> None:
+    """Bring the probes of a member's links forward, and start those that no lane will make."""
     for traffic in LinkTraffic:
         key = member_key(node_id, traffic)
         if _probe_early(key, reschedule) and not _is_probed_by_lane(key):
@@ -363,7 +384,7 @@ def _probe_member_early(node_id: str, reschedule: Callable[..., Breaker]) -> Non
 
 
 def _is_probed_by_lane(key: LinkKey) -> bool:
-    """A lane probes its link only before it sends."""
+    """Return whether a lane will probe this link, which it does only if it has work."""
     return key.traffic == LinkTraffic.DATA and key in map(lane_key, lanes.unfinished_member_lanes())
 
 
@@ -373,7 +394,7 @@ def on_region_message(name: str) -> None:
 
 
 def on_region_answered(name: str) -> None:
-    """Take a region's answer as the probe of its link, if no lane has anything to probe it with.
+    """Count a region's answer to another request as a successful probe, if no lane has work.
 
     Otherwise an idle node would report until its next write that it has stopped sending there.
     """
@@ -385,7 +406,7 @@ def on_region_answered(name: str) -> None:
 
 
 def close_all() -> None:
-    """Try every destination again, because this node itself was the cause of the failures."""
+    """Close all breakers, because this node itself was the cause of the failures."""
     PeerLink.objects.exclude(state=LinkState.CLOSED).update(
         state=LinkState.CLOSED,
         since=clock.utcnow(),
@@ -404,6 +425,7 @@ def probe_soon(key: LinkKey) -> None:
 
 
 def _probe_early(key: LinkKey, reschedule: Callable[..., Breaker]) -> bool:
+    """Move a link's next probe as `reschedule` says, and wake its lanes; return whether it did."""
     before = get(key)
     # A breaker stays half open if its process ends during the probe, so it needs another one too.
     if before.state is BreakerState.CLOSED:
@@ -445,7 +467,7 @@ def ensure_rows() -> None:
 
 
 def start_probe(key: LinkKey) -> None:
-    """Probe a member in the background, once at a time."""
+    """Probe a link to a member in the background, unless such a probe is under way already."""
     if key in _probing:
         return
     _probing.add(key)
@@ -454,6 +476,7 @@ def start_probe(key: LinkKey) -> None:
 
 
 def _probe(key: LinkKey) -> None:
+    """Ping a member and record the result, if a probe is due and this thread wins the claim."""
     try:
         if send_permission(key) is Permission.PROBE:
             record_outcome(key, *_ping(key.destination))
@@ -476,7 +499,11 @@ def _ping(node_id: str) -> tuple[Outcome | None, str]:
 
 
 def _update_breaker(key: LinkKey, change: Change, **fields: object) -> bool:
-    """Change a breaker in its row; return False if the change makes no difference."""
+    """Apply `change` to a link's stored breaker, and return whether the row was changed.
+
+    The row is updated only if its revision is still the same, and otherwise read again. `fields`
+    are further columns to set.
+    """
     for _ in range(CHANGE_ATTEMPTS):
         row, _ = PeerLink.objects.get_or_create(**asdict(key))
         before = _breakers.with_counts(key, breaker_from_row(row))

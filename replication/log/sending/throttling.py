@@ -1,11 +1,14 @@
-"""Keeps what is sent to other regions within the bandwidth limits.
+"""Keeps the traffic that replication sends to other regions within the bandwidth limits.
 
-A thread that sends begins a `Flow`. Senders pass their bodies through `throttle_chunks`, which
-waits as the limits of that flow ask. Without a flow nothing waits.
+A limit can apply to all regions, one region, one bucket or one rule, and is named `scope/name`. A
+lane is the queue of changes for one destination, and a body is an object's bytes. A thread that
+sends for a lane makes a `Flow` its current one. Senders pass their bodies through
+`throttle_chunks`, which waits as the limits of that flow require. Without a flow nothing waits.
 
-All processes of a node share the state of the limits: in Redis, or in a file if the node has no
-Redis. If that fails, each process counts for itself, so replication goes on. Of a limit that the
-region shares, a node counts against its own share, which `member_limits` computes.
+The `Meter` counts bytes against the limits. All processes of a node share its state: in Redis, or
+in a file if the node has no Redis. If that fails, each process counts for itself, so replication
+goes on. For a limit that the region's nodes share, a node counts against its own share, which
+`member_limits` computes.
 """
 
 import logging
@@ -55,25 +58,33 @@ from rs3gw.common import clock, process_state, stopping
 from rs3gw.common.cache import Expiring
 from rs3gw.common.prepared_query import prepared, prepared_for_arguments
 
+# For how many seconds the limits that were read from the database are cached.
 REFRESH_SECONDS = 1.0
 logger = logging.getLogger(__name__)
+# After the shared state has failed, a process counts locally for this many seconds.
 STORE_RETRY_SECONDS = 5.0
 T = TypeVar("T")
-# A piece of a body is what the lowest limit allows in this time, within these sizes.
+# A body is sent in pieces. A piece is what the lowest limit allows in this many seconds, but within
+# the two sizes below.
 PIECE_SECONDS = 0.1
 PIECE_BYTES_MIN = 256
 PIECE_BYTES_MAX = 1024 * 1024
+# However low a limit is, a batch may have this many bytes.
 BATCH_BYTES_MIN = 16 * 1024
-# A body that needs more time than this is left to a stream.
+# A body that would take more seconds than this is left to a stream, a side queue of the lane, so
+# that it does not delay the small changes behind it.
 WITH_LANE_SECONDS = 1.0
 # Approximate size of an event without its body, used to divide a batch between rules.
 EVENT_BYTES = 500
+# The longest single sleep, in seconds, before limits and interruptions are checked again.
 WAIT_SECONDS_MAX = 0.25
-# After this time the receiver would give up. It keeps what it has, and the rest is sent later.
+# A transfer that has to wait this many seconds for one piece is interrupted, because the receiver
+# would give up. The receiver keeps what it has, and the rest is sent later.
 PAUSE_SECONDS_MAX = 20.0
 
 
 def _read_limits() -> dict[tuple[str, str], Limit]:
+    """Read the stored limits by (scope, name), except those for a bucket's former owner."""
     return {
         (row.scope, row.name): row.to_limit()
         for row in _limit_rows()
@@ -87,7 +98,7 @@ clear_limit_cache = cached_limits.forget
 
 
 def limit_of_rule(rule: Rule) -> Limit:
-    """Return the limit that is set in a rule, unless an operator has lifted it."""
+    """Return the limit that is set in a rule, with the time until which an operator lifted it."""
     lifted = cached_limits.get().get((LimitScope.RULE.value, rule.name), Limit())
     try:
         schedule = parse_schedule(rule.schedule)
@@ -114,7 +125,7 @@ def all_limits() -> dict[str, Limit]:
 
 
 def region_limits(region: str) -> tuple[ActiveLimit, ...]:
-    """Return the limits for all traffic to a region: that to all regions, and its own."""
+    """Return the active limits on all traffic to a region: for all regions, and for this one."""
     names = ((LimitScope.NODE.value, ""), (LimitScope.REGION.value, region))
     limits = cached_limits.get()
     if not limits:
@@ -123,7 +134,7 @@ def region_limits(region: str) -> tuple[ActiveLimit, ...]:
 
 
 def tightest_limit(region: str, bucket: str) -> ActiveLimit | None:
-    """Return the lowest limit on all that a bucket sends to a region; its name is `scope/name`."""
+    """Return the lowest limit that is sure to apply to a bucket's traffic to a region, or None."""
     rules = rule_index.rules_to_region(region).by_bucket.get(bucket, ()) if bucket else ()
     by_rule = [_lowest(rule_limits(rule)) for rule in rules]
     # Any of the bucket's rules may be the one that sends, so only the most generous one is sure.
@@ -136,11 +147,12 @@ def _lowest(limits: Iterable[ActiveLimit | None]) -> ActiveLimit | None:
 
 
 def _rate_of(limit: ActiveLimit | None) -> float:
+    """Return a limit's bytes per second. None stands for no limit, and gives infinity."""
     return limit.bytes_per_second if limit else math.inf
 
 
 def rule_limits(rule: Rule | None) -> tuple[ActiveLimit, ...]:
-    """Return the limits of a rule and of its bucket."""
+    """Return the active limits of a rule and of its bucket."""
     if rule is None:
         return ()
     limits, scope = cached_limits.get(), LimitScope.BUCKET.value
@@ -153,7 +165,10 @@ def rule_limits(rule: Rule | None) -> tuple[ActiveLimit, ...]:
 
 
 def bounds_now(limits: Mapping[str, Limit]) -> tuple[ActiveLimit, ...]:
-    """Return what this node may send now under each of these limits that is in effect."""
+    """Return the rate that each of these limits allows this node now, omitting inactive limits.
+
+    The rate follows from the limit's schedule and, for a shared limit, from this node's share.
+    """
     now, bounds = clock.now(), []
     for name, limit in limits.items():
         if rate := limit.rate_at(now):
@@ -169,7 +184,11 @@ def _count_for_rule(rule: Rule, size_bytes: int) -> None:
 
 
 class Meter:
-    """Counts bytes against limits, and computes the delay before they may be sent."""
+    """Counts bytes against limits, and computes the delay before the bytes may be sent.
+
+    A sender first reserves its bytes with `take`, which returns tickets: its place in the queue of
+    each limit. It then sleeps until `wait_seconds` returns 0 for those tickets.
+    """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -178,7 +197,7 @@ class Meter:
         self._retry_at = 0.0
 
     def take(self, bounds: Sequence[ActiveLimit], traffic: Traffic, size_bytes: int) -> Tickets:
-        """Count bytes against limits; they may be sent once `wait_seconds` is 0."""
+        """Reserve bytes under the given limits, and return the tickets for `wait_seconds`."""
         if not bounds:
             return {}
 
@@ -213,6 +232,7 @@ class Meter:
         return {bound.name: bandwidth_shares.paid_bytes(levels, bound, now=now) for bound in bounds}
 
     def _read(self, bounds: Sequence[ActiveLimit]) -> LimitStates:
+        """Return the state of the limits: the shared state if possible, or else this process's."""
         with self._lock:
             levels = self._in_store(lambda store: store.read([b.name for b in bounds]))
             return self._levels if levels is None else levels
@@ -226,7 +246,7 @@ class Meter:
             self._levels, self._store, self._retry_at = {}, None, 0.0
 
     def _in_store(self, work: Callable[[Store], T]) -> T | None:
-        """Return the result of `work`, None if the shared state cannot be used."""
+        """Run `work` on the shared state and return its result; None if that is unavailable."""
         if clock.monotonic() < self._retry_at:
             return None
         try:
@@ -245,15 +265,15 @@ meter = process_state.resettable(Meter())
 
 
 class Flow:
-    """The traffic of a lane for one rule; several threads may send it.
+    """The traffic of one lane for one rule, to which limits apply. Several threads may send it.
 
     Args:
-        rule: The rule; None for traffic to a member and for a batch of several rules.
-        must_end: Called between two pieces of a body; True ends the transfer.
-        is_small: Count it as small changes instead of with the priority of the rule.
+        rule: The rule; None for traffic within the region and for a batch of several rules.
+        must_end: Is called between two pieces of a body, and returns True to end the transfer.
+        is_small: Whether to give the traffic the priority of small changes, and not the rule's.
 
     Attributes:
-        on_piece: Called with the size of each piece of a body that was sent.
+        on_piece: Is called with the size of each piece of a body that was sent.
     """
 
     def __init__(
@@ -269,6 +289,7 @@ class Flow:
         self._counting = threading.Lock()
 
     def pacing(self) -> Pacing:
+        """Return the callbacks with which the code that transfers bodies obeys this flow."""
         return Pacing(
             paced=self._paced_until,
             bytes_per_second=lambda: lowest_limit(self.lane, [self._rule]),
@@ -277,11 +298,13 @@ class Flow:
         )
 
     def paced(self, chunks: Iterable[bytes], *, is_whole: bool = False) -> Iterator[bytes]:
+        """Yield the chunks in pieces, as fast as the limits allow; see `throttle_chunks`."""
         return self._paced_until(chunks, stopping.is_stopping if is_whole else self.must_end)
 
     def _paced_until(
         self, chunks: Iterable[bytes], must_end: Callable[[], bool]
     ) -> Iterator[bytes]:
+        """Split chunks into pieces, wait before each as the limits require, and count it."""
         for chunk in chunks:
             start = 0
             while start < len(chunk):
@@ -297,7 +320,10 @@ class Flow:
                 self.checkpoint()
 
     def send(self, send: Callable[[], tuple[int, T]]) -> tuple[int, T]:
-        """Run a function that sends for this flow and returns its bytes and its results."""
+        """Call `send` with this flow as the current one, and count the bytes that it has sent.
+
+        `send` returns the number of bytes and a result, and this method returns the same pair.
+        """
         with use_flow(self):
             sent_bytes, results = send()
         # `throttle_chunks` has counted its bytes already.
@@ -310,6 +336,7 @@ class Flow:
         return sent_bytes, results
 
     def _count(self, size_bytes: int, waited_seconds: float = 0.0) -> None:
+        """Add sent bytes to the statistics of the lane, the region and the rule."""
         lane_counters.count_sent(self.lane.pk, size_bytes, waited_seconds)
         if self.lane.destination_kind == DestinationKind.REGION:
             recent_rates.count(("node/", f"region/{self.lane.destination}"), size_bytes)
@@ -337,7 +364,11 @@ class Flow:
     def _wait(
         self, bounds: Sequence[ActiveLimit], size_bytes: int, must_end: Callable[[], bool]
     ) -> float:
-        """Wait until so many bytes may be sent; return the seconds waited."""
+        """Reserve `size_bytes`, wait until they may be sent, and return the seconds waited.
+
+        Raises:
+            TransferInterrupted: `must_end` became true, or the wait exceeded `PAUSE_SECONDS_MAX`.
+        """
         if must_end():
             raise TransferInterrupted
         tickets = meter.take(bounds, self._traffic, size_bytes)
@@ -381,26 +412,26 @@ def use_flow(flow: Flow) -> Iterator[Flow]:
 
 
 def current_pacing() -> Pacing:
-    """Return how the bodies of this thread's flow are paced."""
+    """Return the `Pacing` of this thread's flow, or one that never waits if there is no flow."""
     flow = _current.get()
     return Pacing() if flow is None else flow.pacing()
 
 
 def count_saved_bytes(size_bytes: int) -> None:
-    """Count the bytes that compression saves."""
+    """Add the bytes that compression has saved to the statistics of this thread's lane."""
     flow = _current.get()
     if flow is not None:
         lane_counters.count_saved_bytes(flow.lane.pk, size_bytes)
 
 
 def throttle_chunks(chunks: Iterable[bytes], *, is_whole: bool = False) -> Iterable[bytes]:
-    """Yield chunks as fast as the limits of this thread's flow allow.
+    """Return an iterable that yields chunks as fast as the limits of this thread's flow allow.
 
-    Halted is raised while they are read if the transfer must be interrupted.
+    Iterating raises `TransferInterrupted` if the transfer must stop.
 
     Args:
-        is_whole: The transfer cannot be resumed, so only a stopping worker or an operator who
-            pauses it interrupts it.
+        is_whole: Whether the transfer cannot be resumed. It is then interrupted only if the worker
+            stops or an operator pauses it.
     """
     flow = _current.get()
     return chunks if flow is None else flow.paced(chunks, is_whole=is_whole)
@@ -422,14 +453,14 @@ def is_paused(lane_id: int, rule_name: str) -> bool:
 
 
 def active_limits(lane: Lane, rule: Rule | None) -> tuple[ActiveLimit, ...]:
-    """Return the limits that hold now; traffic between members has none."""
+    """Return the limits that apply now to a lane and a rule. Lanes within the region have none."""
     if lane.destination_kind != DestinationKind.REGION:
         return ()
     return region_limits(lane.destination) + rule_limits(rule)
 
 
 def lowest_limit(lane: Lane, rules: Iterable[Rule | None]) -> float:
-    """Return the lowest limit of a lane and any of these rules; infinite if there is none."""
+    """Return the lowest bytes per second allowed for a lane and any of the rules, or infinity."""
     distinct = {rule and rule.name: rule for rule in (None, *rules)}.values()
     bounds = [bound for rule in distinct for bound in active_limits(lane, rule)]
     return min((bound.bytes_per_second for bound in bounds), default=math.inf)
@@ -441,7 +472,7 @@ def batch_bytes(lane: Lane, rule: Rule | None, bytes_max: int) -> int:
 
 
 def lane_body_bytes_max(lane: Lane, rule: Rule | None, bytes_max: int) -> int:
-    """Return up to which size a body is sent with its lane, because it delays nothing there."""
+    """Return the size of the largest body that the lane sends itself, and not through a stream."""
     allowed = [
         int(bound.bytes_per_second * WITH_LANE_SECONDS) for bound in active_limits(lane, rule)
     ]
@@ -464,6 +495,7 @@ def charge_rule_limits(parcels: Sequence[OutgoingEvent], sent_bytes: int) -> Non
 
 
 def _chunk_size_bytes(bounds: Sequence[ActiveLimit]) -> int:
+    """Return the size of the pieces in which a body is sent under these limits."""
     if not bounds:
         return PIECE_BYTES_MAX
     lowest_rate = min(bound.bytes_per_second for bound in bounds)

@@ -1,7 +1,10 @@
-"""The report of each node about its links, which gossip carries.
+"""Produces this node's report on its replication links, and reads the reports of the other nodes.
 
-A node knows only its own lanes. With the reports, every node can tell whether all changes of the
-region have arrived.
+A link is the replication from one node to one destination: another node of the region (a member) or
+another region. It consists of one lane, a queue of changes, for each shard of the log. A node knows
+only its own lanes, so it sends a summary to the members as a section of its status report
+(`cluster.reports`), which gossip carries. With these reports, every node can tell whether all
+changes of the region have arrived. The report also carries the node's use of bandwidth limits.
 """
 
 from collections.abc import Mapping, Sequence
@@ -30,9 +33,12 @@ from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared
 from rs3gw.common.slots import Slot
 
+# For how many seconds this node's own report is cached.
 OWN_FRESH_SECONDS = 10.0
+# If more events than this are waiting, their bytes are taken from stored figures and not summed.
 EVENTS_READ_MAX = 10_000
-# Changes when a member reports a limit in use. That takes no commit, but an idle worker must lend.
+# The name of a version file that changes whenever a member reports a limit in use. Such a report
+# causes no commit, so without the file an idle worker would not notice it and would lend nothing.
 LIMITS_VERSION_FILE = "limits-version"
 _disabled_regions = prepared(
     ReplicationRegion.objects.filter(is_enabled=False).values_list("name", flat=True)
@@ -41,12 +47,13 @@ _disabled_regions = prepared(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LinkReport:
-    """The latest report of a node or region.
+    """The latest report of another node or region.
 
     Attributes:
         kind: `member` or `region`.
         name: The node or region that reports.
-        nodes: Number of nodes of a region that are up, and of all its nodes; (0, 0) for a node.
+        nodes: For a region, the number of its nodes that are up and of all its nodes; else (0, 0).
+        age_seconds: The time since the report arrived.
     """
 
     kind: str
@@ -57,7 +64,7 @@ class LinkReport:
 
 
 def _read_local_links() -> list[ReportedLink]:
-    """Return this node's links to regions, and its links to members that are late."""
+    """Return all of this node's links to regions, and those to members that have a problem."""
 
     def link_of(status: LaneStatus) -> tuple[str, str]:
         return str(status.lane.destination_kind), status.lane.destination
@@ -75,6 +82,7 @@ def _read_local_links() -> list[ReportedLink]:
 
 
 def _is_at_rest(statuses: Sequence[LaneStatus]) -> bool:
+    """Return whether no lane has a backlog, so that the statuses do not change with time."""
     return not any(status.pending or status.retrying or status.lag_seconds for status in statuses)
 
 
@@ -93,6 +101,7 @@ local_links = _own.get
 
 
 def _reported_link(kind: str, destination: str, lanes: list[LaneStatus]) -> ReportedLink:
+    """Summarize the lanes to one destination as one link."""
     states = {status.lane.state for status in lanes}
     sums = selectors.summarise_lanes(lanes)
     errors = [s.lane.last_error for s in lanes if s.lane.attempts and s.lane.last_error]
@@ -114,16 +123,18 @@ def _reported_link(kind: str, destination: str, lanes: list[LaneStatus]) -> Repo
     )
 
 
-# Returns the bandwidth limits that this node uses or lends now.
+# Returns the bandwidth limits that this node uses or lends now. `rs3gw.wiring` connects it.
 own_limits: Slot[[], Mapping[str, ReportedLimit]] = Slot()
 
 
 def _own_report() -> NodeLinks:
+    """Return the value that this node sends in its section of the status report."""
     limits = own_limits()
     return NodeLinks(local_links(), limits, clock.now_ms() if limits else 0)
 
 
 def _announce_limits(_sender: str, report: NodeLinks) -> None:
+    """Tell this node's processes if a member's report shows that it uses a bandwidth limit."""
     if report.limits:
         version_files.renew(LIMITS_VERSION_FILE)
 

@@ -1,8 +1,14 @@
-"""The replication progress of all members, and their evictions.
+"""Tracks how far each node of the region has applied the replicated changes, and who is evicted.
 
-Members send their progress by gossip. It is saved in a row for each of their disks, because a new
-disk begins again. `region_progress` combines it with this node's own; `core.applied_by_all`
-decides.
+Old events and the records of deletes may be removed only when every member (node of the region) has
+them. Each change is numbered by its writer (`actor`), and a node has one writer for each shard of
+its log. A member's progress consists of its frontiers, the number up to which it has applied each
+writer's changes, and of `settled`, the number up to which a writer's events have left its log.
+
+Members send their progress by gossip. It is saved in a row for each member and `actor`, because a
+node with a new data disk gets a new `actor` and begins again. `region_progress` combines the rows
+with this node's own progress, and `core.applied_by_all` decides what can go. A member that lags too
+far is evicted: it is no longer waited for, and must join again.
 """
 
 import threading
@@ -35,14 +41,16 @@ from rs3gw.common.prepared_query import prepared, prepared_for_arguments
 from rs3gw.common.slots import Slot
 from rs3gw.storage.models import ClockShard
 
+# The bits of a writer's ID that number the shard of the log. The other bits identify the node.
 SHARD_MASK = 0xFF
+# The shortest time, in seconds, between two saves of one member's progress.
 STORE_INTERVAL_SECONDS = 2.0
-# A number of a change for each writer. JSON has the writer's id as a text.
+# A sequence number for each writer. The keys are the writers' IDs as text, as JSON requires.
 Frontiers = dict[Annotated[str, msgspec.Meta(pattern=r"\A[0-9]{1,19}\Z")], int]
 
 
 class ReportedProgress(TypedDict, total=False):
-    """How far a member has applied each writer. `incarnation` is 0 while it is not a member."""
+    """A member's progress as gossip carries it. `incarnation` is 0 until the node has joined."""
 
     actor: int
     incarnation: int
@@ -67,11 +75,12 @@ tombstone_retention_reason: Slot[[], str] = Slot()
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RegionProgress:
-    """The progress of the region.
+    """The progress of all members of the region.
 
     Attributes:
-        others: The progress of each other registered member that was not evicted.
-        blocked_because: Why no delete may be forgotten now; "" if they may.
+        common: The progress that all members have in common.
+        others: The progress of each other member that is not evicted; None if it has reported none.
+        blocked_because: Why no record of a delete may be removed now; "" if they may.
     """
 
     common: CommonProgress
@@ -86,6 +95,7 @@ _LIVE = LiveColumns(MemberFrontier, "told_at", subject=["node_id"])
 
 
 def own_progress() -> MemberProgress:
+    """Return this node's current progress."""
     # The log is read last, so the result never claims that an event has left the log too early.
     frontiers = selectors.frontiers()
     settled = local_trimmed_frontiers()
@@ -105,7 +115,7 @@ def _cap_below_oldest_logged(writers: Iterable[tuple[int, int, int | None]]) -> 
 
 
 def region_progress() -> RegionProgress:
-    """Return the progress of the region now."""
+    """Return the current progress of the region, from this node's state and the saved reports."""
     snapshot = cluster_selectors.read_fresh_snapshot()
     evicted = evicted_ids()
     others = {
@@ -120,6 +130,7 @@ def region_progress() -> RegionProgress:
 
 
 def _cleanup_blocked_reason(common: CommonProgress, snapshot: cluster_selectors.Snapshot) -> str:
+    """Return why the records of deletes must not be removed now, or "" if they may."""
     if not snapshot.own.is_member or is_rejoining():
         return "this node is joining"
     joining = [n.node_id for n in snapshot.members if not n.is_member and not n.is_self]
@@ -133,6 +144,7 @@ def _cleanup_blocked_reason(common: CommonProgress, snapshot: cluster_selectors.
 
 
 def _reported_progress(node: NodeInfo) -> MemberProgress | None:
+    """Return the progress that a member last reported from its current disk, or None."""
     row = next(iter(_reports_of_disk(node.node_id, node.actor)), None)
     if row is None:
         return None
@@ -186,13 +198,14 @@ def last_reported_frontiers(node_id: str, actor: int) -> dict[str, int]:
 
 
 def forget_member(node_id: str) -> None:
+    """Delete all saved progress of a node."""
     with _lock:
         _saved.pop(node_id, None)
     MemberFrontier.objects.filter(node_id=node_id).delete()
 
 
 def forget_former_members() -> int:
-    """Delete the progress of nodes that are no registered members, or have another disk now."""
+    """Delete the progress of nodes that have left or have a new disk; return their number."""
     disks = {(node.node_id, node.actor) for node in cluster_selectors.registered_members()}
     gone = [row for row in MemberFrontier.objects.all() if (row.node_id, row.actor) not in disks]
     for row in gone:
@@ -206,6 +219,7 @@ def open_evictions() -> list[Eviction]:
 
 
 def evicted_ids() -> set[str]:
+    """Return the IDs of the other members that are evicted now."""
     return {row.node_id for row in open_evictions()}
 
 
@@ -215,13 +229,13 @@ def is_evicted_or_removed(node_id: str) -> bool:
 
 
 def has_left(node_id: str) -> bool:
-    """Return whether a node has left or was removed, by the snapshot of the members."""
+    """Return whether a node has left or was removed, according to the cached membership table."""
     row = cluster_selectors.snapshot().rows.get(node_id)
     return row is not None and row.state == Lifecycle.LEFT
 
 
 def is_evicted(node_id: str) -> bool:
-    """Return whether a node was evicted and has not joined again, by a query."""
+    """Query the database for whether a node was evicted and has not joined again."""
     return database.fetch_one(_IS_EVICTED, (node_id,)) is not None
 
 
@@ -231,6 +245,7 @@ def own_eviction() -> Eviction | None:
 
 
 def is_rejoining() -> bool:
+    """Return whether this node was evicted and has not finished joining again."""
     return own_eviction() is not None
 
 
@@ -241,7 +256,7 @@ def is_active_member() -> bool:
 
 
 def record_skipped_events(actor: int, numbers: Sequence[int], destination: str = "") -> None:
-    """Record, for one member or all, that these events of this node will never be sent."""
+    """Record that these events will never be sent to `destination` or, by default, to anybody."""
     SkippedEvent.objects.bulk_create(
         SkippedEvent(
             destination=destination, actor=actor, low=low, high=high, created_at=clock.utcnow()

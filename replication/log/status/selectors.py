@@ -1,7 +1,13 @@
-"""Replication statistics: delivered events, backlog and lag.
+"""Reads the state of replication on this node: backlog, lag, applied changes, rules and imports.
 
-The log has no gaps above a lane's cursor, so two positions tell how much waits. Only the bytes have
-to be summed up, each event once, however many lanes wait for it.
+Every change is an event in this node's log, which is split into shards. A lane is the queue from
+one shard to one destination, and its cursor is the position up to which it has read. An event that
+the lane has passed without delivering it has a `Delivery` row: it is retried, is parked for an
+operator, or is left to a stream, a side queue for large objects. An event's writer (`actor`)
+numbers its events, and a frontier is the number up to which all of them are applied here.
+
+The log has no gaps above a lane's cursor, so two positions tell how many events wait. Only the
+bytes have to be summed up, each event once, however many lanes wait for it.
 """
 
 import math
@@ -51,9 +57,11 @@ _open_imports = prepared(
 )
 _unchecked_takeovers = TakenBucket.objects.filter(stage=CheckStage.UNCHECKED).values("name")
 _checked_imports = CopyJob.objects.filter(kind=CopyKind.IMPORT, options__is_checked=True)
-# Only the node that runs a check has `TakenBucket` rows. The others read the job's `is_checked`.
+# Selects the imports whose copies are not checked yet. Only the node that runs a check has
+# `TakenBucket` rows, and the other nodes read the job's option `is_checked`.
 _awaits_check = Q(bucket__in=_unchecked_takeovers) | ~Q(pk__in=_checked_imports.values("pk"))
-# An import from MinIO's drives that is done counts until the copies of its bucket are checked.
+# The imports whose bucket may still be incomplete. An import from MinIO's drives that is done
+# counts until the copies in its bucket are checked.
 _unfinished_imports = prepared(
     CopyJob.objects.filter(
         Q(state__in=[JobState.RUNNING, JobState.PAUSED, JobState.CANCELLED])
@@ -66,7 +74,8 @@ _has_missing_versions = prepared_exists(_missing_versions)
 has_open_deliveries = prepared_exists(
     Delivery.objects.filter(state__in=[DeliveryState.RETRY, DeliveryState.PARKED])
 )
-# The cursors of a shard divide the waiting events into pieces, which are summed up separately.
+# Sums the bytes between each cursor of a shard and the next higher cursor. Each event is thus read
+# once, and `_unread_bytes` adds up the pieces.
 _PIECES = (
     "WITH ends AS (SELECT DISTINCT shard, cursor FROM replication_lane), "
     "pieces AS (SELECT shard, cursor, "
@@ -76,9 +85,12 @@ _PIECES = (
     "AND e.position <= COALESCE(p.up_to, 9223372036854775807)) "
     "FROM pieces p ORDER BY p.shard, p.cursor DESC"
 )
+# A lane's stored rate counts as 0 if its last successful send is this many seconds old.
 RATE_VALID_SECONDS = 10.0
-# Events that were left to a stream and not sent yet; they count like those behind the cursor.
+# Selects the events that were left to a stream and have not been tried yet. They count as waiting,
+# like the events that the cursor has not reached.
 IS_IN_STREAM = Q(state=DeliveryState.RETRY, attempts=0) & ~Q(stream="")
+# The figures of `_open_deliveries` for a lane that has no `Delivery` rows.
 _NO_DELIVERIES: dict[str, Any] = {
     "parked": 0,
     "retrying": 0,
@@ -90,7 +102,7 @@ _NO_DELIVERIES: dict[str, Any] = {
 
 @dataclass(frozen=True, slots=True)
 class LagSummary:
-    """Ages over all lanes, in seconds; 0 if nothing waits."""
+    """Statistics over the lanes of the age of their oldest waiting event; 0 if nothing waits."""
 
     average_seconds: float = 0.0
     max_seconds: float = 0.0
@@ -126,6 +138,7 @@ def _unread_by_lane() -> dict[int, _UnreadEvents]:
 
 @prepared_for_arguments
 def _unread_ranges() -> QuerySet[Lane, tuple[Any, ...]]:
+    """Query each lane's first and last unread position, and the date of its first unread event."""
     shard_log = ReplicationEventRecord.objects.filter(shard=OuterRef("shard"))
     behind = shard_log.filter(position__gt=OuterRef("cursor")).order_by("position")
     return Lane.objects.annotate(
@@ -155,7 +168,7 @@ def _unread_bytes() -> dict[tuple[int, int], int]:
 
 
 def importing_buckets(region: str = "") -> frozenset[str]:
-    """Return the buckets that are being imported from this S3 server, or from any."""
+    """Return the buckets with a running or paused import from the S3 server `region`, or any."""
     jobs = [job for job in _open_imports() if region in ("", job.region)]
     return frozenset(job.bucket for job in jobs if not job_owners.bucket_status(job).is_lost)
 
@@ -175,11 +188,12 @@ def buckets_lacking_imported_objects() -> frozenset[str]:
 
 
 def keys_awaiting_import(keys: Collection[tuple[str, str]]) -> set[tuple[str, str]]:
-    """Return the keys that an import may still copy; each is a pair of bucket name and key.
+    """Return those of the (bucket name, key) pairs that an import may still copy.
 
-    The tombstones of these keys must be stored and kept, or the import would undo clients' deletes.
-    A cancelled takeover goes on at the next start, and a finished one fetches its missing versions
-    when a drive returns.
+    The tombstones (records of deletes) of these keys must be stored and kept, or the import would
+    undo clients' deletes. This includes takeovers, the imports from MinIO's drives: a cancelled
+    takeover goes on at the next start, and a finished one fetches its missing versions when a drive
+    returns.
     """
     buckets = importing_buckets() | buckets_lacking_imported_objects()
     found = {(bucket, key) for bucket, key in keys if bucket in buckets}
@@ -192,6 +206,7 @@ def keys_awaiting_import(keys: Collection[tuple[str, str]]) -> set[tuple[str, st
 
 
 def _is_cancelled_takeover(job: CopyJob) -> bool:
+    """Return whether a job is a cancelled import from the drives of a MinIO."""
     return job.state == JobState.CANCELLED and bool(job.options.get("is_from_drives"))
 
 
@@ -234,14 +249,14 @@ class LaneStatus:
     """A lane and its backlog.
 
     Attributes:
-        pending: Number of events after the cursor, and of those left to streams.
-        lag_seconds: Age of the oldest event that waits or is retried; 0 if there is none.
-        parked: Number of events that need an operator.
-        retrying: Number of events that failed and are sent again later.
-        waiting_seconds: Age of the oldest pending event; 0 if there is none.
-        left_out: Number of events after the cursor that no rule sends; they are not pending.
-        waiting_since: Date of the oldest other event after the cursor.
-        oldest_stream_bucket: Bucket of the oldest event that was left to a stream; "" if none was.
+        pending: The number of events that wait: those after the cursor, and those left to streams.
+        lag_seconds: The age of the oldest event that waits or is retried; 0 if there is none.
+        parked: The number of events that need an operator.
+        retrying: The number of events that failed and will be sent again.
+        waiting_seconds: The age of the oldest pending event; 0 if there is none.
+        left_out: The number of events after the cursor that no rule sends. They are not pending.
+        waiting_since: The date of the oldest event after the cursor that will be sent.
+        oldest_stream_bucket: The bucket of the oldest event that was left to a stream, or "".
     """
 
     lane: Lane
@@ -258,6 +273,8 @@ class LaneStatus:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReplicationStats:
+    """The totals over a set of lanes."""
+
     events_replicated: int
     events_pending: int
     events_parked: int
@@ -268,12 +285,15 @@ class ReplicationStats:
 
 
 def frontiers() -> dict[int, int]:
-    """Return the number up to which each writer's changes were applied here; all of its own."""
+    """Return, for each writer, the number up to which all its changes are applied on this node.
+
+    For this node's own writers, that is the number of their latest change.
+    """
     return dict(_applied_numbers() + _own_numbers())
 
 
 def applied_ranges() -> dict[int, AppliedRanges]:
-    """Return the changes of each writer that were applied here, including those behind a gap."""
+    """Return, for each writer, all sequence numbers applied here, including those after a gap."""
     by_actor = {
         actor: AppliedRanges(frontier, tuple(map(tuple, islands)))
         for actor, frontier, islands in _applied_ranges()
@@ -283,7 +303,7 @@ def applied_ranges() -> dict[int, AppliedRanges]:
 
 
 def highest_applied() -> dict[int, int]:
-    """Return each writer's highest change that was applied here, even behind a gap."""
+    """Return, for each writer, the highest sequence number applied here, even after a gap."""
     highest = {
         actor: max([frontier, *(high for _, high in islands)])
         for actor, frontier, islands in _applied_ranges()
@@ -314,6 +334,7 @@ def regions_by_bucket(names: list[str]) -> dict[str, list[str]]:
 
 
 def rule_names(bucket_name: str) -> set[str]:
+    """Return the names of the rules that are in effect for a bucket."""
     rows = BucketReplicationConfig.in_effect.filter(bucket=bucket_name)
     return set(rows.values_list("name", flat=True))
 
@@ -321,12 +342,13 @@ def rule_names(bucket_name: str) -> set[str]:
 def lanes_overview(
     *, events_read_max: int | None = None, counts_all: bool = False
 ) -> list[LaneStatus]:
-    """Return every lane with its backlog.
+    """Return the status of every lane of this node, with its backlog and lag.
 
     Args:
-        events_read_max: If more events wait, return the bytes measured within the last minute
-            instead of reading them all. None always reads them.
-        counts_all: Whether events that no rule sends count too: the log has to keep them.
+        events_read_max: If more events than this are waiting, their bytes are not summed, and the
+            figures stored within the last minute are used. With None they are always summed.
+        counts_all: Whether to count also the events that no rule sends. The log must keep those
+            too until the lane has passed them.
     """
     lanes = _lanes()
     behind = _unread_by_lane()
@@ -373,7 +395,10 @@ def lanes_overview(
 
 
 def _waiting_since(lane: Lane, event: tuple[str, datetime] | None) -> datetime | None:
-    """Return since when an event waits; one that is older than a new rule waits since the rule."""
+    """Return since when an event, given as (bucket, date), has been waiting; None for no event.
+
+    An event that is older than the new rule that sends it has been waiting only since that rule.
+    """
     if event is None:
         return None
     bucket, created_at = event
@@ -387,14 +412,19 @@ def _waiting_since(lane: Lane, event: tuple[str, datetime] | None) -> datetime |
 
 
 def _age_seconds(dates: Iterable[datetime | None], now: datetime) -> float:
+    """Return the age of the oldest of the dates, ignoring None; 0 if there is no date."""
     oldest = min((date for date in dates if date is not None), default=now)
     return max(0.0, (now - oldest).total_seconds())
 
 
 def _open_deliveries() -> tuple[dict[int, dict[str, Any]], dict[int, tuple[str, datetime]]]:
-    """Return the retries and parked events of each lane, and bucket and date of those named there.
+    """Return the figures of each lane's undelivered events, and details of the oldest events.
 
-    Later events have greater ids, so the oldest one is found without reading any.
+    Later events have greater IDs, so the oldest event is found without reading any of them.
+
+    Returns:
+        A dictionary like `_NO_DELIVERIES` by lane ID, in which `oldest` and `oldest_in_streams`
+        are event IDs; and the bucket and the date of those events, by event ID.
     """
     by_lane: dict[int, dict[str, Any]] = {
         row["lane_id"]: dict(row)
@@ -416,15 +446,18 @@ def _open_deliveries() -> tuple[dict[int, dict[str, Any]], dict[int, tuple[str, 
 
 
 def _bytes_in_streams() -> dict[int, int]:
+    """Return the size of the objects that wait in streams, by lane ID."""
     rows = Delivery.objects.filter(IS_IN_STREAM).values("lane_id")
     return dict(rows.annotate(size=Sum("event__body_size_bytes")).values_list("lane_id", "size"))
 
 
 def replication_stats() -> ReplicationStats:
+    """Return the totals over all lanes of this node."""
     return summarise_lanes(lanes_overview())
 
 
 def summarise_lanes(statuses: list[LaneStatus]) -> ReplicationStats:
+    """Return the totals over the given lanes. Events that are retried count as pending too."""
     return ReplicationStats(
         events_replicated=sum(status.lane.events_delivered for status in statuses),
         events_pending=sum(status.pending + status.retrying for status in statuses),
@@ -437,6 +470,7 @@ def summarise_lanes(statuses: list[LaneStatus]) -> ReplicationStats:
 
 
 def _current_rate(lane: Lane) -> float:
+    """Return a lane's bytes per second, or 0 if the lane has not sent anything lately."""
     if lane.last_success_at is None:
         return 0.0
     age_seconds = (clock.utcnow() - lane.last_success_at).total_seconds()
@@ -444,14 +478,16 @@ def _current_rate(lane: Lane) -> float:
 
 
 def conflict_counts() -> dict[str, tuple[int, int, int]]:
-    """Return how many conflicts were detected and resolved here, and errors, by strategy."""
+    """Return the numbers of detected conflicts, resolved conflicts and errors, by strategy."""
     rows = ConflictCount.objects.all()
     return {row.strategy: (row.detected, row.resolved, row.errors) for row in rows}
 
 
 def bandwidth_peak() -> float:
+    """Return the highest rate that any lane has reached, in bytes per second."""
     return float(Lane.objects.aggregate(peak=Max("peak_bytes_per_second"))["peak"] or 0.0)
 
 
 def delivered_bytes() -> int:
+    """Return the total bytes that this node's lanes have delivered."""
     return int(Lane.objects.aggregate(total=Sum("bytes_delivered"))["total"] or 0)

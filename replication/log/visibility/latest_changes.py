@@ -1,7 +1,14 @@
-"""Fetches what a client's request must see and the lanes have not delivered yet.
+"""Fetches the changes that a client's request must see, but that replication has not delivered yet.
 
-Only the events that the request concerns are fetched, from the log of their writer, so a backlog
-or a large transfer does not delay it. Usually nothing is missing, which is known from memory.
+A client must be able to read at any node what it has written at another. Changes normally arrive
+through lanes, the background queues of the other members (nodes of this region). In addition, each
+member gives this node a promise, a short lease during which it announces every write by a note
+before it answers its client. A note has the write's number and a slot, the hash of its key. By
+comparing these numbers with what has arrived, a request knows from memory whether anything that
+concerns it is missing. Usually nothing is.
+
+Otherwise the request waits a moment for the lane, and then fetches only the events that concern it
+from the log of their writer (`actor`). So a backlog or a large transfer does not delay it.
 """
 
 import logging
@@ -34,14 +41,19 @@ from rs3gw.storage.core.siblings import Dot
 from rs3gw.storage.errors import StorageBusy
 
 logger = logging.getLogger(__name__)
+# The pauses between the checks whether the lane has delivered a change; about 60 ms in all.
 LANE_PAUSES_SECONDS = (0.001, 0.001, 0.002, 0.002, 0.004, 0.004, *[0.008] * 6)
-# A lane that is further behind is not waited for.
+# A lane that is more than this many events behind is not waited for.
 LANE_EVENTS_MAX = 200
-# Clients that read what was just written tend to go on, so the writer defers nothing for a while.
+# After a fetch, the writer is asked for this many seconds not to delay its batches to this node.
+# Clients that read what was just written tend to go on doing so.
 AWAITED_SECONDS = 0.25
+# The longest time, in seconds, that one request fetches from one writer before it gives up.
 FETCH_SECONDS_MAX = 20.0
-# For a member that answers from its memory, but not from its database.
+# For how many seconds a member is not asked after a fetch timed out although the member still
+# renews its promise. Such a member answers from its memory, but not from its database.
 SKIP_SECONDS = 5.0
+# The most entries in `_progress`. When it is full, it is emptied.
 SCOPES_MAX = 2000
 STILL_FETCHING = (
     "This node is still fetching changes that another node has acknowledged. Retry in a moment."
@@ -57,7 +69,7 @@ _FRONTIER = "SELECT frontier FROM replication_appliedactor WHERE actor = %s"
 
 
 class _Scope(NamedTuple):
-    """A key, the keys with a prefix, or without a bucket all settings."""
+    """The changes that a request needs: of a key, of a prefix, or (no bucket) of all settings."""
 
     bucket: str = ""
     key: str = ""
@@ -65,11 +77,13 @@ class _Scope(NamedTuple):
 
 
 class _Progress:
-    """How far this process has fetched one writer's changes of a scope.
+    """How far this process has fetched one writer's changes in one scope.
 
     Attributes:
-        wanted: The highest number that a request waits for, so that one fetch serves them all.
-        failures: Counts failed fetches; requests that waited for one do not repeat it.
+        through: The sequence number up to which they were fetched.
+        wanted: The highest number that a request waits for, so that one fetch serves all requests.
+        failures: The count of failed fetches. Requests that waited for one do not repeat it.
+        has_refused_events: Whether this node could not apply one of the fetched events.
     """
 
     def __init__(self) -> None:
@@ -80,8 +94,9 @@ class _Progress:
 
 _SETTINGS = _Scope()
 _progress: dict[tuple[int, _Scope], _Progress] = process_state.resettable({})
-# By writer: where its lane was when a wait for it ran out. Nobody waits again until it moves.
+# For each writer, where its lane was when a wait for it ran out. Nobody waits again until it moves.
 _stalled_at: dict[int, int] = process_state.resettable({})
+# For each member, the monotonic time until which it is not asked; see `SKIP_SECONDS`.
 _skipped_until: dict[str, float] = process_state.resettable({})
 
 
@@ -103,10 +118,10 @@ def fetch_settings(*, is_read: bool, renews: bool = True) -> Sequence[str]:
 
 
 def fetch_key(bucket_name: str, key: str, *, is_read: bool = True) -> Sequence[str]:
-    """Fetch the changes of a key; return the members of which some may still be missing.
+    """Fetch the missing changes of a key; return the members whose changes may still be missing.
 
     Raises:
-        ReadRefused: It is a read, and they are too many.
+        ReadRefused: The request is a read, and the fetch has taken too long.
     """
     if (members := _members()) and not promise_table.has_all_changes(members):
         return _fetch(members, _Scope(bucket_name, key), slot_of(bucket_name, key), is_read=is_read)
@@ -134,16 +149,16 @@ def silent_member_ids() -> set[str]:
 
 
 def fetch_prefix(bucket_name: str, prefix: str) -> None:
-    """Fetch the changes of the keys with a prefix; raise `ReadRefused` if they are too many."""
+    """Fetch the missing changes of all keys with a prefix; raises `ReadRefused` if too slow."""
     scope = _Scope(bucket_name, prefix, is_prefix=True)
     _fetch(_members(), scope, slot_of(bucket_name), is_read=True)
 
 
 def fetch_bucket(bucket_name: str, known: VectorClock) -> dict[int, int]:
-    """Like `fetch_prefix` for all keys; return the number up to which each writer was fetched.
+    """Fetch the missing changes of a whole bucket; return how far each writer was fetched.
 
     Args:
-        known: Changes that are here. They may have overtaken others, which are fetched too.
+        known: The changes that are here. They may have overtaken others, which are fetched too.
     """
     slot = slot_of(bucket_name)
     for member in _members():
@@ -159,10 +174,15 @@ def fetch_bucket(bucket_name: str, known: VectorClock) -> dict[int, int]:
 
 
 def _members() -> Sequence[Member]:
+    """Return the other members with their promises; none unless a client's request is running."""
     return promise_table.members() if change_notes.is_client_request() else ()
 
 
 def _fetch(members: Sequence[Member], scope: _Scope, slot: int, *, is_read: bool) -> list[str]:
+    """Fetch a scope's announced changes from all members; return those that may have more.
+
+    A member is in the result if its promise was not valid, or if a fetch from it has failed.
+    """
     began_at, incomplete = clock.monotonic(), []
     wait_seconds = READ_WAIT_SECONDS if is_read else WRITE_WAIT_SECONDS
     for member in members:
@@ -190,13 +210,17 @@ def _fetch(members: Sequence[Member], scope: _Scope, slot: int, *, is_read: bool
 
 
 def _may_wait() -> bool:
-    """Return False in a transaction, and on a new node, which copies everything anyway."""
+    """Return whether the caller may wait for other nodes.
+
+    It may not inside a transaction, nor on a new node, which is copying everything anyway.
+    """
     return not (database.thread_connection().in_atomic_block or cluster_selectors.is_copying())
 
 
 def _fetch_from(
     member: Member, writer: KnownWriter, scope: _Scope, through: int, wait_seconds: float
 ) -> bool:
+    """Get one writer's changes in a scope up to `through`; return whether they are here now."""
     actor = writer.actor
     progress = _progress_of(actor, scope)
     is_awaited = progress.through < through and _is_usable(member, wait_seconds)
@@ -226,14 +250,15 @@ def _fetch_from(
 
 
 def _is_usable(member: Member, wait_seconds: float) -> bool:
+    """Return whether a member is up and is not being skipped."""
     now = clock.monotonic()
     return member.is_up(now, wait_seconds) and now >= _skipped_until.get(member.node.node_id, 0.0)
 
 
 def _wait_for_lane(actor: int, through: int) -> int:
-    """Wait a moment for a writer's changes; return the number up to which all are stored here.
+    """Wait briefly for a writer's lane to reach `through`; return the number it has reached.
 
-    They are usually on their way, and a fetch would do the same work again.
+    The changes are usually on their way, and a fetch would do the same work again.
     """
     pauses = iter(LANE_PAUSES_SECONDS)
     while True:
@@ -255,10 +280,12 @@ def _progress_of(actor: int, scope: _Scope) -> _Progress:
 def _fetch_pages(
     member: Member, request: ChangesRequest, progress: _Progress, wait_seconds: float
 ) -> bool:
-    """Return whether the changes are here now; concurrent requests share the work.
+    """Fetch page after page until the request is satisfied, and return whether it is.
+
+    Concurrent requests share the work: one of them fetches, and the others wait for its lock.
 
     Raises:
-        ReadRefused: They keep arriving, but are too many. The next request goes on from here.
+        ReadRefused: `FETCH_SECONDS_MAX` has passed. The next request goes on from here.
     """
     node_id, deadline = member.node.node_id, clock.monotonic() + FETCH_SECONDS_MAX
     progress.wanted, failures = max(progress.wanted, request["through"]), progress.failures

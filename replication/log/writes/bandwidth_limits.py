@@ -1,4 +1,10 @@
-"""Bandwidth limits for traffic to other regions, as operators set them."""
+"""Creates, changes, lifts and deletes the limits on the traffic that is sent to other regions.
+
+The admin, the REST API and the configuration file call these functions. A limit is written as a
+register named `scope/name`, a setting that is replicated to all nodes of the region. Applying the
+register updates each node's `BandwidthLimit` row. A limit applies either to all nodes together (it
+is shared) or to each node. To lift a limit is to suspend it until a given time.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, NotRequired, TypedDict
@@ -20,11 +26,14 @@ from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
 
 BANDWIDTH_SCOPE = "bandwidth"
+# The longest and the default time, in seconds, for which a limit is lifted.
 LIFT_SECONDS_MAX = 7 * 86_400
 LIFT_SECONDS_DEFAULT = 3600
 
 
 class LimitValue(TypedDict):
+    """The value of a limit's register. `is_per_node` interprets a missing `per_node`."""
+
     bytes_per_second: int
     schedule: list[dict[str, Any]]
     # Stored before 0.3.0, when `schedule` had the same hours in UTC.
@@ -34,21 +43,22 @@ class LimitValue(TypedDict):
     per_node: NotRequired[bool]
 
 
-# `replication.regions` applies them.
+# The registers of the limits. `replication.regions` copies them into the `BandwidthLimit` rows.
 LIMITS = registers.Kind(BANDWIDTH_SCOPE, LimitValue)
 
 
-# Lets the nodes share the limit of the rule of this name; the second argument is the author.
+# Makes the limit that is set in a rule a shared one. The arguments are the rule's name and the
+# author. `rs3gw.wiring` connects it.
 share_rule_limit: Slot[[str, str], None] = Slot()
 
 
 def is_per_node(value: LimitValue) -> bool:
-    """Return whether a stored limit is for each node, as all were before 0.6.0."""
+    """Return whether a stored limit applies to each node. All limits did before release 0.6.0."""
     return bool(value["bytes_per_second"] or value["schedule"]) and value.get("per_node", True)
 
 
 class NodeBandwidth:
-    """The bandwidth of this node's lanes in all processes: the specification's tracker."""
+    """Reports the current and the peak rate of this node's replication, in bytes per second."""
 
     def current_rate(self) -> float:
         return selectors.replication_stats().bandwidth_bytes_per_second
@@ -66,7 +76,7 @@ def save_limit(
     per_node: bool | None = None,
     author: str = "",
 ) -> BandwidthLimit:
-    """Limit what this region sends to others.
+    """Create or change a limit on what this region sends to others, and return its row.
 
     Args:
         scope: `node` for all of it, `region` for a region, `bucket` for a bucket.
@@ -99,7 +109,7 @@ def save_limit(
 
 
 def share_limit(*, scope: str, name: str = "", author: str = "") -> None:
-    """Convert a limit for each node to one of the same rates that the nodes share.
+    """Turn a limit for each node into a limit with the same rates that all nodes share.
 
     Raises:
         ControlError: There is no such limit.
@@ -122,6 +132,7 @@ def share_limit(*, scope: str, name: str = "", author: str = "") -> None:
 
 
 def delete_limit(*, limit: BandwidthLimit, author: str = "") -> None:
+    """Delete a limit on all nodes."""
     write_register(LIMITS, f"{limit.scope}/{limit.name}", None, author=author)
 
 
@@ -150,12 +161,14 @@ def lift_limit(*, scope: str, name: str = "", seconds: float, author: str = "") 
 def _publish_limit(
     scope: str, name: str, value: LimitValue, lifted_until_ms: int, author: str
 ) -> BandwidthLimit:
+    """Write a limit's register, and return the row that the write has updated on this node."""
     value = {**value, "lifted_until_ms": lifted_until_ms, "changed_by": author}
     write_register(LIMITS, f"{scope}/{name}", value, author=author)
     return BandwidthLimit.objects.get(scope=scope, name=name)
 
 
 def _current_limit(scope: str, name: str) -> BandwidthLimit:
+    """Return the stored limit, or an empty unsaved one if there is none that still applies."""
     limit = BandwidthLimit.objects.filter(scope=scope, name=name).first()
     return (
         BandwidthLimit()
@@ -165,6 +178,7 @@ def _current_limit(scope: str, name: str) -> BandwidthLimit:
 
 
 def _check_name(scope: str, name: str) -> None:
+    """Raise `ControlError` unless the scope is valid and the region, bucket or rule exists."""
     named = {
         LimitScope.REGION.value: ReplicationRegion.objects.filter(name=name),
         LimitScope.BUCKET.value: Bucket.objects.filter(name=name, state__in=SERVED_STATES),

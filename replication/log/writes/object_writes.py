@@ -1,4 +1,15 @@
-"""Local writes: storing, copying and deleting objects, and changing their tags and locks."""
+"""Performs the object changes that begin on this node: put, copy, delete, tags and locks.
+
+Every change of an object goes through this module. One transaction stores the entry (the version's
+row in the index) and appends an event to this node's replication log. The function then waits as
+the bucket's write mode requires: for no other node (`async`), for a majority (`quorum`) or for all
+(`sync`) members, the nodes of this region.
+
+A body is an object's bytes. A small body is stored inline, in the database, and a large one as
+files: whole copies, or the pieces of an erasure code. The log is split into shards by key, and each
+event takes the next sequence number of its shard. A tombstone is an entry that records a delete. A
+conditional write first takes a claim, a lock on its key at the other members.
+"""
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -56,9 +67,11 @@ from rs3gw.storage.errors import NoSuchBucket, NoSuchKey
 from rs3gw.storage.models import Bucket, BucketState
 from rs3gw.storage.version_attributes import VersionDot
 
+# The most deletes that are checked and stored together. Between groups, a long transaction can end.
 DELETES_PER_GROUP = 25
 # Called in the transaction with the version that a write replaces; raises to refuse the write.
 Condition = Callable[[Entry | None], None]
+# Called in the transaction with the bucket; raises to refuse the write.
 Check = Callable[[Bucket], None]
 # Called in the transaction with the bucket as it is then; returns the entry to store, or raises.
 EntryFactory = Callable[[Bucket], Entry]
@@ -145,11 +158,13 @@ def copy_object(
 
 
 def _has_enough_pieces(bucket: Bucket, source: Entry) -> bool:
+    """Return whether the erasure-coded bodies of `source` are as safe as `bucket` requires."""
     rule = copy_rule(bucket_consistency.write_mode(bucket), write_modes.current_layout())
     return coded_counts.are_as_safe_as(source.bodies(), rule.copies)
 
 
 def _with_content_of(source: Entry, entry: Entry) -> Entry:
+    """Return a copy of `entry` that refers to the bytes, size and checksums of `source`."""
     return replace(
         entry,
         etag=source.etag,
@@ -216,10 +231,11 @@ def write_entries(
     *,
     keeps_times: bool = False,
 ) -> None:
-    """Store versions of one key in one transaction, with the version ids that they have.
+    """Store several versions of one key in one transaction, keeping their version IDs.
 
     Args:
-        inline: The small body of the first one.
+        make: Called in the transaction with the current bucket; returns the entries to store.
+        inline: The small body of the first entry, if it has one.
         keeps_times: Whether the entries rewrite stored versions, and each gets the timestamp
             directly after its old timestamp. A concurrent write at another node then wins against
             the rewrite, as it would have won against the stored version.
@@ -267,7 +283,14 @@ class DeleteResult:
 
 @dataclass(slots=True)
 class DeleteRequest:
-    """One delete; see `delete_object`."""
+    """The arguments and the result of one delete. `delete_object` explains the arguments.
+
+    Attributes:
+        cause: Why the delete is made if no client has asked for it, such as a lifecycle expiry.
+        result: Is set when the delete has been carried out or refused.
+        is_missing: Is set by `make`: whether there was nothing to delete on this node.
+        has_parts: Is set by `make`: whether the deleted version came from a multipart upload.
+    """
 
     key: str
     version_id: str | None = None
@@ -279,7 +302,7 @@ class DeleteRequest:
     has_parts: bool = False
 
     def make(self, bucket: Bucket) -> Entry:
-        """Check the condition, and return the tombstone or delete marker."""
+        """Check the delete, set `result`, and return the tombstone or delete marker to store."""
         write_holds.check_accepts_writes(bucket)
         found = selectors.find_version(bucket, self.key, self.version_id)
         self.is_missing, self.has_parts = found is None, bool(found and found.parts)
@@ -309,7 +332,7 @@ class DeleteRequest:
 
 
 class _NothingToDeleteError(Exception):
-    """Rolls back a delete that needs no tombstone, so that it takes no number."""
+    """Rolls back a delete that needs no tombstone, so that it uses up no sequence number."""
 
 
 def delete_object(
@@ -355,9 +378,9 @@ def delete_object(
 
 
 def delete_objects(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> None:
-    """Commit about a hundred deletes in few transactions, and wait for the members once.
+    """Carry out up to about a hundred deletes in few transactions, and replicate them together.
 
-    Each of them gets its `result`, which may be an error. None is exclusive.
+    Each request's `result` is set, and may be an error. None of the deletes takes a claim.
     """
     mode = bucket_consistency.write_mode(bucket)
     by_shard: dict[int, list[DeleteRequest]] = defaultdict(list)
@@ -396,7 +419,7 @@ def delete_objects(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> None:
 
 
 def _skippable_deletes(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> list[DeleteRequest]:
-    """Return the deletes that a single node need not store, because their keys do not exist."""
+    """Return the deletes that a lone node need not store, because their keys do not exist."""
     if bucket.versioning or all(one.condition for one in deletes):
         return []
     unknown = versions.keys_without_versions([(bucket.id, delete.key) for delete in deletes])
@@ -412,7 +435,11 @@ _StoredDelete = tuple[DeleteRequest, ReplicationEvent]
 def _store_deletes(
     bucket: Bucket, shard: int, deletes: Sequence[DeleteRequest]
 ) -> Iterator[list[_StoredDelete | None]]:
-    """Yield an item for each delete, group by group; None for a refused one."""
+    """Store deletes of one shard in the caller's transaction, and yield after each group.
+
+    Each yielded list has one item for each delete of the group: the request and its event, or None
+    if the delete was refused.
+    """
     rows.lock_shard(shard)
     current = None
     while deletes:
@@ -429,7 +456,10 @@ def _store_deletes(
 def _check_next_group(
     current: Bucket, deletes: Sequence[DeleteRequest]
 ) -> Iterator[_CheckedDelete | None]:
-    """Check deletes until a key repeats: that delete must see what the earlier one has stored."""
+    """Check the first few deletes, and yield for each what `_store_group` needs; None if refused.
+
+    The group ends before a repeated key, because that delete must see what the earlier one stores.
+    """
     keys = set()
     for delete in deletes[:DELETES_PER_GROUP]:
         if delete.key in keys:
@@ -449,7 +479,10 @@ def _check_next_group(
 def _store_group(
     current: Bucket, shard: int, group: Sequence[_CheckedDelete]
 ) -> list[_StoredDelete]:
-    """Take each step for the whole group, which is much faster than all steps for each delete."""
+    """Store the entries and events of a group of checked deletes.
+
+    Each step is done for the whole group, which is much faster than all steps for each delete.
+    """
     stamps = rows.allocate_stamps(shard, clock.now_ms(), len(group))
     written = [
         (delete, versions.write_entry(entry, stamp=stamp, inline=None, siblings=heads), position)
@@ -462,6 +495,7 @@ def _store_group(
 
 
 def _new_entry(bucket: Bucket, key: str, headers: ObjectHeaders, **known: Any) -> Entry:
+    """Return an unsaved entry that originates on this node. `known` are further fields of it."""
     return Entry(
         **known,
         bucket_id=bucket.id,
@@ -488,7 +522,11 @@ def _new_version_id(bucket: Bucket) -> str:
 
 
 def current_bucket(bucket: Bucket) -> Bucket:
-    """Return a bucket as it is now, in the transaction that changes something in it."""
+    """Read a bucket again, inside the transaction that changes something in it.
+
+    Raises:
+        NoSuchBucket: The bucket was deleted, or its name now belongs to another owner.
+    """
     # The row may differ: two nodes may have created the bucket at the same time.
     current = selectors.find_bucket(bucket.name)
     if current is None or current.owner != bucket.owner:
@@ -508,15 +546,16 @@ def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
     is_placed: bool = False,
     shares_pieces: bool = False,
 ) -> Entry:
-    """Store an entry with its event, and replicate it as the write mode requires.
+    """Store an entry with its event, replicate it as the write mode requires, and return it.
 
     Args:
+        make: Called in the transaction with the current bucket; returns the entry to store.
         inline: The small body, if the caller has it in memory.
-        has_new_body: Its large body was just stored as the write mode asks.
+        has_new_body: Whether the large body was just stored as the write mode requires.
         also: Called in the transaction with the stored entry.
-        is_exclusive: `make` compares with what the key holds, so it needs a claim.
+        is_exclusive: Whether `make` checks a condition on the key, so that a claim is needed.
         is_placed: As in `commit_upload`.
-        shares_pieces: It is a copy of a coded version.
+        shares_pieces: Whether the entry is a copy of an erasure-coded version.
     """
     mode = bucket_consistency.write_mode(bucket)
     shard = clock_shards.shard_of(bucket.name, key)
@@ -559,7 +598,14 @@ def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
 
 
 def _tell_keepers_of_pieces(entry: Entry, event: ReplicationEvent) -> None:
-    """Otherwise they would delete them with the source, should this node fail now."""
+    """Make sure that other nodes know of a copied object that depends on the pieces they keep.
+
+    If this node failed now, they would otherwise delete the pieces together with the source object.
+    Nothing is sent if this node's own pieces are enough to read the object.
+
+    Raises:
+        WriteIndeterminate: No other node has confirmed the event in time.
+    """
     groups, own = coded_counts.groups_of(entry.bodies()).values(), [identity.load().node_id]
     has_enough = all(holdings.failures_to_lose(group, own)[0] for group in groups)
     if not has_enough and not write_modes.wait_for_members(event):

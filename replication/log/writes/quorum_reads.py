@@ -1,8 +1,13 @@
-"""Reads that ask a majority of the members.
+"""Brings this node's versions of a key up to date from a majority of the region's nodes.
 
-A majority has every confirmed write, so asking one finds it. Changes that are missing here are
-merged first. Changes that too few of the asked members have are sent to them before this node
-answers, so later readers see no less.
+A write in the mode `quorum` is confirmed only when a majority of the members (the nodes of the
+region) have it. Any two majorities overlap, so a read that asks a majority finds every confirmed
+write. Versions that are missing here are merged into this node's index first. Versions that the
+asked members lack are sent to them before this node answers (read repair), so that later readers
+see no less.
+
+A request carries a digest of this node's versions, and a member with the same versions answers with
+an empty body. A version is identified by its writer (`actor`) and sequence number (`seq`).
 """
 
 import contextlib
@@ -37,7 +42,9 @@ from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.version_attributes import VersionDot
 
+# Only this many of a key's newest versions are compared and exchanged.
 VERSIONS_MAX = 100
+# How many seconds `wait_for_token` waits at most, and how often it checks.
 TOKEN_WAIT_SECONDS_MAX = 0.5
 TOKEN_POLL_SECONDS = 0.01
 STILL_JOINING = "This node is still joining its region. Retry in a moment, or ask another node."
@@ -47,12 +54,12 @@ QuorumCheck = Callable[[Collection[str]], bool]
 
 
 def local_versions(bucket: Bucket, key: str) -> list[Entry]:
-    """Return all versions of a key on this node, deletes too, the newest first."""
+    """Return this node's newest versions of a key, including deletes, the newest first."""
     return key_heads.newest_entries_of_key(bucket.pk, key, VERSIONS_MAX)
 
 
 def versions_batch(bucket: Bucket, key: str) -> Batch:
-    """Return all versions of a key on this node as a batch, the newest first."""
+    """Return `local_versions` as a batch of events, the form in which nodes exchange them."""
     return copy_on_join.batch_from_entries(local_versions(bucket, key))
 
 
@@ -66,7 +73,7 @@ def versions_digest(batch: Batch) -> str:
 
 
 def _local_digest(bucket: Bucket, key: str) -> str:
-    """Return the digest of `versions_batch` without reading whole entries, which is slow."""
+    """Return the digest of `versions_batch`, computed without the slow reading of whole entries."""
     values = key_heads.newest_values(bucket.pk, key, VERSIONS_MAX)
     changed = version_attributes.dots_with_attributes((one.actor, one.seq) for one in values)
 
@@ -87,7 +94,7 @@ def _digest(versions: list[list[Any]]) -> str:
 
 
 def encode_key_response(bucket: Bucket | None, key: str, known_digest: str) -> bytes:
-    """Encode this node's versions of a key; b"" if the requesting node has the same."""
+    """Encode this node's versions of a key for a member; b"" if they match the member's digest."""
     if bucket is not None and _local_digest(bucket, key) == known_digest:
         return b""
     batch = _EMPTY_BATCH if bucket is None else versions_batch(bucket, key)
@@ -95,6 +102,7 @@ def encode_key_response(bucket: Bucket | None, key: str, known_digest: str) -> b
 
 
 def _decode_key_response(data: bytes) -> Batch | None:
+    """Decode a member's versions of a key. None means that they are the same as this node's."""
     if not data:
         return None
     batch = decode_batch(data)
@@ -104,7 +112,7 @@ def _decode_key_response(data: bytes) -> Batch | None:
     return batch
 
 
-# None if the member has the same versions as this node.
+# The endpoint that reads a key at a member. Its answer is None if the versions are the same here.
 DIFFERING_VERSIONS = READ_KEY.parsed_by(_decode_key_response)
 
 
@@ -114,7 +122,7 @@ def key_request(bucket: Bucket, key: str) -> KeyRequest:
 
 
 def refresh_key(bucket: Bucket, key: str, *, is_enough: QuorumCheck | None = None) -> None:
-    """Merge the versions of a key from a majority of the members, and repair those members.
+    """Merge a key's versions from a majority of the members, and send them what they lack.
 
     Args:
         is_enough: Returns whether enough others have answered; None for a majority that includes
@@ -170,7 +178,7 @@ def merge_key(
 
 
 def newest_setting_hlc(bucket: Bucket, name: str) -> int | None:
-    """Return the newest timestamp of a bucket's setting at the other members of a majority.
+    """Ask a majority for a bucket's setting, and return the newest timestamp at the other members.
 
     Returns:
         0 if none of them has the setting; None if too few members answer.
@@ -191,13 +199,17 @@ def newest_setting_hlc(bucket: Bucket, name: str) -> int | None:
 
 
 def _require_known_versions(bucket: Bucket, key: str, theirs: Collection[Batch]) -> None:
-    """Keep a joining node from serving or spreading what only it has: that may be long deleted."""
+    """Raise `ReadRefused` if this joining node has a version that none of the members has.
+
+    The region may have deleted that version long ago, so it must be neither served nor spread.
+    """
     known = {(event.actor, event.seq) for batch in theirs for event in batch.events}
     if any((entry.actor, entry.seq) not in known for entry in local_versions(bucket, key)):
         raise ReadRefused(STILL_JOINING)
 
 
 def usable_peers() -> list[NodeInfo]:
+    """Return the other members, without those whose link is currently known to fail."""
     return link_breakers.usable_members(cluster_selectors.registered_peers())
 
 
@@ -219,7 +231,10 @@ def _read_repair(bucket: Bucket, key: str, differing: Mapping[str, Batch]) -> No
 
 
 def wait_for_token(token: Mapping[int, int]) -> bool:
-    """Wait a moment for the changes of a session token; return whether they are applied here."""
+    """Wait briefly until the changes in a client's session token are applied on this node.
+
+    The token has a sequence number for each writer. The result is False if the wait timed out.
+    """
     deadline = clock.monotonic() + TOKEN_WAIT_SECONDS_MAX
     while not is_satisfied(token, frontiers()):
         if clock.monotonic() > deadline:
@@ -229,7 +244,7 @@ def wait_for_token(token: Mapping[int, int]) -> bool:
 
 
 def refresh_from_all_members(bucket: Bucket, key: str) -> None:
-    """Query every reachable member for a key that this node may not have yet."""
+    """Refresh a key from every reachable member, and ignore failures."""
     reachable = [node for node in cluster_selectors.routable() if not node.is_self]
     with contextlib.suppress(ReadRefused, transport.PeerError):
         refresh_key(bucket, key, is_enough=lambda answers: len(answers) >= len(reachable))

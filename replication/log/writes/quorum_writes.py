@@ -1,12 +1,14 @@
-"""Sends quorum and synchronous writes to the members at once.
+"""Pushes `quorum` and `sync` writes directly to the other nodes, and counts their confirmations.
 
-Each member has a queue and a thread, which sends all writes that have gathered during the last
-request. A write waits until enough members have confirmed it, or cannot any more. After a failure a
-member is skipped for a moment, so a dead one slows nobody down. Its lane delivers what is missing.
-The large body of a write is stored before its event is sent: see `rs3gw.bodies.placing`.
+A member is another node of this region. For each member, a process has a queue and a thread
+(`PeerPusher`), which sends in one batch all writes that have gathered during its last request. The
+thread of the client's request waits on a `PendingWrite` until enough members have confirmed the
+write, or until that has become impossible.
 
-Members that the answer does not need get a stream of writes in larger batches: see
-`sending.deferral`.
+After a failure a member is skipped for a moment, so that a dead member slows nobody down. Its lane,
+the background queue from the log, delivers later what the push has missed. Members that a majority
+does not need get their writes a little later, in larger batches; see `sending.deferral`. The bytes
+of a large object are stored before its event is sent; see `rs3gw.bodies.placing`.
 """
 
 import contextlib
@@ -41,11 +43,16 @@ from rs3gw.common.returning_writers import COUNT_MAX, ReturningWriters
 from rs3gw.storage import commit
 
 logger = logging.getLogger(__name__)
+# The most writes in one request to a member.
 BATCH_EVENTS_MAX = 200
+# The most writes that wait for one member. Further writes fail for it at once, and go by its lane.
 QUEUE_MAX = 2000
+# A member's thread ends after this many seconds without a write.
 IDLE_SECONDS = 60.0
-# The writer of a larger body is not waited for: it gains little from a batch.
+# After a batch, the pusher waits a moment for the same clients' next writes, to batch them too. It
+# does not wait for a client whose object had more bytes than this, which gains little from a batch.
 GATHERED_BYTES_MAX = 256 * 1024
+# The results with which a member confirms that it has a write, or a later one that replaces it.
 CONFIRMED_CODES = frozenset({"applied", "duplicate", "superseded"})
 
 
@@ -54,13 +61,14 @@ class PendingWrite:
     """A write that waits for the members to confirm it.
 
     Attributes:
-        inline: Its small body, if the caller has it in memory.
-        trackers: Count the confirmations; all must be reached. The first counts members that have
-            the entry. Others count the same among other sets of members.
-        is_contested: Whether a member that has confirmed it may serve another value instead.
-        counts_majorities: Also ask for a majority of each set of members that a peer reports.
-        spare: The pushers of the members that it needs only if another fails.
-        sent_at: When it was queued for the members, by `clock.monotonic`.
+        inline: The object's bytes if they are small, and the caller has them in memory.
+        trackers: The counters of confirmations, all of which must be satisfied. The first counts
+            among the current members. The others count among the former or future members, while
+            the membership is changing.
+        is_contested: Whether a member has confirmed the write but may serve a rival one instead.
+        counts_majorities: Whether `require_majorities` has an effect, as it must for `quorum`.
+        sent_at: When the write was queued for the members, by `clock.monotonic`.
+        spare: The pushers of the members that the write needs only if another member fails.
     """
 
     event: ReplicationEvent
@@ -83,6 +91,7 @@ class PendingWrite:
         return self._confirmed
 
     def confirm(self, node_id: str) -> None:
+        """Count a member's confirmation, and wake the writer if that may decide the write."""
         with self._lock:
             if node_id in self._with_new_disk:
                 return
@@ -111,7 +120,7 @@ class PendingWrite:
                 self.trackers.append(tracker)
 
     def revoke_ack(self, joining: Iterable[str]) -> None:
-        """Revoke the confirmations of members with a new disk: the write was on the old one."""
+        """Discard the confirmations of members that have got a new disk, and so lost the write."""
         with self._lock:
             self._with_new_disk.update(joining)
             for node_id in joining:
@@ -133,6 +142,7 @@ class PendingWrite:
         self.confirm(node_id)
 
     def fail(self, node_id: str) -> None:
+        """Record that a member will not confirm the write, and send it to the spare members now."""
         with self._lock:
             for tracker in self.trackers:
                 tracker.fail(node_id)
@@ -143,7 +153,7 @@ class PendingWrite:
                 peer.hurry()
 
     def wait(self, timeout_seconds: float) -> str:
-        """Wait for `reached` or `impossible`; return `pending` if time runs out."""
+        """Wait until `state` is `reached` or `impossible`, and return it; `pending` on timeout."""
         deadline = clock.monotonic() + timeout_seconds
         while True:
             with self._lock:
@@ -156,28 +166,31 @@ class PendingWrite:
                 return state
 
     def shortfall(self) -> tuple[int, int]:
-        """Return how many members have the entry, and how many must."""
+        """Return the confirmations received and needed, of the first tracker that has too few."""
         with self._lock:
             counts = [(tracker.acked_count, tracker.needed) for tracker in self.trackers]
         return next((pair for pair in counts if pair[0] < pair[1]), counts[0])
 
     def state(self) -> str:
+        """Return `reached` (enough confirmations), `impossible` or `pending`."""
         states = set(map(attrgetter("state"), self.trackers))
         if states == {"reached"}:
             return "reached"
         return "impossible" if "impossible" in states else "pending"
 
 
-# The writes that are not confirmed yet, by `id`, and the writers of those that just were.
+# The writes that are not confirmed yet, by their Python `id`.
 _waiting: WeakValueDictionary[int, PendingWrite] = WeakValueDictionary()
+# Counts the clients whose writes were just confirmed, and whose next writes are expected.
 _returning = ReturningWriters()
 
 
 class PeerPusher:
-    """The queue and the thread of one member.
+    """The queue of writes for one member, and the thread that sends them.
 
     Attributes:
-        needed_at: When it last confirmed a write that was still waiting, by `clock.monotonic`.
+        needed_at: When the member last confirmed a write that was still waiting, by
+            `clock.monotonic`. It is 0 after a failure. The latest time marks the fastest member.
     """
 
     def __init__(self, node_id: str) -> None:
@@ -208,10 +221,12 @@ class PeerPusher:
                 self._thread = thread
 
     def hurry(self) -> None:
+        """End the deferral of the queued writes, so that the thread sends them now."""
         if self._urgent.empty():
             self._urgent.put(None)
 
     def _loop(self) -> None:
+        """Send batches until the queue has been empty for `IDLE_SECONDS`."""
         try:
             while True:
                 batch = self._next_batch()
@@ -232,6 +247,7 @@ class PeerPusher:
             connection.close()
 
     def _next_batch(self) -> list[PendingWrite]:
+        """Wait for a write, let further writes gather, and return them; [] after an idle time."""
         try:
             batch = [self._queue.get(timeout=IDLE_SECONDS)]
         except queue.Empty:
@@ -247,6 +263,7 @@ class PeerPusher:
         return batch
 
     def _deliver(self, batch: list[PendingWrite]) -> None:
+        """Send a batch, fail its writes on any error, and tell the member's circuit breaker."""
         try:
             self._send(batch)
         except Exception as error:
@@ -266,6 +283,7 @@ class PeerPusher:
             link_breakers.record_outcome(link_breakers.member_key(self.node_id), Outcome.OK)
 
     def _send(self, batch: list[PendingWrite]) -> None:
+        """Send a batch to the member, and process the results and other news in its answer."""
         if link_breakers.should_skip_member(self.node_id):
             raise link_breakers.RequestNotSent(f"{self.node_id} failed a moment ago.")
         node = cluster_selectors.member(self.node_id)
@@ -330,6 +348,10 @@ class PeerPusher:
         return confirmed
 
     def _expect_writers_of(self, writes: list[PendingWrite]) -> None:
+        """Announce that the clients of the now confirmed writes will probably write again soon.
+
+        The next commit and the next batch then wait a moment for those clients.
+        """
         done = [write for write in writes if write.state() == "reached"]
         for write in done:
             _waiting.pop(id(write), None)
@@ -340,18 +362,21 @@ class PeerPusher:
 
 
 class Pusher:
+    """Holds the `PeerPusher` of each member, and hands writes to them."""
+
     def __init__(self) -> None:
         self._peers: dict[str, PeerPusher] = {}
         self._lock = threading.Lock()
 
     def peer(self, node_id: str) -> PeerPusher:
+        """Return the pusher of a member, and create it if necessary."""
         with self._lock:
             if node_id not in self._peers:
                 self._peers[node_id] = PeerPusher(node_id)
             return self._peers[node_id]
 
     def push(self, write: PendingWrite, node_ids: list[str]) -> None:
-        """Send a write at once to as many of the fastest members as it needs."""
+        """Queue a write for all given members, as urgent for as many of the fastest as it needs."""
         _waiting[id(write)], first = write, write.trackers[0]
         needed = first.needed - first.acked_count if len(write.trackers) == 1 else len(node_ids)
         peers = sorted(map(self.peer, node_ids), key=attrgetter("needed_at"), reverse=True)

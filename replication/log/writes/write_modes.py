@@ -1,4 +1,11 @@
-"""Replicates committed changes, and waits for the acknowledgements of the write mode."""
+"""Sends a committed change to the region's other nodes, and waits as the write mode requires.
+
+The write mode says how many members (nodes of this region) must have a change before the client is
+answered: only this node (`async`), a majority (`quorum`) or all (`sync`). `preflight` refuses a
+write that cannot reach that number. After the commit, `replicate_and_wait` pushes the change's
+event directly to the members. Whatever the push does not deliver is sent later by a lane, the
+background queue from this node's log to one destination.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
@@ -28,7 +35,9 @@ from rs3gw.common import clock, identity
 from rs3gw.common.logs import request_ids
 from rs3gw.storage.errors import StorageError
 
+# How many seconds `wait_for_members` waits in all for the members' confirmations.
 MEMBERS_WAIT_SECONDS = 3.0
+# The type of `is_in_order` in `replicate_and_wait`.
 OrderCheck = Callable[[ReplicationEvent], bool]
 
 
@@ -48,6 +57,7 @@ class EngineStats:
 
 
 def current_layout() -> Layout:
+    """Return the number of members, the placement map and the number of copies of the region."""
     return Layout(
         members=cluster_selectors.quorum_size(),
         plan=body_holders.current_plan(),
@@ -61,7 +71,7 @@ def needed_acks(mode: ReplicationMode) -> int:
 
 
 def need_of(mode: ReplicationMode) -> Need:
-    """Return what a write in this mode asks of the placer of its body."""
+    """Return on how many nodes, and on which, a write in this mode must store an object's bytes."""
     return Need(
         rule=copy_rule(mode, current_layout()),
         reachable=reachable_member_ids(),
@@ -81,7 +91,10 @@ def require_writable() -> None:
 
 
 def require_not_closed_by_leave() -> None:
-    """Call this just before a commit: a leave may have ended while the body arrived."""
+    """Raise `WriteRefused` if this node has stopped taking writes because it is leaving.
+
+    Call this just before a commit, because the node may have left while the request's body arrived.
+    """
     if cluster_selectors.snapshot().is_closed_by_leave:
         require_writable()
 
@@ -142,21 +155,22 @@ def replicate_and_wait(  # noqa: PLR0913  (options)
     pushed: PendingWrite | None = None,
     is_placed: bool = False,
 ) -> None:
-    """Replicate a committed event; return when its write mode is satisfied.
+    """Replicate a committed event, and return when its write mode is satisfied.
 
     Args:
         event: The event as it is stored in this node's log.
-        inline: Its small body, if the caller has it in memory.
+        shard: The shard of the log that has the event, whose lanes are woken.
+        inline: The object's bytes if they are small, and the caller has them in memory.
         mode: The write mode; None for the cluster's default.
-        is_in_order: Called if a member that has confirmed the change may serve another one. Returns
-            whether that other change cannot have been acknowledged before this one began. None
-            stands for a change whose order is certain, or does not matter.
-        pushed: The result of `start_replication`, if the caller sends several events first.
-        is_placed: Its large bodies have the files that the write mode asks for.
+        is_in_order: Is called if a member has confirmed the change but may serve a rival change of
+            the key. It returns True if the rival cannot have been acknowledged before this change
+            began. Pass None if the order is certain, or does not matter.
+        pushed: The result of `start_replication`, if the caller has sent several events first.
+        is_placed: Whether the object's files are already stored as the write mode requires.
 
     Raises:
-        WriteIndeterminate: Too few members confirmed in time. The change stays, and its lanes
-            deliver it.
+        WriteIndeterminate: Too few members confirmed in time. The change stays, and the lanes
+            deliver it later.
         OrderUnknown: An earlier change may be served instead of this change.
     """
     mode = mode or default_write_mode()
@@ -187,7 +201,14 @@ def replicate_and_wait(  # noqa: PLR0913  (options)
 
 
 def _make_bodies_safe(event: ReplicationEvent, shard: int, mode: ReplicationMode) -> None:
-    """An object may share its bodies with an older one, which another write mode has stored."""
+    """Store further copies of an event's large bodies until they satisfy the write mode.
+
+    This is needed because an object may share its bytes with an older object, which was stored
+    under a weaker write mode.
+
+    Raises:
+        WriteIndeterminate: The copies could not be stored.
+    """
     large = {name: size for name, size in bodies_for_members(event) if not is_inline(size)}
     if not large:
         return
@@ -222,9 +243,10 @@ def start_replication(
 
 
 def wait_for_members(event: ReplicationEvent) -> bool:
-    """Send a committed change to the members that are up; return whether any has it after a wait.
+    """Push a committed event to all members that are up, and wait briefly for each of them.
 
-    A member that does not confirm it gets it from its lane.
+    The result is True if at least one member has confirmed the event. A member that does not
+    confirm it gets it later from its lane.
     """
     writes = []
     for node in cluster_selectors.routable():
@@ -236,7 +258,7 @@ def wait_for_members(event: ReplicationEvent) -> bool:
 
 
 class ReplicationEngine:
-    """The specification's engine: takes an event, and returns when the write mode is satisfied."""
+    """The public Python interface for replicating a stored change; see `replication/README.md`."""
 
     def __init__(self, config: ClusterConfig) -> None:
         self.config = config
@@ -267,6 +289,7 @@ class ReplicationEngine:
         return stored.event
 
     def get_stats(self) -> EngineStats:
+        """Return the counts of replicated and pending events of this node, and the mean lag."""
         stats = replication_stats()
         return EngineStats(
             events_replicated=stats.events_replicated,

@@ -1,4 +1,11 @@
-"""Conflicts in the admin: the list, and the page on which one is decided."""
+"""Serves the admin's list of conflicts, and the page on which a person decides a conflict.
+
+A conflict is two or more writes of one key, none of which knew of the others. All are kept, and the
+bucket's strategy chooses the one that readers see. A conflict is standing until a later write or a
+decision replaces its writes. A person can decide for one write, keep both under different keys,
+undo a decision, or dismiss the record. A write is named `actor.seq`, by its writer and its sequence
+number.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
@@ -35,8 +42,9 @@ from rs3gw.storage.conflicts import read_entry
 from rs3gw.storage.models import ConflictRecord, ConflictState
 
 TONES = {ConflictState.OPEN: "warn", ConflictState.AUTO: "off", ConflictState.RESOLVED: "ok"}
+# The value of the form field `write` that keeps both writes, one of them under another key.
 BOTH = "both"
-# The visible version, by the strategy that decided.
+# For each strategy, a description of the version that it lets readers see.
 STRATEGIES = {
     "last_write_wins": "the latest write",
     "first_write_wins": "the earliest write",
@@ -60,7 +68,11 @@ COMPARED_FIELDS: tuple[tuple[str, str, Callable[[Any], str]], ...] = (
 
 
 def writes_side_by_side(record: ConflictRecord) -> list[dict[str, Any]]:
-    """Return the writes of a conflict, the earliest first, with a `label` and their `facts`."""
+    """Return a conflict's writes for the template, the earliest first.
+
+    Each write gets a `label` (its region or node) and `facts`, its properties, with a flag for
+    those in which the writes differ.
+    """
     writes = [resolving.describe_value(record, value) for value in record.values.all()]
     regions = {write["region"] for write in writes}
     origin = "region" if len(regions) == len(writes) else "node"
@@ -80,6 +92,7 @@ def writes_side_by_side(record: ConflictRecord) -> list[dict[str, Any]]:
 
 
 def heading(writes: Sequence[Mapping[str, Any]]) -> str:
+    """Return the page's title, which says who wrote the object and how far apart."""
     if len(writes) < 2:
         return "Concurrent writes of one object"
     first, last = writes[0], writes[-1]
@@ -90,7 +103,7 @@ def heading(writes: Sequence[Mapping[str, Any]]) -> str:
 
 
 def undo_write_name(record: ConflictRecord) -> str:
-    """Return the name of the write that restored the value a decision replaced; else ""."""
+    """Return the name of the write that has undone a conflict's decision, or "" if none has."""
     if (
         record.state != ConflictState.RESOLVED
         or not record.settled_order
@@ -132,7 +145,14 @@ def served_versions(record: ConflictRecord) -> list[dict[str, str]]:
 
 
 class KeepForm(forms.Form):
-    """Keeps `write`; with `similar`, other conflicts below `scope` are decided the same way."""
+    """The form with which a person decides a conflict.
+
+    Attributes:
+        standing: Whether the conflict was standing when the page was shown, to detect a race.
+        write: The name of the write to keep, or `BOTH`.
+        others_to: With `BOTH`, the key under which the other write is kept.
+        similar: Whether to decide the other conflicts under the prefix `scope` in the same way.
+    """
 
     standing = forms.CharField(max_length=5, required=False)
     write = forms.CharField(max_length=64)
@@ -232,6 +252,7 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
         return respond(request, "replication/conflict.html", context)
 
     def _record(self, request: HttpRequest, row_id: str) -> ConflictRecord:
+        """Check the permission to view, and return the conflict with this ID or raise 404."""
         if not self.has_view_permission(request):
             raise PermissionDenied
         rows = ConflictRecord.objects.select_related("bucket").prefetch_related("values__record")
@@ -250,12 +271,15 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
         return self._act(request, row_id, self._keep)
 
     def undo(self, request: HttpRequest, row_id: str) -> HttpResponse:
+        """Undo the decision of a conflict."""
         return self._act(request, row_id, self._undo)
 
     def dismiss(self, request: HttpRequest, row_id: str) -> HttpResponse:
+        """Close a conflict's record without changing the key."""
         return self._act(request, row_id, self._dismiss)
 
     def _act(self, request: HttpRequest, row_id: str, action: Callable[..., None]) -> HttpResponse:
+        """Check the permission to decide, run an action on a conflict, and return to its page."""
         if not self.has_decide_permission(request):
             raise PermissionDenied
         record = self._record(request, row_id)
@@ -276,6 +300,7 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
         messages.success(request, "Readers now get the version that they got before the decision.")
 
     def _keep(self, request: HttpRequest, record: ConflictRecord) -> None:
+        """Carry out the decision in a posted `KeepForm`, also for similar conflicts if asked."""
         form, author = KeepForm(request.POST), request.user.get_username()
         if not form.is_valid():
             raise ControlError("Choose one of the versions; a key has 1 to 1024 bytes.")
@@ -311,6 +336,7 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
 
     @admin.action(description="Keep what readers see", permissions=["decide"])
     def keep_shown(self, request: HttpRequest, queryset: QuerySet[ConflictRecord]) -> None:
+        """Settle each selected conflict in favour of the version that readers already see."""
         done, selected = 0, queryset.count()
         for record in queryset.filter(Q(is_standing=True) | Q(state=ConflictState.OPEN)):
             try:

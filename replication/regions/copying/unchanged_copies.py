@@ -1,6 +1,10 @@
-"""Confirms the last comparison with a paired region, as long as neither region has changed.
+"""Confirms the last comparison with a paired region for as long as neither region has changed.
 
-That needs no disk in either region, and postpones the next comparison.
+A comparison is a job that checks whether another region has everything that the rules copy there.
+It reads both indexes, so it should not be repeated without need. Each region therefore reports a
+hash of its index entries in its status report. If both hashes and the rules have stayed the same
+since before a comparison that found no difference, that result still holds. Confirming it needs no
+disk in either region, and postpones the next comparison.
 """
 
 from datetime import datetime, timedelta
@@ -16,13 +20,17 @@ from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.live_columns import LiveColumns
 from rs3gw.common.releases import Level, fallback_for
 
+# The time of a job's last confirmation, which is kept in memory and only rarely written.
 CONFIRMATIONS = LiveColumns(CopyJob, "confirmed_at", subject=["name"])
+# How old, in seconds, a region's reported hash may get before the region is asked again.
 REPORT_FRESH_SECONDS = 60.0
-# By region: the state of both indexes and of the rules, and since when it has been the same.
+# For each region: the two hashes and the time of the last change of rules, and since when these
+# three have stayed the same.
 _states: dict[str, tuple[object, datetime]] = process_state.resettable({})
 
 
 def _age_seconds_max(region: str) -> float | None:
+    """Return how old a region's hash may get; None if no rule leads there, so none is needed."""
     is_compared = any(row.name == region for row, *_ in _regions_with_rules())
     return REPORT_FRESH_SECONDS if is_compared else None
 
@@ -37,6 +45,7 @@ SECTION = Section(
 
 
 def confirm_comparisons() -> None:
+    """Renew the confirmation of each region's last comparison, if nothing has changed since."""
     for region, rules_changed_ms, job in _regions_with_rules():
         reported = SECTION.received(region.name)
         theirs, age_seconds = reported.value, reported.age_seconds
@@ -55,20 +64,25 @@ def confirm_comparisons() -> None:
 
 @fallback_for(Level.V0_5_0)
 def _ask_for_entries_hash(region: ReplicationRegion) -> str:
+    """Ask a region for the hash of its index, because its report has none; "" without an answer."""
     peer = event_transport.peer_group(region_routes.region_destination(region))
     fingerprint = index_fingerprint.fetch(peer)
     return fingerprint["entries"] if fingerprint else ""
 
 
 def confirmed_at(job: CopyJob) -> datetime | None:
-    """Return when the result of a job's last run was last confirmed."""
+    """Return when the result of a job's last run was last confirmed, or None if it never was."""
     moment = CONFIRMATIONS.current(job).confirmed_at
     return moment if moment is not None and moment > job.started_at else None
 
 
 @cached_while_quiet
 def _regions_with_rules() -> list[tuple[ReplicationRegion, int, CopyJob | None]]:
-    """Return each paired region with rules, their last change, and its finished comparison."""
+    """Return a tuple for each paired region to which enabled rules lead.
+
+    The tuple has the region, the time of the last change of its rules in Unix milliseconds, and its
+    finished comparison of all buckets, if there is one.
+    """
     rules = rule_index.enabled_rules()
     # One with a phase has compared only a part.
     done = CopyJob.objects.filter(kind=CopyKind.VERIFY, bucket="", state=JobState.DONE, phase="")

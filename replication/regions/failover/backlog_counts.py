@@ -1,4 +1,11 @@
-"""Counts, for all buckets at once, the changes that this node has yet to send to a region."""
+"""Counts, for all buckets at once, the changes that this node has yet to send to another region.
+
+A fail-over, which makes the other region take the writes, needs to know what would be lost. An
+unsent change is in one of two places. It is either in the log, ahead of the cursor of its lane (the
+queue to that region), or the lane has set it aside in a `Delivery` row, to retry it or to park it
+for an operator. Changes of users, keys and other settings that the regions share are counted under
+the pseudo-bucket `SHARED_SETTINGS`.
+"""
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
@@ -30,8 +37,9 @@ from rs3gw.common import clock, database, identity
 from rs3gw.common.prepared_query import prepared_for_arguments
 from rs3gw.storage import clock_shards, rows
 
-# Such a change is tried again, but it does not arrive until a person acts.
+# A change that fails for one of these causes is retried, but does not arrive until a person acts.
 LASTING_CAUSES = (Cause.SEALED, Cause.NEEDS_UPGRADE)
+# Counts, by bucket, the events from a given region that lie after a position in a shard of the log.
 _ARRIVED_AFTER = (
     "SELECT bucket, COUNT(*) FROM replication_replicationeventrecord "
     "WHERE shard = %s AND position > %s AND origin_region = %s GROUP BY bucket"
@@ -40,12 +48,17 @@ _ARRIVED_AFTER = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BacklogCounts:
-    """The counts of one node; all but `in_log`, which is by rule, are by bucket name.
-
-    The users, keys and settings that the regions share count as `SHARED_SETTINGS` in all of them.
+    """The backlog of this node towards one region.
 
     Attributes:
-        settings_problem: Why some of those cannot be sent, and what to do; "" if all can.
+        is_running: Whether the region is enabled and all lanes to it are running.
+        in_log: The changes that the lanes have not reached yet, by the name of their rule.
+        set_aside: The retried and parked changes, by bucket.
+        states: The pairs of bucket and delivery state that occur among those changes.
+        rates: The number of object changes that this region made in the last minute, by bucket.
+        arriving: The changes from the other region that this node has not yet passed on to all
+            nodes of its own region, by bucket.
+        settings_problem: Why some shared settings cannot be sent, and what to do; "" if all can.
     """
 
     region: str
@@ -58,6 +71,7 @@ class BacklogCounts:
     settings_problem: str
 
     def report(self, bucket: str, rule_names: Iterable[str]) -> BucketReport:
+        """Return the backlog of one bucket with these rules. Parked changes block the bucket."""
         waiting = sum(
             (self.in_log.get(name, RuleBacklog()) for name in rule_names),
             self.set_aside.get(bucket, RuleBacklog()),
@@ -78,7 +92,10 @@ class BacklogCounts:
         return report.blocked(fact, "retry or skip them under Events.")
 
     def with_settings(self, report: BucketReport) -> BucketReport:
-        """Add the shared settings to a report: without its keys, no client can use a bucket."""
+        """Return a bucket's report with the backlog of the shared settings added.
+
+        The settings matter for every bucket, because no client can use a bucket without its keys.
+        """
         settings_report = self.report(SHARED_SETTINGS, [SHARED_SETTINGS])
         return replace(
             report,
@@ -89,13 +106,20 @@ class BacklogCounts:
 
 
 def wait_for_open_writes() -> None:
-    """Return when the transactions that began before a write hold have ended."""
+    """Wait until all write transactions that are open now have ended.
+
+    Call this after writes were stopped, so that the counts include the last of them.
+    """
     with transaction.atomic():
         rows.lock_all_shards()
 
 
 def count_backlog(region: str) -> BacklogCounts:
-    """Count in the order in which a write moves: the log, then changes that a lane set aside."""
+    """Count everything that this node has yet to send to a region.
+
+    The log is counted before the changes that are set aside. A change moves in that direction, so
+    one that moves in between is not missed.
+    """
     is_running = len(_running_lanes(region)) >= clock_shards.shard_count()
     in_log, arriving = rule_backlog.backlog_by_rule(), _count_pending_to_members(region)
     set_aside, states = _count_set_aside(region) if selectors.has_open_deliveries() else ({}, set())
@@ -139,7 +163,7 @@ def _running_lanes(region: str) -> QuerySet[Lane, int]:
 
 
 def _count_set_aside(region: str) -> tuple[dict[str, RuleBacklog], set[tuple[str, str]]]:
-    """Return the retried and parked changes of each bucket, and the states that they have."""
+    """Return the retried and parked changes by bucket, and their pairs of bucket and state."""
     lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=region)
     deliveries = Delivery.objects.filter(
         lane__in=lanes, state__in=[DeliveryState.RETRY, DeliveryState.PARKED]
@@ -156,6 +180,7 @@ def _count_set_aside(region: str) -> tuple[dict[str, RuleBacklog], set[tuple[str
 
 
 def _count_last_minute() -> dict[str, int]:
+    """Return how many object changes of this region the log got in the last minute, by bucket."""
     # Without an upper bound, SQLite reads the whole log.
     now, minute = clock.utcnow(), timedelta(minutes=1)
     recent = ReplicationEventRecord.objects.filter(
@@ -165,6 +190,7 @@ def _count_last_minute() -> dict[str, int]:
 
 
 def _count_pending_to_members(region: str) -> Counter[str]:
+    """Count, by bucket, the changes from `region` that another node here has not been sent yet."""
     counts: Counter[str] = Counter()
     for shard, cursor in _lowest_cursors(*(node.node_id for node in cluster.routable())):
         counts.update(dict(database.fetch_all(_ARRIVED_AFTER, (shard, cursor, region))))
@@ -173,5 +199,6 @@ def _count_pending_to_members(region: str) -> Counter[str]:
 
 @prepared_for_arguments
 def _lowest_cursors(*members: str) -> QuerySet[Lane, tuple[Any, ...]]:
+    """Query, for each shard of the log, the lowest cursor among the lanes to these nodes."""
     lanes = Lane.objects.filter(destination_kind=DestinationKind.MEMBER, destination__in=members)
     return lanes.values_list("shard").annotate(Min("cursor"))

@@ -1,4 +1,16 @@
-"""Passes another region's batch through the gate, and records the refusals."""
+"""Checks each event of a batch from another region before this region applies it.
+
+The receiving region decides what it accepts, and this check is called the gate. An event is the
+record of one change, identified by its dot (writer and sequence number). `log.receiving.applier`
+makes one `Gate` for each batch and calls its methods in this order: `admit`, `restore`,
+`prove_corrections` and `hold_deletes` before the transaction, `protect` and `protect_setting`
+inside it, and `record_refusals` afterwards.
+
+A `Refusal` has a result code for the sender: `retry` (send it again), `parked` (an operator there
+must act) or `superseded` (counts as delivered, but is not applied). A mirror is an agreement that
+one region, the standby, keeps a copy of everything in the other; its events may do more than those
+of an ordinary rule. An incarnation is the UUID that tells apart buckets of the same name.
+"""
 
 from collections import ChainMap, Counter
 from collections.abc import Mapping, Sequence
@@ -52,14 +64,15 @@ from rs3gw.storage import selectors
 from rs3gw.storage.core.siblings import Dot
 from rs3gw.storage.models import Bucket
 
-# A batch from outside may have anything in the place of a record or a payload.
+# The errors that a malformed event can cause. A batch from outside may have anything in the place
+# of a bucket's record or of a payload.
 _MALFORMED = (AttributeError, LookupError, TypeError, ValueError)
 _BEING_READ = "its stored bytes are being read, to see whether they are wrong"
 _NOT_KEPT = "what it deletes cannot be kept for an undo just now"
 
 
 class Gate:
-    """The gate for one batch; `replication.log.region_hooks.Gate` explains its methods."""
+    """Checks one batch from `region`, and collects what must be recorded about it afterwards."""
 
     def __init__(self, batch: Batch, region: str) -> None:
         self._records = batch.bucket_records
@@ -86,6 +99,10 @@ class Gate:
         self._held_locks: dict[Dot, tuple[Bucket, ReplicationEvent]] = {}
 
     def admit(self, event: ReplicationEvent) -> ReplicationEvent | ItemResult:
+        """Check that the sender may make a change; return the event to apply, or its refusal.
+
+        The returned event may be rewritten. For example, its secrets are encrypted for this region.
+        """
         try:
             if event.kind in entry_conversion.OBJECT_KINDS:
                 event = without_hidden_bodies(event)
@@ -109,6 +126,10 @@ class Gate:
             return self._result(event, Refusal("parked", Cause.MALFORMED, repr(error)))
 
     def _with_local_key(self, event: ReplicationEvent, sent: ReplicationEvent) -> ReplicationEvent:
+        """Adapt the event of an object that a named key (SSE-KMS) protects to this region.
+
+        Other events are returned unchanged. `sent` is the event as it arrived.
+        """
         if not named_keys.protects(secrets_between_regions.encryption_headers(event)):
             return event
         decision = None if self._is_kept_version(sent) else self._decide(sent)
@@ -120,6 +141,11 @@ class Gate:
     def restore(
         self, events: Sequence[ReplicationEvent]
     ) -> tuple[list[ReplicationEvent], list[ItemResult]]:
+        """Bring back the deleted versions that a mirror returns.
+
+        Returns:
+            The events that restore nothing, and the results of those that do.
+        """
         kept = [event for event in events if RESTORES in event.payload]
         if not kept:
             return list(events), []
@@ -129,6 +155,13 @@ class Gate:
     def prove_corrections(
         self, events: Sequence[ReplicationEvent]
     ) -> tuple[list[ReplicationEvent], list[ItemResult]]:
+        """Verify the events that claim to correct the bytes of a protected version.
+
+        A proven correction is remembered, so that `protect` lets it pass.
+
+        Returns:
+            The events that go on, and a `retry` result for each event that is still being verified.
+        """
         passing, waiting = list[ReplicationEvent](), list[ItemResult]()
         for event in events:
             is_proven: bool | None = False
@@ -149,6 +182,11 @@ class Gate:
     def hold_deletes(
         self, events: Sequence[ReplicationEvent]
     ) -> tuple[list[ReplicationEvent], list[ReplicationEvent]]:
+        """Hold back deletes that exceed the limit on mass deletion, until an admin decides.
+
+        Returns:
+            The events that go on, and the deletes that are held.
+        """
         limited = self._keeper.prepare(events)
         theirs = [event for event in limited if not lost_changes.is_trusted(self._mirror, event)]
         _, held = delete_counts.split_held_deletes(theirs, self._region)
@@ -158,6 +196,11 @@ class Gate:
         return self._keeper.mark_unkept(passing), held
 
     def protect(self, event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | ItemResult:
+        """Check an event against the locks and the history of the versions that it would change.
+
+        On a standby, a version that the event deletes is also saved for an undo. The result is the
+        event to apply, or its refusal.
+        """
         is_correction = (event.actor, event.seq) in self._corrections
         checked = lock_and_history_checks.check_change(event, bucket, is_correction=is_correction)
         if isinstance(checked, Refusal) and checked.cause == Cause.LOCKED:
@@ -172,7 +215,11 @@ class Gate:
     def _hold_end_of_lock(
         self, event: ReplicationEvent, bucket: Bucket
     ) -> ReplicationEvent | Refusal | None:
-        """Let an admin here decide about a lock that clients can end only in the other region."""
+        """Hold an event that shortens a lock for an admin's approval, or pass it if it has that.
+
+        Clients cannot end a lock on a standby, so an admin here decides. The result is the event if
+        it is approved, a refusal if it is now held, and None if it cannot be held.
+        """
         if not lock_and_history_checks.can_be_approved(event, bucket):
             return None
         if held_locks.is_approved(bucket, event):
@@ -185,6 +232,10 @@ class Gate:
         return Refusal("superseded")
 
     def protect_setting(self, event: ReplicationEvent) -> ItemResult | None:
+        """Hold a change that would weaken the protection of a mirrored bucket for approval.
+
+        The result is None if the change may be applied now.
+        """
         dot = event.actor, event.seq
         if dot not in self._protective:
             return None
@@ -199,6 +250,10 @@ class Gate:
         return self._result(event, Refusal("superseded"))
 
     def record_refusals(self) -> None:
+        """Store what the batch has left for operators: held changes, kept versions and refusals.
+
+        Earlier refusals of a bucket that is now admitted are cleared.
+        """
         marking.mark_versions(self._kept)
         for event, description in self._held.values():
             held_changes.hold_for_approval(event, region=self._region, description=description)
@@ -229,6 +284,7 @@ class Gate:
                 refusals.clear(region=self._region, bucket=source.name, account=source.account)
 
     def _record_deletions(self) -> None:
+        """Record the deletions and the new creations of buckets that a mirror has sent."""
         deleted = set()
         for event in self._deletions:
             if self._mirror and (bucket := selectors.find_incarnation(event.bucket_incarnation)):
@@ -240,12 +296,18 @@ class Gate:
             deleted_buckets.remove_if_small(bucket)
 
     def _is_kept_version(self, event: ReplicationEvent) -> bool:
+        """Return whether an event brings back a deleted version.
+
+        Raises:
+            ValueError: It claims to, but is no object write from a mirror.
+        """
         is_kept = RESTORES in event.payload
         if is_kept and (self._mirror is None or event.kind != EventKind.PUT_OBJECT):
             raise ValueError("only a mirror brings deleted versions back")
         return is_kept
 
     def _check(self, event: ReplicationEvent) -> ReplicationEvent | Refusal:
+        """Run the checks for an event's kind; return the event to apply, or a refusal."""
         if event.kind in REGISTER_KINDS:
             code, reason = pairing_keys.register_refusal(event, self._region)
             if code:
@@ -265,7 +327,10 @@ class Gate:
         return self._check_key_change(event)
 
     def _check_return(self, event: ReplicationEvent) -> Refusal | None:
-        """Refuse a change in this region's name, unless the region has asked for it."""
+        """Refuse a change that claims to come from this region, unless this region asked for it.
+
+        A region that has lost data asks its mirror for its own changes. None means no refusal.
+        """
         mirror = self._mirror
         if mirror and event.kind not in REGISTER_KINDS and lost_changes.may_return(mirror, event):
             decision = self._decide(event)
@@ -276,6 +341,7 @@ class Gate:
         return Refusal("parked", Cause.WRONG_ORIGIN)
 
     def _check_bucket_change(self, event: ReplicationEvent) -> ReplicationEvent | Refusal:
+        """Check the creation or deletion of a bucket, or a change of one of its settings."""
         is_marked, mirror = mirror_changes.is_marked_as_mirrored(event), self._mirror
         if is_marked and (refusal := mirror_changes.check_sender(mirror, event)):
             return refusal
@@ -305,18 +371,21 @@ class Gate:
         return change_rights.check_change(replace(event, payload=payload), decision)
 
     def _accept_from_mirror(self, event: ReplicationEvent) -> ReplicationEvent | Refusal:
+        """Pass a mirror's change of a bucket, but set a deletion aside for `_record_deletions`."""
         if event.kind != EventKind.DELETE_BUCKET:
             return event
         self._deletions.append(event)
         return Refusal("superseded")
 
     def _is_deleted_for_good(self, event: ReplicationEvent, mirror: mirror_terms.Mirror) -> bool:
+        """Return whether an event was made before its bucket was finally deleted here."""
         incarnation = event.bucket_incarnation
         if incarnation not in self._deleted:
             self._deleted[incarnation] = deleted_buckets.deleted_for_good(mirror, incarnation)
         return self._deleted[incarnation].covers(event.actor, event.seq)
 
     def _check_key_change(self, event: ReplicationEvent) -> ReplicationEvent | Refusal:
+        """Check a write, a delete or a change of attributes of one object."""
         decision = self._decide(event)
         if self._mirror is not None:
             # It is refused if another account has the name of the deleted bucket by now.
@@ -338,7 +407,11 @@ class Gate:
         return checked
 
     def _take_notice(self, event: ReplicationEvent) -> Refusal:
-        """Note a delete that a rule does not copy. Only a copy gets its source's access."""
+        """Handle the notice that an object was deleted at the source, by a rule that keeps it here.
+
+        The version is marked as kept, but only if the bucket here is a copy of the source bucket or
+        was adopted as one. The event itself is never applied.
+        """
         decision = self._decide(event)
         follows = isinstance(decision, Admitted) and (decision.is_copy or decision.is_adopted)
         if isinstance(decision, Admitted) and follows and delete_notices.mark_of(event):
@@ -346,7 +419,7 @@ class Gate:
         return Refusal("superseded")
 
     def _decide(self, event: ReplicationEvent) -> Admitted | Refusal:
-        """Decide about the bucket of an event, once for each bucket of the batch."""
+        """Return whether the sender may write to an event's bucket; cached for the batch."""
         created_by = event.payload.get("owner") if event.kind == EventKind.CREATE_BUCKET else ""
         cache_key = event.bucket, event.bucket_incarnation, str(created_by)
         if cache_key not in self._decisions:
@@ -359,6 +432,7 @@ class Gate:
         return decision
 
     def _admit(self, source: Source) -> Admitted | Refusal:
+        """Decide whether a bucket of the sender may be copied here, and into which bucket."""
         decision = destination_buckets.admit_source(
             self._region, source, self._first.get(source.name)
         )
@@ -393,6 +467,7 @@ class Gate:
         return Source.from_record(incarnation, record)
 
     def _result(self, event: ReplicationEvent, refusal: Refusal) -> ItemResult:
+        """Convert a refusal into the sender's result, and remember it for `record_refusals`."""
         if refusal.cause in RefusalCause.values:
             self._refused[event.actor, event.seq] = event, refusal
         is_kept = refusal.code not in DELIVERED_CODES

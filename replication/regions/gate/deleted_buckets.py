@@ -1,7 +1,15 @@
-"""Removes the copy of a deleted bucket, and keeps its settings and what it still has.
+"""Deletes this region's copy of a bucket after a mirror's other region has deleted the original.
 
-The deletion arrives as a held change, and stays one while anything protects the copy. It can
-overtake the deletes of the objects, and a new bucket of the name can overtake it.
+A mirror is an agreement that one region keeps a copy of everything in another. The deletion of a
+bucket is never applied directly. It is stored as a held change, which waits for an admin's
+decision. If the mirror keeps deleted data for an undo, this module carries the deletion out
+automatically: it first saves the bucket's settings and remaining versions in a wave, a set of
+deleted data that can be restored together. The deletion stays held while a lock or a history
+protects the copy.
+
+The deletion can overtake the deletes of the bucket's objects, and a new bucket of the same name can
+overtake the deletion. Each creation of a name is a generation, identified by its incarnation (a
+UUID). Times named `hlc` are timestamps of the hybrid logical clock.
 """
 
 from collections.abc import Sequence
@@ -31,10 +39,12 @@ from rs3gw.storage import bucket_rows, clock_shards, rows, selectors, short_tran
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket, MultipartUpload, ObjectState, ObjectVersion
 
-# A larger bucket is left to the worker.
+# A bucket with up to this many index rows is removed at once. A larger one is left to the worker.
 AT_ONCE_ROWS_MAX = 1000
-# A lock or an unseen write may keep a copy for years, and finding it reads the bucket.
+# Limits how often a blocked removal is tried again: after one second for each this many rows. A
+# lock or an unseen write may keep a copy for years, and each attempt reads the bucket.
 REREAD_ROWS_PER_SECOND = 2000
+# For each bucket whose removal was blocked, the monotonic time of the next attempt.
 _paused_until: dict[str, float] = process_state.resettable({})
 _waiting_deletes = HELD_CHANGES.prepared(value__can_undo=True, value__state=WAITING)
 
@@ -47,10 +57,11 @@ def receive(
     *,
     seen: VectorClock | None = None,
 ) -> None:
-    """Take note that a mirror's other region has deleted a bucket.
+    """Store, as a held change, that the mirror's other region has deleted a bucket.
 
     Args:
-        seen: Without the event: the changes of the bucket that the deletion knew of.
+        event: The event of the deletion, if it has arrived.
+        seen: If there is no event, the changes in the bucket that the deletion knew of.
     """
     can_undo = undo_choice.is_in_effect(mirror)
     if can_undo and not _deleted_generations(bucket, deleted_hlc):
@@ -69,11 +80,13 @@ def receive(
 
 
 def remove_if_small(bucket: Bucket) -> None:
+    """Carry out a bucket's held deletion now, if the bucket is small enough for a request."""
     if not ObjectVersion.objects.filter(bucket=bucket)[AT_ONCE_ROWS_MAX:].exists():
         remove_copy(bucket.name)
 
 
 def waiting_names() -> list[str]:
+    """Return the names of the buckets whose held deletion may be carried out automatically."""
     return [one.name.partition("/")[0] for one in _waiting_deletes()]
 
 
@@ -83,7 +96,11 @@ def pause_seconds(name: str) -> float:
 
 
 def remove_copy(name: str) -> None:
-    """Carry out the held deletion of a bucket, unless a person has to decide."""
+    """Carry out the held deletion of a bucket, unless a person has to decide.
+
+    The remaining versions and the settings are first saved for an undo. Nothing is deleted while
+    the copy is protected, or has objects that the deletion did not know of.
+    """
     bucket = selectors.find_bucket(name)
     held = held_changes.read(bucket, DELETION) if bucket else None
     if bucket is None or held is None or not _may_remove(bucket, held):
@@ -121,16 +138,17 @@ def remove_copy(name: str) -> None:
 
 
 def was_removed_with_original(deleted: Bucket) -> bool:
-    """Return False for a copy that a person here has removed."""
+    """Return whether a deleted copy was removed by this module, and not by a person here."""
     found = wave_registers.rows().filter(bucket=deleted.name, is_bucket_deleted=True)
     waves = filter(None, map(wave_registers.read, found.values_list("name", flat=True)))
     return any(wave.deletion and wave.deletion.hlc == deleted.delete_hlc for wave in waves)
 
 
 def deleted_for_good(mirror: Mirror, incarnation: str) -> VectorClock:
-    """Return the changes that went with a deleted original, so that no job brings them back.
+    """Return a clock that covers the changes which were finally deleted with a bucket.
 
-    The other region may still have them: it was cut off at a fail-over, or is restored.
+    No job may bring those changes back. The other region may still have them, because it was cut
+    off at a fail-over, or was restored from a backup.
     """
     row, seen = selectors.find_exact_incarnation(incarnation), VectorClock()
     for one in bucket_state.generations(bucket_state.primary_row(row)) if row else ():
@@ -146,7 +164,7 @@ def is_gone_for_good(mirror: Mirror, incarnation: str) -> bool:
 
 
 def was_replaced_there(mirror: Mirror, incarnation: str) -> bool:
-    """Return whether a bucket is deleted here, and the other region has given its name anew."""
+    """Return whether a bucket is deleted here, and the other region has since reused its name."""
     row = selectors.find_exact_incarnation(incarnation)
     holder = selectors.find_bucket(row.name) if row and row.delete_hlc else None
     if row is None or holder is None:
@@ -155,6 +173,7 @@ def was_replaced_there(mirror: Mirror, incarnation: str) -> bool:
 
 
 def _is_final(mirror: Mirror, deleted: Bucket, deleted_hlc: int) -> bool:
+    """Return whether a bucket's deletion holds for both regions, so its data must not return."""
     if not undo_choice.is_in_effect(mirror) or not mirror_terms.includes_bucket(mirror, deleted):
         return False
     if not mirror_terms.roles(mirror).takes_writes(mirror.region):
@@ -166,11 +185,13 @@ def _is_final(mirror: Mirror, deleted: Bucket, deleted_hlc: int) -> bool:
 
 
 def _deleted_generations(bucket: Bucket, deleted_hlc: int) -> list[Bucket]:
+    """Return the generations that are alive here and older than the deletion, oldest first."""
     found = sorted(bucket_state.generations(bucket), key=lambda one: one.create_hlc)
     return [one for one in found if one.delete_hlc is None and one.create_hlc < deleted_hlc]
 
 
 def _may_remove(bucket: Bucket, held: HeldValue) -> bool:
+    """Return whether a held deletion may be carried out without an admin's decision."""
     mirror = mirror_terms.active_mirror_with(held["region"])
     return (
         held.get("can_undo", False)
@@ -183,20 +204,24 @@ def _may_remove(bucket: Bucket, held: HeldValue) -> bool:
 
 
 def _skew_hlc() -> int:
+    """Return the greatest allowed difference between clocks, as a difference of timestamps."""
     return hlc.pack(int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000))
 
 
 def _newest_hlc() -> int:
+    """Return the latest timestamp that a clock within the allowed skew can have made."""
     return hlc.pack(clock.now_ms()) + _skew_hlc()
 
 
 def _is_protected(bucket: Bucket) -> bool:
+    """Return whether the bucket's history or held deletes of objects forbid its removal."""
     holds = DeleteHold.objects.filter(bucket=bucket.name, state=HoldState.HELD, is_outgoing=False)
     has_history = bool(bucket.history) and bucket_rows.live_versions(bucket).exists()
     return has_history or holds.exclude(node_id="").exists()
 
 
 def _has_locks(bucket: Bucket) -> bool:
+    """Return whether a retention or a legal hold protects any version in the bucket now."""
     live, now = bucket_rows.live_versions(bucket), clock.utcnow().isoformat()
     found = live.filter(headers__has_key="lock").values_list("headers__lock", flat=True)
     return any(locks.describe_lock(lock, now) for lock in found.iterator())
@@ -211,7 +236,11 @@ def _context_of(held: HeldValue) -> VectorClock:
 
 
 def _deleted_changes(bucket: Bucket, held: HeldValue, *, is_made_again: bool) -> VectorClock:
-    """Return a clock that covers this node's rows of the deleted bucket."""
+    """Return a vector clock that covers the rows here which belong to the deleted bucket.
+
+    Args:
+        is_made_again: Whether a new bucket of the same name exists, whose rows must stay.
+    """
     earlier = Q(hlc__lte=held["hlc"])
     if is_made_again and "event" in held:
         # A node whose clock is behind may have written to the new bucket.
@@ -224,7 +253,10 @@ def _deleted_changes(bucket: Bucket, held: HeldValue, *, is_made_again: bool) ->
 
 
 def _replaced_changes(bucket: Bucket, held: HeldValue) -> VectorClock:
-    """Return the writes that those rows have replaced, which a member may have or still get."""
+    """Return a clock of the older writes that the deleted rows have replaced.
+
+    Another node of this region may still have those writes, or may yet receive them.
+    """
     history = bucket_rows.combined_history(bucket)
     replaced = {actor: min(seq, history.get(actor, 0)) for actor, seq in _context_of(held).items()}
     # The other region must not delete what this one has yet to write.
@@ -232,6 +264,7 @@ def _replaced_changes(bucket: Bucket, held: HeldValue) -> VectorClock:
 
 
 def _keep_versions(wave: Wave, bucket: Bucket, ids: Sequence[int], deleted_hlc: int) -> bool:
+    """Save the versions with these row IDs for an undo; return False if that cannot finish now."""
     delete = Entry(bucket_id=bucket.pk, key="", hlc=deleted_hlc, is_tombstone=True)
     for start in range(0, len(ids), kept_versions.PAGE_ROWS):
         page = ids[start : start + kept_versions.PAGE_ROWS]
@@ -247,6 +280,7 @@ def _keep_versions(wave: Wave, bucket: Bucket, ids: Sequence[int], deleted_hlc: 
 
 
 def _describe(deleted: Sequence[Bucket], deleted_hlc: int) -> DeletedBucket:
+    """Return the record from which an undo recreates a deleted bucket, with its settings."""
     values = registers.settings_of(*deleted).read_all()
     # The access settings of an earlier bucket of this name had ended with it.
     last = registers.settings_of(deleted[-1]).read_all()
@@ -268,6 +302,11 @@ def _delete(
     seen: VectorClock,
     deleted_hlc: int,
 ) -> bool:
+    """Delete the bucket's generations and log the event, in the caller's transaction.
+
+    Nothing is deleted, and the result is False, if the bucket has changed since it was checked, or
+    if `unkept` finds a version that was not saved.
+    """
     rows.lock_all_shards()
     deleted = [str(one.incarnation) for one in _deleted_generations(bucket, deleted_hlc)]
     is_same = set(bucket_state.undeleted_generations(bucket)) == set(generations)

@@ -1,4 +1,15 @@
-"""Keeps the versions that a lock or a bucket's history protects from changes of other regions."""
+"""Keeps another region's changes from destroying versions that a lock or a history protects here.
+
+The gate, which checks all that arrives from other regions, calls `check_change` for each change of
+a key. Two things protect a version. An S3 Object Lock is a legal hold, or a retention in governance
+or compliance mode. A bucket's history keeps old versions for a set time. The sending region may end
+a lock that it has set itself, except for a compliance retention. It may never weaken a lock that
+was set in this region.
+
+A version is identified by its dot, the pair of its writer (`actor`) and sequence number (`seq`). A
+later change of its lock or tags is stored as an attribute of that dot. A `Refusal` says what the
+sender does: `retry` later, leave it `parked` for an operator, or count it as `superseded`.
+"""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -32,7 +43,7 @@ _HISTORY = "the bucket's history"
 
 
 def protection_reason(bucket: Bucket, entry: Entry) -> str:
-    """Describe the protection of a version against deletes; "" if it has none."""
+    """Return what protects a version from being deleted, in words; "" if nothing does."""
     if entry.is_tombstone or is_removed(entry.placing):
         return ""
     if lock := locks.describe_lock(entry.headers.lock, _now_iso()):
@@ -50,7 +61,7 @@ def is_locked(entry: Entry) -> bool:
 
 
 def retained_until_ms(entry: Entry) -> int:
-    """Return when the retention of a version ends, which may have passed; 0 if it has none."""
+    """Return the end of a version's retention in Unix milliseconds, even if past; 0 for none."""
     with suppress(ValueError, OverflowError):
         return clock.to_ms(datetime.fromisoformat(entry.headers.lock.get("until", "")))
     return 0
@@ -59,9 +70,10 @@ def retained_until_ms(entry: Entry) -> int:
 def check_change(
     event: ReplicationEvent, bucket: Bucket, *, is_correction: bool = False
 ) -> ReplicationEvent | Refusal:
-    """Return a change of a key as it is applied here, or why it is not.
+    """Check a change of a key; return the event to apply, which may be adjusted, or a refusal.
 
-    Call this in the transaction that applies it: the event before it may have ended a lock.
+    Call this in the transaction that applies the event, because the event before it may have ended
+    a lock.
 
     Args:
         is_correction: Whether `corrected_versions` has proven that the event only corrects or
@@ -76,7 +88,11 @@ def check_change(
 
 
 def can_be_approved(event: ReplicationEvent, bucket: Bucket) -> bool:
-    """Return whether a refused change only ends a legal hold or a governance retention."""
+    """Return whether an admin here may approve a refused change.
+
+    That is possible for a change that ends a legal hold or a governance retention, but never if a
+    compliance retention or the bucket's history stands against it.
+    """
     now = _now_iso()
     if event.kind in entry_conversion.ATTRIBUTE_NAMES:
         version, attribute = entry_conversion.attribute_from_event(event)
@@ -96,7 +112,7 @@ def can_be_approved(event: ReplicationEvent, bucket: Bucket) -> bool:
 def check_replacement(
     event: ReplicationEvent, bucket: Bucket, *, is_correction: bool = False
 ) -> ReplicationEvent | Refusal:
-    """Refuse a write or delete that would replace a protected version.
+    """Return a refusal if a write or delete would replace a protected version, else the event.
 
     The same version may arrive again, and then keeps its lock: a rule may confirm its copy, and a
     region that rejects a delete writes the version again under a new dot.
@@ -129,9 +145,10 @@ def check_replacement(
 
 
 def _without_bypassed_retention(old: Entry, change: Entry) -> Entry:
-    """Return a version without its governance retention, if a delete has bypassed that.
+    """Return the version without its governance retention, if the delete `change` bypassed that.
 
-    The source deletes such a version only for a caller who may end its retention.
+    The source deletes such a version only for a caller who may end its retention. A retention that
+    this region has set stays.
     """
     lock = old.headers.lock
     is_delete = change.is_tombstone and not is_removed(change.placing)
@@ -147,13 +164,17 @@ def _without_bypassed_retention(old: Entry, change: Entry) -> Entry:
 
 
 def _can_transfer_lock(old: Entry, new: Entry) -> bool:
-    """Return whether a lock stays as safe under a new dot, where a hold cannot name its region."""
+    """Return whether a version's lock can safely move to its rewrite, which has a new dot.
+
+    It cannot if this region has set a legal hold, because the new version could not record that.
+    """
     hold = _find_attribute(old, LEGAL_HOLD)
     is_held_here = locks.has_legal_hold(old.headers.lock) and _is_local_lock(old, LEGAL_HOLD, hold)
     return not is_held_here and not version_attributes.read(VersionDot(new.actor, new.seq))
 
 
 def _with_inherited_lock(old: Entry, event: ReplicationEvent) -> ReplicationEvent:
+    """Return the event with the stricter of its own lock and that of the version it rewrites."""
     headers, now = event.payload.get("headers", {}), _now_iso()
     lock = locks.strictest_lock(old.headers.lock, headers.get("lock", {}), now)
     retention = _find_attribute(old, RETENTION)
@@ -163,6 +184,7 @@ def _with_inherited_lock(old: Entry, event: ReplicationEvent) -> ReplicationEven
 
 
 def _has_lock(bucket: Bucket, event: ReplicationEvent) -> bool:
+    """Return whether the stored version that an event names may have a lock, by a quick query."""
     if event.version_id == NULL_VERSION and not bucket.versioning:
         return False
     values = (bucket.pk, event.key, event.version_id, '%"lock"%')
@@ -170,7 +192,7 @@ def _has_lock(bucket: Bucket, event: ReplicationEvent) -> bool:
 
 
 def _replaced_siblings(same: Sequence[Sibling], entry: Entry) -> Sequence[Sibling]:
-    """Return the values of its version that a change would remove or hide."""
+    """Return those of a version's concurrent values that the change `entry` removes or hides."""
     change = versions.sibling_of(entry)
     result = join(same, change)
     if result.outcome != "applied":
@@ -180,7 +202,7 @@ def _replaced_siblings(same: Sequence[Sibling], entry: Entry) -> Sequence[Siblin
 
 
 def has_same_content(old: Entry, new: Entry) -> bool:
-    """Return whether a version that is written again gives readers the same bytes as before.
+    """Return whether a rewrite of a version gives readers the same bytes as before.
 
     A write that newly marks the version as wrong does not, because it withholds the bytes. The
     version's entity tag and its entity tag at the import's source must stay the same too, because a
@@ -195,6 +217,7 @@ def has_same_content(old: Entry, new: Entry) -> bool:
 
 
 def _protection_refusal(old: Entry, change: Entry, protection: str) -> Refusal:
+    """Return the refusal for a change of a protected version, with the fitting result code."""
     message = f"{protection} protects it"
     is_shown = not change.is_tombstone or old.is_latest
     if old.version_id == NULL_VERSION and is_shown and not is_removed(change.placing):
@@ -210,6 +233,7 @@ def _protection_refusal(old: Entry, change: Entry, protection: str) -> Refusal:
 
 
 def _check_attribute(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | Refusal:
+    """Check a change of a version's tags, access list or lock; return the event or a refusal."""
     version, attribute = entry_conversion.attribute_from_event(event)
     entry = _version_at(bucket, event.key, version)
     if entry is None:
@@ -223,7 +247,7 @@ def _check_attribute(event: ReplicationEvent, bucket: Bucket) -> ReplicationEven
 
 
 def _without_weaker_locks(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent:
-    """Return a version that brings its later changes along, without those that are refused."""
+    """Return the write of a version without those attached changes that would weaken its lock."""
     stored = _version_at(bucket, event.key, VersionDot(event.actor, event.seq))
     entry = stored or entry_conversion.entry_from_event(event, bucket)
     checked = filter(
@@ -233,7 +257,11 @@ def _without_weaker_locks(event: ReplicationEvent, bucket: Bucket) -> Replicatio
 
 
 def _admit_lock_change(entry: Entry, change: Attribute) -> Attribute | None:
-    """Return a changed attribute as it is stored; None if it would weaken a lock of this region."""
+    """Return the attribute to store for a change, or None if the change weakens a protected lock.
+
+    A lock is protected if this region has set it, or if it is a compliance retention. An accepted
+    change of such a lock is marked as kept by this region, so that the lock stays protected.
+    """
     lock, now, own = entry.headers.lock, _now_iso(), settings.RS3GW_REGION
     if change.name not in (RETENTION, LEGAL_HOLD) or not locks.is_in_force(change.name, lock, now):
         return change
@@ -249,7 +277,10 @@ def _admit_lock_change(entry: Entry, change: Attribute) -> Attribute | None:
 
 
 def _is_local_lock(entry: Entry, name: str, current: Attribute | None) -> bool:
-    """Return whether this region set a lock; `current` is None if it came with the version."""
+    """Return whether this region has set a version's retention or legal hold, as `name` says.
+
+    `current` is the latest change of that lock, or None if the lock came with the version.
+    """
     own = settings.RS3GW_REGION
     value = entry.headers.lock if current is None else current.value
     if value.get(locks.KEPT_BY) == own and (current is not None or name == RETENTION):
@@ -264,16 +295,19 @@ def _is_local_lock(entry: Entry, name: str, current: Attribute | None) -> bool:
 
 
 def _find_attribute(entry: Entry, name: str) -> Attribute | None:
+    """Return the latest change of one attribute of a version, or None if it never changed."""
     changed = version_attributes.read(VersionDot(entry.actor, entry.seq))
     return next((one for one in changed if one.name == name), None)
 
 
 def _version_at(bucket: Bucket, key: str, version: VersionDot) -> Entry | None:
+    """Return the version with this dot if it is stored under this bucket and key, else None."""
     found = key_heads.find_by_dot(bucket.pk, key, (version.actor, version.seq))
     return next(iter(rows.read_entries([found.row_id])), None) if found else None
 
 
 def _is_stored(version: VersionDot) -> bool:
+    """Return whether a version with this dot is stored in any bucket."""
     return database.fetch_one(_BY_DOT, (version.actor, version.seq)) is not None
 
 

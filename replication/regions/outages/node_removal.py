@@ -1,4 +1,10 @@
-"""Collects the facts that predict the effects of a node's leave, return, repair or removal."""
+"""Predicts what happens to a region's data when a node leaves, resumes, is rebuilt or is removed.
+
+The admin and the commands show the prediction before a person confirms one of these steps. A node
+that is up can leave (hand over its data first), resume (cancel its leave) or rebuild (fetch the
+data that it lacks), and it must carry out these steps itself. A failed node can only be removed, by
+another node. This module collects the facts, and `core.removal_effects` words the effects.
+"""
 
 from dataclasses import dataclass, replace
 
@@ -27,6 +33,7 @@ from rs3gw.bodies import body_holders
 from rs3gw.bodies.body_holders import current_plan
 from rs3gw.bodies.core.body_placement import Load, Plan
 
+# The most keys that are named as examples of the objects that a removal would lose.
 LOST_KEYS_MAX = 5
 
 
@@ -35,10 +42,13 @@ class StepPrediction:
     """The predicted result of a step.
 
     Attributes:
-        effects: The most harmful first.
+        effects: The consequences in words, the most harmful first.
+        moved: The amount of data that has to move to other nodes.
         seconds: How long moving the data takes; None if no speed is known.
-        refusing: Buckets that refuse writes afterwards.
-        lost_objects: How many objects cannot be read after a removal.
+        refusing: The buckets that will refuse writes afterwards.
+        has_majority: Whether a majority of the nodes can be reached now.
+        room: Whether the data fit on the nodes that receive them.
+        lost_objects: The number of objects that cannot be read after a removal.
     """
 
     effects: tuple[Effect, ...]
@@ -51,7 +61,7 @@ class StepPrediction:
 
 
 def available_steps(node: NodeInfo) -> tuple[Step, ...]:
-    """Return the steps available for a node from here; a reachable node must run them itself."""
+    """Return the steps that this node can carry out for `node`, which may be this node itself."""
     if not conf.is_enabled():
         return ()
     if not node.is_self:
@@ -61,11 +71,12 @@ def available_steps(node: NodeInfo) -> tuple[Step, ...]:
 
 
 def offered_steps(node: NodeInfo) -> tuple[Step, ...]:
-    """Return the steps that a person can take for a node, whichever node carries them out."""
+    """Return the steps to offer a person for a node, including those that must be relayed to it."""
     return available_steps(node) or (() if node.is_self else _own_steps(node))
 
 
 def _own_steps(node: NodeInfo) -> tuple[Step, ...]:
+    """Return the steps that a running node can carry out for itself in its current state."""
     if node.lifecycle == Lifecycle.LEAVING:
         return (Step.RESUME,)
     return (Step.LEAVE, Step.REBUILD) if node.lifecycle == Lifecycle.ACTIVE else ()
@@ -108,13 +119,17 @@ def predict_step(node_id: str, step: Step) -> StepPrediction:
 
 
 def describe_removal(node_id: str) -> dict[str, str]:
-    """Return the sentences `loss` and `room` for the answer to a removal, where they apply."""
+    """Return the sentences on lost objects (`loss`) and free space (`room`) for a node's removal.
+
+    A sentence that does not apply is left out of the dictionary.
+    """
     facts = _facts_without_node(node_id, Step.REMOVE)
     notes = {"loss": " ".join(loss_sentences(facts)), "room": facts.room.sentence}
     return {name: text for name, text in notes.items() if text}
 
 
 def _unavailable_reason(node: NodeInfo, step: Step) -> str:
+    """Return the message that explains why this node cannot take a step for `node`."""
     if not conf.is_enabled():
         return "The cluster is switched off: set RS3GW_CLUSTER_ENABLED=true."
     if node.is_self:
@@ -131,7 +146,7 @@ def _unavailable_reason(node: NodeInfo, step: Step) -> str:
 
 
 def _facts_without_node(node_id: str, step: Step) -> Facts:
-    """Return the state of the region without a node."""
+    """Simulate the region without a node, and return the copies, moves and losses that follow."""
     now, plan = simulator.region_facts(), current_plan()
     after = move_previews.plan_without(node_id)
     counted = now.electorate.current - {node_id}
@@ -172,6 +187,10 @@ def _facts_without_node(node_id: str, step: Step) -> Facts:
 
 
 def _protection_effect(before: Plan, after: Plan) -> Effect | None:
+    """Return whether the erasure code still survives the wanted number of failures after a step.
+
+    `before` and `after` are placement maps. The result is None if the region uses no erasure code.
+    """
     if before.pieces is None or after.pieces is None:
         return None
     wanted = plan_texts.failures(before.pieces)
@@ -182,5 +201,6 @@ def _protection_effect(before: Plan, after: Plan) -> Effect | None:
 
 
 def _copy_count(plan: Plan, factor: int) -> int:
+    """Return how many copies a placement map gives an object. A `factor` of 0 means all nodes."""
     takers = sum(member.weight > 0 for member in plan.members)
     return min(factor or takers, takers)

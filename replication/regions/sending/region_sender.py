@@ -1,4 +1,10 @@
-"""Sends events to another region of rs3gw nodes, changed as its rules say."""
+"""Sends batches of events to another rs3gw region, rewritten as the replication rules require.
+
+An event is the record of one change in this node's log. A parcel (`OutgoingEvent`) is such an event
+together with the rule that selects it. A rule may rename the bucket or transform the object, so one
+parcel can become several events, or none. The results of the other region are then mapped back to
+the original events. A bucket's incarnation is the UUID that tells apart buckets of the same name.
+"""
 
 import logging
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -34,14 +40,18 @@ from rs3gw.storage.errors import BodyMissing
 
 _VERSION = "SELECT 1 FROM storage_objectversion WHERE actor = %s AND seq = %s"
 _DATA_NOT_SENT = "it refuses the bucket, so this large object was not sent"
+# The result code and the reason for an event that the other region's answer does not mention.
 _UNANSWERED = ("retry", reason_text(Cause.NO_ANSWER))
-# The events to send for a parcel, or result code and reason if none is sent.
+# The events to send for one parcel; or, if none is sent, the parcel's result code and reason.
 Outgoing = list[ReplicationEvent] | tuple[str, str]
+# The descriptions of buckets that travel with a batch, by incarnation.
 Records = Mapping[str, Mapping[str, object]]
 logger = logging.getLogger(__name__)
 
 
 class RegionSender(PeerSender):
+    """Sends batches to one node of another region."""
+
     def __init__(
         self, client: cluster_transport.PeerClient, destination: event_transport.Destination
     ) -> None:
@@ -53,7 +63,13 @@ class RegionSender(PeerSender):
     def prepare(
         self, parcels: Sequence[OutgoingEvent], attached: Collection[str] = ()
     ) -> Callable[[], tuple[int, list[ItemResult]]]:
-        """Encode a batch, and return the function that sends it."""
+        """Rewrite and encode a batch, and return the function that sends it.
+
+        That function returns the number of bytes sent, and one result for each parcel.
+
+        Args:
+            attached: The hashes of the bodies (objects' bytes) to send inside the batch.
+        """
         originals = [parcel.entry.event for parcel in parcels]
         buckets = self.cached_bucket_records(originals)
         former = {
@@ -109,6 +125,11 @@ class RegionSender(PeerSender):
         return records
 
     def _outgoing(self, parcel: OutgoingEvent, former: Mapping[str, VectorClock]) -> Outgoing:
+        """Return the events to send for a parcel, or the result that it gets without being sent.
+
+        Args:
+            former: For each bucket, the changes that were deleted with earlier buckets of its name.
+        """
         rule, original = parcel.rule, parcel.entry.event
         event = (
             body_transforms.copy_removal_event(original, rule)
@@ -144,9 +165,10 @@ class RegionSender(PeerSender):
 
 
 def _is_replaced_write_before_rule(event: ReplicationEvent, rule: Rule) -> bool:
-    """Return whether a new rule has found an unversioned write in the log that is gone here.
+    """Return whether an event is a write from before its rule that has since been replaced here.
 
-    A copy with history would take that write, and then refuse the change that removed it.
+    This applies to buckets without versioning. Such a write is not sent, because a destination with
+    history would accept it, and would then refuse the change that removed it.
     """
     return (
         event.kind == EventKind.PUT_OBJECT
@@ -159,6 +181,7 @@ def _is_replaced_write_before_rule(event: ReplicationEvent, rule: Rule) -> bool:
 
 
 def _is_stored(event: ReplicationEvent) -> bool:
+    """Return whether the version that an event wrote is still in this node's index."""
     return database.fetch_one(_VERSION, (event.actor, event.seq)) is not None
 
 
@@ -191,9 +214,10 @@ def _results_per_source_event(
 def _merge_former_bucket_clocks(
     former: Mapping[str, VectorClock], event: ReplicationEvent
 ) -> ReplicationEvent:
-    """Merge the clocks of earlier buckets of the same name into an event's context.
+    """Return an event whose causal context includes the writes of earlier buckets of its name.
 
-    Their copies are still there, and the write would otherwise conflict with them.
+    The destination still has the copies of those writes, and the new write would otherwise conflict
+    with them.
     """
     seen = former.get(event.bucket_incarnation)
     if seen is None or event.kind not in entry_conversion.OBJECT_KINDS:

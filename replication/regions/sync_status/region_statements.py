@@ -1,6 +1,12 @@
-"""Records whether paired regions are still the same, and still have the common buckets.
+"""Asks each paired region whether it still has the buckets that were copied, and stores the answer.
 
-The report of a region has a summary. The buckets are named only after a change in either region.
+This region keeps a receipt for each rule whose bucket has been copied completely. A receipt becomes
+wrong if the other region is rebuilt, or loses or deletes the bucket. So one node regularly obtains
+a statement from each region: its identity, and which of the common buckets it lacks or cannot read.
+`statement_answers` is the answering side.
+
+The summary of a statement comes with the region's status report (`SECTION`), and has a version. The
+buckets are asked about by name only when that version, or the list of common buckets, has changed.
 Otherwise neither region uses its disk.
 """
 
@@ -44,15 +50,23 @@ from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
 
 logger = logging.getLogger(__name__)
+# The longest text from another region that is stored, in characters.
 TEXT_CHARS_MAX = 200
+# The timeout, in seconds, for one node of a region, after which the next node is tried.
 NODE_SECONDS = 2.0
-# A region whose report has had no statement for this long is asked for one.
+# If a region's report has brought no statement for this many seconds, the region is asked directly.
 REPORTED_SECONDS_MAX = 8.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Question:
-    """`blank` is the statement of a region that reports no problem."""
+    """Everything that is needed to ask one region for its statement.
+
+    Attributes:
+        buckets: The common buckets, by their name in this region.
+        blank: The statement that results if the region reports no problem.
+        last: The statement that is stored now.
+    """
 
     region: ReplicationRegion
     buckets: Mapping[str, AskedBucket]
@@ -60,19 +74,23 @@ class _Question:
     last: Statement
 
 
-# By region: its version and the buckets that were named last, and what it said about them.
+# For each region: the inputs of the last question about single buckets, and the resulting
+# statement. The question is repeated only when the inputs change.
 _answered: dict[str, tuple[object, Statement]] = process_state.resettable({})
 
 
 def refresh(only: str = "") -> None:
-    """Ask the paired regions, or only the named region, and store what they say now."""
+    """Ask all reachable paired regions, or the region `only`, and store their statements."""
     for name, contact in region_watch.contacts().items():
         if only in ("", name) and contact.state is not ContactState.SILENT:
             _record(name, None)
 
 
 def refresh_unreported() -> bool:
-    """Ask the regions whose reports bring no statement; return whether there is a paired region."""
+    """Ask the regions whose reports have lately brought no statement.
+
+    The result says whether there is any paired region.
+    """
     names = region_watch.contacts()
     for name in names if _is_recorded_here() else ():
         if SECTION.received(name, asks_others=False).age_seconds > REPORTED_SECONDS_MAX:
@@ -81,11 +99,12 @@ def refresh_unreported() -> bool:
 
 
 def _is_recorded_here() -> bool:
+    """Return whether this node is the one that records the statements for its region."""
     return job_scheduler.is_assigned_to_this_node("receipts")
 
 
 def _record(region: str, summary: StatementAnswer | None) -> None:
-    """Store a region's statement. Without a `summary` from its report, ask the region for one."""
+    """Complete and store a region's statement. Without a `summary`, ask the region for one."""
     if question := _read_question(region):
         try:
             _store(question, _ask(question, summary))
@@ -105,7 +124,11 @@ SECTION = Section(
 
 @prepared_for_arguments
 def received_buckets(region: str) -> QuerySet[Bucket, tuple[str, object, str, int, int]]:
-    """Return name, incarnation, owner and first change of a region's buckets, as they arrived."""
+    """Query the buckets that were created in `region`, in the order in which they arrived here.
+
+    Each row has the name, the incarnation (UUID), the owner, and the writer and sequence number of
+    the bucket's creation.
+    """
     rows = Bucket.objects.filter(region=region, state__in=SERVED_STATES).order_by("pk")
     rows = rows.exclude(name__startswith=DRILL_PREFIX)
     return rows.values_list("name", "incarnation", "owner", "create_actor", "create_seq")
@@ -125,6 +148,7 @@ def incomplete_copies(region: str) -> set[str]:
 
 @cached_while_quiet
 def _read_question(region: str) -> _Question | None:
+    """Return the question for a region, or None if no receipts are kept for that region."""
     row = find_region(region)
     if row is None or region not in receipts.counting_regions():
         return None
@@ -158,6 +182,7 @@ _common_buckets = cached_while_quiet(_read_common_buckets, marks=bucket_marks)
 
 
 def _ask(question: _Question, summary: StatementAnswer | None) -> Statement:
+    """Return a region's current statement, and send only the requests that are needed for it."""
     name, destination = question.region.name, region_routes.region_destination(question.region)
     peer = event_transport.peer_group(destination, node_timeout_seconds=NODE_SECONDS)
     answer = summary or call(peer, STATEMENT, StatementQuery(buckets=[]))
@@ -174,6 +199,10 @@ def _ask(question: _Question, summary: StatementAnswer | None) -> Statement:
 
 
 def _ask_about_buckets(peer: Peer, question: _Question) -> Statement:
+    """Ask a region, page by page, which of the common buckets it lacks or cannot read.
+
+    The receipts of buckets that the region has newly forgotten are voided.
+    """
     names, unknown, deleted = list(question.buckets), list[str](), list[str]()
     lost: dict[str, tuple[str, ...]] = {}
     for start in range(0, len(names), BUCKETS_MAX):
@@ -194,7 +223,7 @@ def _ask_about_buckets(peer: Peer, question: _Question) -> Statement:
 
 
 def _void_receipts(question: _Question, forgotten: list[str]) -> None:
-    """Have the buckets copied again that a region has counted, and no longer knows."""
+    """Invalidate the receipts of buckets that a region has forgotten, so they are copied again."""
     by_bucket = rule_index.rules_to_region(question.region.name).by_bucket
     counted = {name for name, one in coverage.stored_receipts().by_rule.items() if one.is_valid}
     rules = {rule.name for name in forgotten for rule in by_bucket.get(name, ())}
@@ -202,6 +231,7 @@ def _void_receipts(question: _Question, forgotten: list[str]) -> None:
 
 
 def _store(question: _Question, statement: Statement) -> None:
+    """Save a statement if it has changed. A new identity of the region voids all its receipts."""
     region, last = question.region.name, question.last
     if statement == last:
         return

@@ -1,8 +1,11 @@
-"""Probes each paired region, and answers its probes.
+"""Probes each paired region to see whether it is reachable, and answers its probes.
 
-Every node probes for itself, whether or not a rule leads there. A response also says whether that
-region reaches this one, so both notice a link that is cut in one direction. The probe also fetches
-the sections of that region's report.
+A probe is a small request that the worker of every node sends at each heartbeat interval, whether
+or not a replication rule leads to that region. The result for a region is a `Contact`. The worker
+keeps the contacts in a file, from which the web processes read them.
+
+A response also says whether that region reaches this one, so both notice a link that is cut in one
+direction. The probe also fetches the sections of that region's status report (`region_reports`).
 """
 
 import logging
@@ -43,13 +46,16 @@ from rs3gw.common.slots import Slot
 
 logger = logging.getLogger(__name__)
 TASK_NAME = "replication.tasks.watch_regions"
-# The timeout of a probe, as a share of the interval.
+# The timeout of a probe is this fraction of the heartbeat interval, within the two bounds below.
 PROBE_SHARE = 0.6
 PROBE_SECONDS_MIN = 1.0
 PROBE_SECONDS_MAX = 10.0
+# How many seconds the answer to a probe waits to learn whether this node's worker is running.
 WORKER_CHECK_SECONDS = 0.3
+# Bounds on what another region can make this node store: an error's length, and a node count.
 ERROR_CHARS_MAX = 500
 NODES_MAX = 10_000
+# A region's state is the best state of any of its nodes, in this order.
 _BEST_FIRST = (
     ContactState.ANSWERING,
     ContactState.ONE_WAY,
@@ -57,7 +63,7 @@ _BEST_FIRST = (
     ContactState.SILENT,
 )
 
-# Called in the worker when a region is lost or back.
+# Is called in the worker when contact with a region is lost or regained.
 contact_changed: Slot[[], object] = Slot()
 _watched = cached_while_quiet(
     prepared(
@@ -66,6 +72,7 @@ _watched = cached_while_quiet(
         )
     )
 )
+# For each region, the history of its probes, which decides when the region counts as lost.
 _trackers: dict[str, ContactTracker] = process_state.resettable({})
 # The address of each region that gave the best response in the last round.
 _preferred: dict[str, str] = process_state.resettable({})
@@ -85,7 +92,7 @@ class WatchReport:
     is_stale: bool = False
 
     def is_awaited(self, region: str) -> bool:
-        """Return whether the worker probes a region, and has had no response since it started."""
+        """Return whether the worker is probing a region, but has no result since it started."""
         return self.age_seconds is not None and self.contacts[region].state is ContactState.UNKNOWN
 
 
@@ -97,7 +104,11 @@ def contacts() -> dict[str, Contact]:
 
 
 def contact_report(tasks: Sequence[TaskStatus] | None = None) -> WatchReport:
-    """Return the states with their age; pass this node's tasks if they were read already."""
+    """Return the state of each region, and how old the states are.
+
+    Args:
+        tasks: The statuses of this node's background tasks, if the caller has read them already.
+    """
     known = contacts()
     if not known:
         return WatchReport({})
@@ -111,7 +122,7 @@ def contact_report(tasks: Sequence[TaskStatus] | None = None) -> WatchReport:
 
 
 def probe_regions() -> bool:
-    """Run a round of probes; return whether there is a region to watch."""
+    """Probe all regions once and store their states; return whether there is any such region."""
     regions, stored, started = _watched(), contact_file.read_contacts(), clock.monotonic()
     trackers = {}
     results, deliveries = _probe(regions)
@@ -137,6 +148,7 @@ def probe_regions() -> bool:
 
 
 def _react_to_changes(former: Mapping[str, Contact], current: Mapping[str, Contact]) -> None:
+    """Log new problems, resume sending to regions that are back, and call `contact_changed`."""
     for name, contact in current.items():
         if contact.error and contact != former.get(name):
             logger.warning("%s %s: %s", name, contact.problem, contact.error)
@@ -152,10 +164,11 @@ def _react_to_changes(former: Mapping[str, Contact], current: Mapping[str, Conta
 def _probe(
     regions: Sequence[ReplicationRegion],
 ) -> tuple[dict[str, Contact], list[Callable[[], None]]]:
-    """Return the contact with each region, and the steps that deliver its report.
+    """Probe the regions; return each one's contact, and functions that apply the received reports.
 
     The node that answered last is asked first, with the sections that are due. If that shows a
-    problem, all nodes are asked without sections, so that a slow section cannot lose the region.
+    problem, all nodes are asked without sections, so that a slow section cannot make the region
+    count as lost.
     """
     clients = {region.name: _region_node_clients(region) for region in regions}
     first = {
@@ -175,11 +188,12 @@ def _probe(
 
 
 def paired_nodes() -> list[PeerClient]:
-    """Return the nodes of all paired regions that are not paused."""
+    """Return a client for each node of all paired regions that are not paused."""
     return [client for region in _watched() for client in _region_node_clients(region)]
 
 
 def _region_node_clients(region: ReplicationRegion) -> list[PeerClient]:
+    """Return a client for each address of a region; none if its key cannot be decrypted."""
     try:
         return list(event_transport.peer_clients(region_routes.region_destination(region)))
     except SealError:
@@ -189,7 +203,10 @@ def _region_node_clients(region: ReplicationRegion) -> list[PeerClient]:
 def _probe_each_region(
     clients: Mapping[str, Sequence[PeerClient]], queries: Mapping[str, ContactQuery]
 ) -> tuple[dict[str, Contact], dict[str, ContactAnswer]]:
-    """Return the best response of each region's nodes, and all answers by address."""
+    """Probe the given nodes at once; return each region's best contact, and answers by address.
+
+    The best address of each region is remembered in `_preferred`.
+    """
     requests = [(one, queries.get(name, {})) for name, group in clients.items() for one in group]
     seconds = PROBE_SHARE * settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS
     seconds = min(PROBE_SECONDS_MAX, max(PROBE_SECONDS_MIN, seconds))
@@ -212,6 +229,7 @@ def _probe_each_region(
 
 
 def _contact_from_error(error: PeerError) -> Contact:
+    """Return the contact with a node whose probe has failed."""
     text = error.message[:ERROR_CHARS_MAX]
     if isinstance(error, PeerRefused) and not error.advice:
         text = f"{text.rstrip('.')}. Test the connection on the region's page."
@@ -219,6 +237,7 @@ def _contact_from_error(error: PeerError) -> Contact:
 
 
 def _contact_from_response(answer: ContactAnswer) -> Contact:
+    """Return the contact with a node that has answered, and note what the node reports."""
     nodes_up, nodes = (min(NODES_MAX, max(0, count)) for count in answer["nodes"])
     contact = Contact(
         has_paused=answer["has_paused"],
@@ -239,6 +258,7 @@ def _contact_from_response(answer: ContactAnswer) -> Contact:
 
 @serve(CONTACT)
 def handle_probe(caller: Caller, query: ContactQuery) -> ContactAnswer:
+    """Answer a paired region's probe with this region's health and the requested sections."""
     contact, members = contacts().get(caller.region), cluster.members()
     return {
         "reaches_caller": contact is None or contact.state is not ContactState.SILENT,

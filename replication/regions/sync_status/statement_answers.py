@@ -1,4 +1,11 @@
-"""Tells a paired region what has become of the buckets that the two have in common."""
+"""Answers a paired region's question whether this region still has the buckets that both share.
+
+The asking region uses the answer, called a statement, to check that its copies still exist (see
+`region_statements`). A statement has two parts. The summary describes this region as a whole, and
+also travels in its status report. The second part says which of the buckets that the question names
+are unknown, deleted or unreadable here. An incarnation is the UUID that tells apart buckets of the
+same name, and a mirror is an agreement to keep a copy of everything.
+"""
 
 import hashlib
 from collections.abc import Mapping, Sequence
@@ -23,11 +30,18 @@ from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES, find_bucket
 
+# The most buckets that one question may name.
 BUCKETS_MAX = 500
 
 
 class AskedBucket(TypedDict):
-    """A bucket as the asked region names it; `created` is its first change if made there."""
+    """A bucket in a question, with the name and the incarnation that it has in the asked region.
+
+    Attributes:
+        account: The bucket's owner in the asking region.
+        created: The writer and the sequence number of the bucket's creation, if the bucket was
+            created in the asked region. None for a bucket of the asking region.
+    """
 
     name: str
     incarnation: str
@@ -40,7 +54,16 @@ class StatementQuery(TypedDict):
 
 
 class StatementAnswer(TypedDict):
-    """Numbers are positions in the query. They stay the same as long as `version` does."""
+    """A region's statement. The numbers in its lists are positions in the question's `buckets`.
+
+    Attributes:
+        identity: The region's ID, which changes if the region is rebuilt.
+        version: A hash that changes whenever the answers about single buckets may have changed.
+        obstacle: A sentence on why the asking region's copy is incomplete, or "".
+        unsent: The buckets that have not been copied completely to the asking region.
+        importing: The mirrored buckets that an import has not filled completely yet.
+        unreadable: The buckets that have lost objects, each with hashes of the lost bytes.
+    """
 
     identity: str
     version: str
@@ -73,6 +96,7 @@ class NotJoined(RequestRefused):
 
 @serve(STATEMENT)
 def handle_statement(caller: Caller, query: StatementQuery) -> StatementAnswer:
+    """Return this region's statement to a paired region, about the buckets that it names."""
     if not member_progress.is_active_member():
         raise NotJoined
     lost = unreadable_bodies.known_by_bucket()
@@ -86,12 +110,13 @@ def handle_statement(caller: Caller, query: StatementQuery) -> StatementAnswer:
 
 
 def summary_for(region: str) -> StatementAnswer | None:
-    """Return the statement without its part about single buckets; None on a node that joins."""
+    """Return the summary of the statement for a region; None while this node is still joining."""
     is_member = member_progress.is_active_member()
     return _summary(region, unreadable_bodies.known_by_bucket()) if is_member else None
 
 
 def _summary(region: str, lost: unreadable_bodies.ByBucket) -> StatementAnswer:
+    """Return a statement whose lists about single buckets are still empty."""
     identity, buckets, unsent, importing, obstacle = _own_state(region)
     return StatementAnswer(
         identity=identity,
@@ -108,6 +133,7 @@ def _summary(region: str, lost: unreadable_bodies.ByBucket) -> StatementAnswer:
 
 
 def _read_buckets_by_state() -> object:
+    """Return a value that changes when a bucket is created or deleted, for the `version`."""
     by_state = Bucket.objects.order_by("state").values_list("state")
     return list(by_state.annotate(Count("pk"), Max("create_hlc")))
 
@@ -117,6 +143,11 @@ _buckets_by_state = cached_while_quiet(_read_buckets_by_state, marks=bucket_mark
 
 @cached_while_quiet
 def _own_state(region: str) -> tuple[str, object, tuple[str, ...], tuple[str, ...], str]:
+    """Return the parts of the summary for a region.
+
+    They are the identity, a value that changes with the buckets, the unsent buckets, the buckets
+    that are being imported, and the obstacle.
+    """
     buckets = _buckets_by_state()
     unsent, obstacle = coverage.unsent_buckets(region), ""
     importing = coverage.importing_mirrored_buckets(region)
@@ -146,7 +177,11 @@ def _add_buckets(
     asked: Sequence[AskedBucket],
     lost: unreadable_bodies.ByBucket,
 ) -> None:
-    """A region knows an incarnation only if the bucket went from it to here or from here to it."""
+    """Add each asked bucket to the answer's `unknown`, `deleted` or `unreadable`, if it is so.
+
+    Answering by incarnation reveals nothing, because a region knows an incarnation only if the
+    bucket was copied between the two regions.
+    """
     rows = Bucket.objects.filter(incarnation__in=[UUID(one["incarnation"]) for one in asked])
     known = {row.incarnation: row.alias_of or row for row in rows.select_related("alias_of")}
     applied = frontiers()
@@ -166,6 +201,7 @@ def _add_buckets(
 
 
 def _find_destination(region: str, asked: AskedBucket) -> Bucket | None:
+    """Return the served bucket that stands for an asked bucket under another incarnation."""
     if not asked["account"]:
         return None
     if asked["created"] is not None:
@@ -176,7 +212,7 @@ def _find_destination(region: str, asked: AskedBucket) -> Bucket | None:
 
 
 def _find_refilled(region: str, asked: AskedBucket) -> Bucket | None:
-    """Return the bucket that was made again after a restore, and has got the lost one's objects."""
+    """Return the bucket that replaces a lost one after a restore, and has got back its objects."""
     mirror, bucket = mirror_terms.active_mirror_with(region), find_bucket(asked["name"])
     if not (mirror and bucket and asked["created"]) or lost_changes.is_refilling_here(mirror):
         return None
@@ -186,7 +222,10 @@ def _find_refilled(region: str, asked: AskedBucket) -> Bucket | None:
 
 
 def _came_from_here(region: str, asked: AskedBucket, applied: Mapping[int, int]) -> bool:
-    """Recognise the copy of a bucket that has another name here, and so another incarnation."""
+    """Return whether an asked bucket is a copy of a bucket that this region has or had.
+
+    This is needed for a copy with another name than its source, which also has another incarnation.
+    """
     if asked["created"] is None:
         return False
     actor, seq = asked["created"]

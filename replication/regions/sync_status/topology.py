@@ -1,4 +1,11 @@
-"""The rules and links of this region, and those that paired regions report."""
+"""Collects which bucket is copied where, and the state of the links, across all paired regions.
+
+A rule copies one bucket to another region, and is an `Edge` in the graph of all copies. A link is
+the replication from one node or region to another, with its backlog. This module combines this
+region's rules and links with those that the paired regions report, for the admin's overview and for
+warnings about loops. It also produces this region's own answer about its links. A region learns
+only about those regions with which it has a bucket in common.
+"""
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
@@ -36,10 +43,13 @@ from replication.regions.transforms.core.event_rewriting import body_steps
 from rs3gw.common import clock, json_codec, process_state, shared_state
 from rs3gw.common.commit_detection import cached_while_quiet
 
-# The timeout for one node of a region, before the next one is tried.
+# The timeout, in seconds, for one node of a region, after which the next node is tried.
 NODE_SECONDS = 2.0
+# The most rules, or bucket names, that are taken from another region's answer.
 EDGES_MAX = 10_000
+# How old, in seconds, a region's report on healthy links may get before it is asked again.
 LINKS_FRESH_SECONDS = 60.0
+# For how many seconds `received_buckets` caches a region's rules, and how long it waits for them.
 RECEIVED_FRESH_SECONDS = 15.0
 RECEIVED_WAIT_SECONDS = 0.5
 # By region: when to ask it again, and the buckets here that its rules write to.
@@ -52,7 +62,7 @@ _save_offer = cached_while_quiet(allowed_buckets.save_offer)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Topology:
-    """Which bucket is copied where; `silent` are paired regions that did not report."""
+    """The graph of copies, warnings about loops, and the paired regions that did not answer."""
 
     edges: tuple[Edge, ...]
     warnings: tuple[str, ...]
@@ -60,7 +70,7 @@ class Topology:
 
 
 def edge_from_rule(rule: Rule) -> Edge:
-    """Return a rule of this region as other regions may know it."""
+    """Return the edge for one of this region's rules, with only what other regions may know."""
     return Edge(
         source=Place(settings.RS3GW_REGION, rule.bucket),
         target=Place(rule.region, rule.target_bucket),
@@ -70,6 +80,7 @@ def edge_from_rule(rule: Rule) -> Edge:
 
 
 def local_edges() -> list[Edge]:
+    """Return the edges of this region's enabled rules, sorted by bucket and priority."""
     rules = [
         rule for name in rule_index.enabled_rules() for rule in rule_index.effective_rules(name)
     ]
@@ -81,7 +92,11 @@ def local_edges() -> list[Edge]:
 
 @cached_while_quiet
 def _regions_visible_to(asking: str) -> frozenset[str]:
-    """Return the regions that have a bucket in common with one; these two are among them."""
+    """Return the regions whose links the region `asking` may see.
+
+    These are this region, `asking`, and every region that gets a bucket which `asking` gets too.
+    The result is empty if no rule leads to `asking`.
+    """
     rules = BucketReplicationConfig.in_effect.filter(is_enabled=True)
     to_asking = rules.filter(region__name=asking)
     if not to_asking.exists():
@@ -94,6 +109,7 @@ def _regions_visible_to(asking: str) -> frozenset[str]:
 
 @cached_while_quiet
 def _paired_rows() -> list[ReplicationRegion]:
+    """Return the enabled regions that run rs3gw and are paired with this region."""
     paired = ReplicationRegion.objects.filter(is_enabled=True, kind=RegionKind.RS3GW)
     return list(paired.exclude(sealed_pairing_key=""))
 
@@ -103,6 +119,7 @@ def _paired_regions() -> list[event_transport.Destination]:
 
 
 def _peer_group(region: event_transport.Destination) -> PeerGroup:
+    """Return a peer that tries the nodes of a region in turn."""
     return event_transport.peer_group(region, node_timeout_seconds=NODE_SECONDS)
 
 
@@ -129,6 +146,7 @@ def fetch_rules(region: event_transport.Destination) -> list[Edge] | None:
 
 
 def overview() -> Topology:
+    """Ask all paired regions for their rules, and return the graph of all copies."""
     reported = _fetch_rules_by_region(_paired_regions())
     edges = local_edges() + [edge for rules in reported.values() for edge in rules or []]
     return Topology(
@@ -139,7 +157,11 @@ def overview() -> Topology:
 
 
 def links_response(asking: str) -> LinkList:
-    """Return the links that a paired region may see: to regions that it shares buckets with."""
+    """Return the report on this region's links for the region `asking`, summed over all nodes.
+
+    It also has the numbers of nodes that are up and of all nodes, and the buckets from which
+    `asking` may read objects that it lacks (`read_through`).
+    """
     visible = _regions_visible_to(asking)
     members = [report.links for report in link_reports.member_reports()]
     nodes = cluster_selectors.members()
@@ -153,13 +175,18 @@ def links_response(asking: str) -> LinkList:
 
 
 def _checked_links(sent: object) -> LinkList:
+    """Decode a region's report on its links, and raise a parse error if a link is malformed."""
     answer = json_codec.decode(LinkList, sent)
     links_from_json(answer["links"])
     return answer
 
 
 def _links_age_seconds_max(region: str) -> float:
-    """Return 0 while a region reports trouble on a link to here, so that the warning ends soon."""
+    """Return how old a region's report on its links may get before the region is asked again.
+
+    The result is 0 while the region reports trouble on its link to this region, so that the warning
+    ends soon after the trouble does.
+    """
     last = LINKS_SECTION.received(region, asks_others=False).value
     is_troubled = last is not None and any(
         link.way is not LinkStatus.GOES or link.lag_seconds > settings.RS3GW_LAG_TARGET_SECONDS
@@ -222,6 +249,7 @@ def received_buckets(regions: Collection[str]) -> set[str]:
 
 
 def _cache_received_buckets(region: str, edges: list[Edge]) -> None:
+    """Remember the buckets of this region that a region's rules write to."""
     buckets = tuple(
         edge.target.bucket
         for edge in edges

@@ -1,4 +1,10 @@
-"""Remote regions in the admin: other rs3gw regions, and S3 endpoints of any provider."""
+"""Serves the admin pages of the destinations that buckets can be copied to.
+
+A `ReplicationRegion` is either another rs3gw region or the S3 endpoint of any provider. Two rs3gw
+regions are paired by a key that both have, and can then share settings such as users. The pages
+list, add, change, test and remove such regions. Regions are replicated settings, so every change
+goes through `region_writes` and never saves the model directly.
+"""
 
 from typing import Any
 
@@ -54,6 +60,7 @@ ADDRESS_BADGES = {
 COMMON_FIELDS = ["name", "label", "kind", "endpoints", "priority", "is_enabled"]
 PAIRING_FIELDS = ["pairing_key", "has_same_accounts"]
 S3_FIELDS = ["access_key", "secret_key", "signing_region", "addressing", "creates_buckets"]
+# A change of one of these fields starts a new connection test.
 CONNECTION_FIELDS = {"endpoints", "pairing_key", *S3_FIELDS}
 GRANTS = ("Teams that may replicate to it through S3", {"fields": ["grants"]})
 OFFER_STATUS_BADGES = {
@@ -67,12 +74,13 @@ OFFER_STATUS_BADGES = {
 
 
 def _add_rule_url(region: ReplicationRegion) -> str:
+    """Return the address of the form for a new replication rule that leads to this region."""
     url = reverse("admin:replication_bucketreplicationconfig_add")
     return f"{url}?{urlencode({'region': region.name})}"
 
 
 class EndpointsField(forms.CharField):
-    """Addresses, one a line."""
+    """A text area for a list of addresses, with one address on each line."""
 
     widget = forms.Textarea(attrs={"rows": 4, "spellcheck": "false"})
 
@@ -210,6 +218,7 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
 
     @admin.display(description="Seen from this node")
     def known_addresses(self, region: ReplicationRegion) -> SafeString:
+        """Return a table of the region's node addresses, each with its state as seen from here."""
         rows = [
             (
                 f"{one.address} (learnt)" if one.is_learnt else one.address,
@@ -221,6 +230,7 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
 
     @admin.display(description="Connection")
     def tested(self, region: ReplicationRegion) -> SafeString | str:
+        """Return the verdict and the time of the last connection test."""
         test = getattr(region, "last_test", None)
         if test is None:
             return "not tested from this node"
@@ -229,6 +239,7 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
 
     @admin.display(description="Limits of the endpoint")
     def limits(self, region: ReplicationRegion) -> SafeString:
+        """Return a table of the features that an S3 endpoint was found to lack."""
         stored = EndpointCapabilities.objects.filter(endpoint__in=region.endpoints)
         rows = [
             (row.endpoint, sentence, f"{row.found_at:%Y-%m-%d %H:%M} UTC")
@@ -240,6 +251,7 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
 
     @admin.display(description="What was found")
     def checks(self, region: ReplicationRegion) -> SafeString:
+        """Return a table of the steps of the last connection test."""
         test = getattr(region, "last_test", None)
         rows = [
             (
@@ -258,6 +270,7 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
 
     @admin.display(description="Received from that region")
     def received(self, region: ReplicationRegion) -> SafeString:
+        """Return a table of the settings that the other region shares, and their effect here."""
         rows = [
             (
                 HOMED[each.offer.share].capitalize(),
@@ -295,7 +308,7 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
     def render_change_form(
         self, request: HttpRequest, context: dict[str, Any], *args: Any, **kwargs: Any
     ) -> HttpResponse:
-        """Add the link to a new rule, and a paired region's refusals and openings."""
+        """Render a region's page, with a link to add a rule and what the region may write here."""
         region = kwargs.get("obj")
         if region is not None and region.kind == RegionKind.RS3GW:
             context["incoming"] = incoming_context(region=region.name)
@@ -332,6 +345,7 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
         return redirect(f"{url}?{urlencode(query)}")
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
+        """Save a region on all nodes, generate a missing pairing key, and test a new connection."""
         values = form.cleaned_data | forms.model_to_dict(obj)
         author, is_s3 = request.user.get_username(), obj.kind == RegionKind.S3
         if not (is_s3 or values.get("pairing_key") or (change and obj.sealed_pairing_key)):
@@ -359,6 +373,7 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
         return self._key_page(request, obj) or super().response_change(request, obj)
 
     def _key_page(self, request: HttpRequest, region: ReplicationRegion) -> HttpResponse | None:
+        """Return the page that shows a newly generated pairing key once; None without a new key."""
         key = getattr(request, "new_pairing_key", None)
         if key is None:
             return None
@@ -384,6 +399,7 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
         return super().delete_view(request, object_id, {"rules": rows, **(extra_context or {})})
 
     def delete_model(self, request: HttpRequest, obj: Any) -> None:
+        """Remove a region and its rules. If it has rules, the person must have typed its name."""
         rules = request.POST.getlist("rules")
         if rules and request.POST.get("name", "") != obj.name:
             raise ControlError(f"Type {obj.name} to remove it with its rules. Nothing was removed.")

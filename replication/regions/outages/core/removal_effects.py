@@ -1,4 +1,10 @@
-"""Describes the effects of a node's leave, return, repair or removal, in sentences."""
+"""Words the effects of a node's leave, resumption, rebuild or removal, for a confirmation page.
+
+A node that leaves hands over its data first, and resuming cancels the leave. A rebuild fetches the
+data that a node lacks. A removal takes a failed node out of the region, with whatever only that
+node had. `outages.node_removal` collects the `Facts`, and this module turns them into sentences. A
+body is the bytes of an object, stored as whole copies or as the pieces of an erasure code.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
@@ -10,6 +16,7 @@ from replication.repair.core.room_for_copies import RoomCheck
 from rs3gw.bodies.core.body_placement import Load, Move
 from rs3gw.common.units import format_bytes, format_duration
 
+# The most names of buckets or nodes that one sentence lists.
 NAMED_MAX = 3
 
 
@@ -32,19 +39,25 @@ class Effect:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Facts:
-    """The state of the cluster before a step.
+    """The state of the region, and what a step would change in it.
 
     Attributes:
-        copies_before: Copies of each object that are kept now.
-        copies_after: Copies that can be kept afterwards.
-        protection: Replaces those two in a region with a protection goal.
-        awaited_by: Nodes with a new disk that cannot be members before they have copied from it.
-        outage: What stops, has a single copy or cannot be read without the node.
+        node_id: The node that the step concerns.
+        buckets: The number of buckets in the region.
+        copies_before: The number of copies of each object that are kept now.
+        copies_after: The number of copies that can be kept afterwards.
+        protection: In a region that uses erasure codes, the effect to show in place of the copies.
+        members: The number of nodes that count for a majority afterwards.
+        answering: How many of those nodes can be reached.
+        awaited_by: The nodes with a new disk that must copy from this node before they can join.
+        outage: What stops working, has a single copy or cannot be read without the node.
         lost_keys: The first of the objects that cannot be read, each as `bucket/key`.
-        seconds: How long that takes; None when no speed is known.
+        moves: The data that has to move between nodes.
+        seconds: How long the moves take; None if no speed is known.
         room: Whether the new copies fit.
-        missing: Bodies that the node itself lacks.
-        held: Bodies that it looks at when it fetches what is missing.
+        is_counted: Whether the region has finished counting the copies of its objects.
+        missing: The bodies that the node itself lacks.
+        held: The bodies that a rebuild checks on the node.
     """
 
     node_id: str
@@ -68,6 +81,7 @@ class Facts:
 
     @property
     def moved(self) -> Load:
+        """The total of all data that has to move."""
         total = Load()
         for move in self.moves:
             total = total.plus(move.load)
@@ -98,7 +112,7 @@ def _leave_effects(facts: Facts) -> Iterator[Effect]:
 
 
 def loss_sentences(facts: Facts) -> list[str]:
-    """Say which objects a removal loses, and how to keep them; nothing if it loses none."""
+    """Return sentences on the objects that a removal loses and on how to keep them, or []."""
     count, name = facts.outage.unreadable_objects, facts.node_id
     if not count and facts.is_counted:
         return []
@@ -173,6 +187,7 @@ _EFFECTS_BY_STEP = {
 
 
 def _copy_count_effects(facts: Facts) -> Iterator[Effect]:
+    """Yield the effect on the number of copies of each object, or on the erasure code."""
     if facts.protection:
         yield facts.protection
         return
@@ -188,6 +203,7 @@ def _copy_count_effects(facts: Facts) -> Iterator[Effect]:
 
 
 def _quorum_effects(facts: Facts) -> Iterator[Effect]:
+    """Yield whether a majority still answers afterwards, and which buckets refuse writes."""
     needed = majority(facts.members)
     spare = facts.answering - needed
     counted = f"A majority is then {needed} of {facts.members}"
@@ -205,6 +221,7 @@ def _quorum_effects(facts: Facts) -> Iterator[Effect]:
 
 
 def _data_move_effect(facts: Facts, where: str) -> Effect:
+    """Return how much data moves and how long that takes. `where` completes the sentence."""
     if not facts.moved.bodies:
         return Effect("ok", "No data has to move.")
     size = format_bytes(facts.moved.size_bytes)
@@ -213,6 +230,7 @@ def _data_move_effect(facts: Facts, where: str) -> Effect:
 
 
 def _room_effects(facts: Facts, otherwise: str) -> Iterator[Effect]:
+    """Yield whether the data fits. `otherwise` says what happens if it does not."""
     if not facts.room.fits:
         yield Effect("bad", f"{facts.room.sentence} {otherwise} until you add a disk or a node.")
     elif facts.room.sentence:
