@@ -1,4 +1,4 @@
-"""The manual's site: its search finds the user's page, it fits a phone, and it stays on its host."""
+"""The manual's site: its search finds the right page, it fits a phone, and it asks no other host."""
 
 import json
 import subprocess

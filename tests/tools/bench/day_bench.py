@@ -113,6 +113,7 @@ def main():
         "\n\n".join([days[-1]["facts"], _summary(days), _tasks(days, "costs", TASKS_IN_DOCS)]),
         options.write_docs and options.changes == CHANGES,
         details=[_tasks(days, "costs"), "Before the day:", _tasks(days, "set_up")],
+        page=report.PAGE.parents[1] / "internals/background-costs.md",
     )
 
 

@@ -18,12 +18,12 @@ LOAD_SECONDS, SYNC_SECONDS = 2.0, 1.0
 APPEND_BYTES = 4096
 
 
-def publish(name, text, is_written, *, details=()):
-    """Print a section and its details; write the section into benchmarks.md when asked to."""
+def publish(name, text, is_written, *, details=(), page=None):
+    """Print a section and its details. If asked to, write it into `page`, or into benchmarks.md."""
     sys.stdout.writelines(f"{part}\n\n" for part in (text, *details))
     sys.stdout.flush()
     if is_written:
-        write_table(PAGE, name, text)
+        write_table(page or PAGE, name, text)
 
 
 def add_output_options(parser):
