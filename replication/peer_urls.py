@@ -23,6 +23,7 @@ from replication.repair.anti_entropy import index_fingerprint
 from replication.repair.healing import majority_writes, unreadable_bodies
 from replication.repair.protection import goal_progress, machine_drawing
 from rs3gw.bodies import awaited_objects, checked_codes, copy_proofs
+from rs3gw.bodies import peer_views as bodies
 from rs3gw.bodies.census import deleted_bodies, table_reports
 from rs3gw.bodies.placing import own_files
 from rs3gw.bodies.sources import member_disks, piece_places
@@ -30,8 +31,8 @@ from rs3gw.bodies.steps import file_proofs
 
 urlpatterns = [
     path("events", log.events),
-    path("blob/<str:sha256>", log.blob),
-    path("bodies", log.spans),
+    path("blob/<str:sha256>", bodies.blob),
+    path("bodies", bodies.spans),
     path("shared/bodies", body_answers.send_spans),
     *routes(
         awaited_objects.handle_reference_request,
@@ -49,7 +50,7 @@ urlpatterns = [
         table_reports.handle_table_request,
     ),
     *routes(body_answers.handle_search),
-    *routes(log.blobs_wanted, log.read_body),
+    *routes(bodies.blobs_wanted, bodies.read_body),
     *routes(body_possession.handle_proofs, body_possession.handle_shown_query),
     *routes(log.read_upload, log.merge_upload, log.end_upload, log.list_uploads),
     *routes(visibility.promise, visibility.note_changes, visibility.read_changes),

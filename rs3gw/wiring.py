@@ -4,7 +4,7 @@ The last app calls `connect` when Django starts. No other module fills a slot or
 callbacks; `tests/project/test_wiring.py` checks that.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import cache, partial
 from typing import Any
 
@@ -14,7 +14,7 @@ from prometheus_client.core import Metric
 from cluster import conf, transport
 from cluster.core.node import NodeInfo
 from cluster.peer import auth, instance_door, join_requests, plain_requests, relaying
-from cluster.peer.serving import PAIR_PREFIX
+from cluster.peer.serving import PAIR_PREFIX, Caller
 from cluster.reports import Section
 from cluster.selectors import has_other_members
 from cluster.services import (
@@ -33,7 +33,7 @@ from replication.core.rules import Rule
 from replication.jobs import job_registers
 from replication.jobs.turns import JobHandler, Turn, kinds
 from replication.log import handed_keys, notification_hooks, region_hooks, registers, write_holds
-from replication.log.receiving import applier, body_receivers, copy_on_join
+from replication.log.receiving import applier, body_possession, body_receivers, copy_on_join
 from replication.log.sending import (
     drain,
     event_transport,
@@ -360,11 +360,20 @@ def _connect_log() -> None:
     region_bodies.sources.connect(body_sources.sources)
     region_bodies.find.connect(body_sources.find)
     region_bodies.read.connect(partner_reads.read)
+    region_bodies.with_bodies_to_show.connect(body_possession.with_bodies_to_show)
+    region_bodies.apply_carried_batch.connect(_apply_carried_batch)
     lane_routes.region_route.connect(region_routes.region_route)
     event_transport.is_bucket_pushed.connect(bucket_consistency.is_pushed)
     applier.repair_damaged_rows.connect(index_repair.repair_rows)
     member_progress.tombstone_retention_reason.connect(comparison_jobs.tombstone_cleanup_blocker)
     post_save.connect(rule_owners.on_bucket_saved, sender=Bucket)
+
+
+def _apply_carried_batch(text: str, caller: Caller, stored: Collection[str]) -> str:
+    # Only the processes that answer other nodes load these views.
+    from replication.log import peer_views
+
+    return peer_views.apply_carried_batch(text, caller, stored)
 
 
 def _connect_backups() -> None:

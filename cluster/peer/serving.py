@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
 from django.conf import settings
-from django.http import HttpResponse, HttpResponseNotAllowed
+from django.http import HttpResponse, HttpResponseNotAllowed, JsonResponse
 from django.urls import URLPattern, path
 
 from cluster.core.membership import MalformedMessage
@@ -135,3 +135,15 @@ def _build_view(by_method: Mapping[str, Handler[Any, Any]]) -> PeerView:
         return handler.respond(request, *arguments.values())
 
     return view
+
+
+def refusal(status: int, code: str, message: str) -> JsonResponse:
+    """Return the error response of a view that reads its request itself."""
+    return JsonResponse({"code": code, "message": message}, status=status)
+
+
+def retry_later(code: str, message: str, seconds: int) -> JsonResponse:
+    """Return a response with status 429, which asks the sender to retry after these seconds."""
+    response = refusal(429, code, message)
+    response["Retry-After"] = str(seconds)
+    return response

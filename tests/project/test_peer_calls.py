@@ -50,6 +50,7 @@ OWN_VIEWS = {
     "cluster/peer/views.py",
     "cluster/peer/join_requests.py",
     "replication/log/peer_views.py",
+    "rs3gw/bodies/peer_views.py",
     "cluster/peer/stream_serving.py",
     "replication/regions/lost_bodies/body_answers.py",
 }

@@ -1,4 +1,7 @@
-"""Sends events and bodies to a node of this region or of another one.
+"""Sends batches of events to a node of this region or of another one.
+
+The bodies of a batch must arrive before its events. This module says which bodies those are, and
+`rs3gw.bodies` moves them: `async_writes` to a member, and `body_offers` to another region.
 
 Traffic to another region is compressed and encrypted as its rules ask.
 """
@@ -6,7 +9,7 @@ Traffic to another region is compressed and encrypted as its rules ask.
 import hashlib
 import json
 import math
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from http import HTTPStatus
@@ -41,12 +44,11 @@ from replication.log.sending import throttling
 from replication.log.sending.deferral import Deferral
 from rs3gw.bodies import body_reads
 from rs3gw.bodies.body_endpoints import FRAMES_CONTENT_TYPE
-from rs3gw.bodies.core.body_spans import Span
 from rs3gw.bodies.placing import async_writes
 from rs3gw.bodies.transfers import body_offers, span_streams
 from rs3gw.bodies.transfers.body_transfers import CarriedBatch, SentBytes
 from rs3gw.bodies.transfers.stream_encoding import StreamEncoding
-from rs3gw.common import identity, stopping
+from rs3gw.common import identity
 from rs3gw.common.node_confirmation import NodeUnconfirmed
 from rs3gw.common.slots import Slot
 from rs3gw.storage import rows, selectors
@@ -145,7 +147,12 @@ class PeerSender:
             return partial(send_bodies_and_batch, self.client, pack(), deferral=self.deferral)
 
         def send() -> tuple[int, list[ItemResult]]:
-            placed_bytes, are_placed = _place_bodies(self.client.name, events)
+            placed_bytes, are_placed = async_writes.place_at_member(
+                self.client.name,
+                _large_bodies(events),
+                throttling.current_pacing(),
+                placed_on_arrival=_bodies_placed_on_arrival(events),
+            )
             batch = replace(pack(are_placed=are_placed), large_bodies=())
             sent_bytes, results = send_bodies_and_batch(self.client, batch, deferral=self.deferral)
             return placed_bytes + sent_bytes, results
@@ -216,29 +223,14 @@ def _large_bodies(events: Iterable[ReplicationEvent]) -> list[tuple[str, int]]:
     return [body for body in bodies if not body_reads.is_inline(body[1])]
 
 
-def _place_bodies(node_id: str, events: Sequence[ReplicationEvent]) -> tuple[int, bool]:
-    """Return the bytes that were sent, and whether the member has all its copies now.
+def _bodies_placed_on_arrival(events: Iterable[ReplicationEvent]) -> set[tuple[str, int]]:
+    """Return the large bodies that went to their holders before their events were committed.
 
-    If its events came first, it would replace an object with one that only this node can read.
+    These are the bodies from other regions, and those of `quorum` and `sync` writes.
     """
-    pacing, sizes = throttling.current_pacing(), list[int]()
-
-    def paced(chunks: Iterable[bytes]) -> Iterator[bytes]:
-        for chunk in pacing.paced(chunks, stopping.is_stopping):
-            sizes.append(len(chunk))
-            yield chunk
-
     is_pushed = cache(is_bucket_pushed)
     placed = (e for e in events if e.origin_region != settings.RS3GW_REGION or is_pushed(e.bucket))
-    are_placed = async_writes.store_before_events(
-        node_id,
-        _large_bodies(events),
-        paced,
-        # It keeps the lane's lease. A body outlasts its turn, or it would have to begin again.
-        on_wait=pacing.must_end,
-        placed_on_arrival=set(_large_bodies(placed)),
-    )
-    return sum(sizes), are_placed
+    return set(_large_bodies(placed))
 
 
 def peer_clients(destination: Destination) -> Iterable[cluster_transport.PeerClient]:
@@ -329,7 +321,7 @@ def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
             unread.add(sha256)
     if unread:
         bodies |= rows.read_inline_bodies(sorted(unread))
-    files = _read_files([body for body in large if body[0] in attached])
+    files = span_streams.read_whole_bodies([body for body in large if body[0] in attached])
     large = [body for body in large if body[0] not in files]
     if records is None:
         records = bucket_records({event.bucket_incarnation for event in events})
@@ -354,15 +346,6 @@ def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
         return PackedBatch(plain, BATCH_CONTENT_TYPE, len(plain), large, text)
     frames = b"".join(coding.encode([plain], ABOUT_EVENTS))
     return PackedBatch(frames, CONTENT_TYPE, len(plain), large, text)
-
-
-def _read_files(wanted: Iterable[tuple[str, int]]) -> dict[str, bytes]:
-    files = {}
-    for sha256, size_bytes in wanted:
-        data = b"".join(span_streams.read_locally(Span(sha256, size_bytes, 0, size_bytes)))
-        if len(data) == size_bytes:
-            files[sha256] = data
-    return files
 
 
 def send_batch(client: cluster_transport.PeerClient, batch: PackedBatch) -> BatchResponse:

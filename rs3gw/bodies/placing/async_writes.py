@@ -33,6 +33,7 @@ from rs3gw.bodies.placing.file_stream import BYTES_PER_SECOND_MIN
 from rs3gw.bodies.placing.placer import Placer, read_checked
 from rs3gw.bodies.placing.planners import Need
 from rs3gw.bodies.sources import own_copies
+from rs3gw.bodies.transfers.transfer_runs import Pacing
 from rs3gw.common import database, identity, stopping
 from rs3gw.common.named_locks import NamedLock
 from rs3gw.storage.core.file_segments import SEGMENT_BYTES, Cutter
@@ -55,6 +56,36 @@ MEDIUM_COPIES_AT_ONCE, LARGE_COPIES_AT_ONCE = 8, 2
 # A function that passes chunks on, and delays them to keep within a bandwidth limit.
 Paced = Callable[[Iterable[bytes]], Iterable[bytes]]
 T = TypeVar("T")
+
+
+def place_at_member(
+    node_id: str, bodies: Collection[Body], pacing: Pacing, *, placed_on_arrival: Collection[Body]
+) -> tuple[int, bool]:
+    """Store the copies and pieces of bodies that a member needs before it gets their events.
+
+    If the events came first, the member would replace an object with a version that only this node
+    can read. `store_before_events` explains `placed_on_arrival` and the errors.
+
+    Returns:
+        The number of bytes that were sent, and whether the member has all its copies now.
+    """
+    sizes: list[int] = []
+
+    def paced(chunks: Iterable[bytes]) -> Iterator[bytes]:
+        for chunk in pacing.paced(chunks, stopping.is_stopping):
+            sizes.append(len(chunk))
+            yield chunk
+
+    are_placed = store_before_events(
+        node_id,
+        bodies,
+        paced,
+        # Calling `must_end` renews the lane's lease. Its result is ignored, because a body that
+        # stopped at the end of the lane's turn would have to begin again.
+        on_wait=pacing.must_end,
+        placed_on_arrival=placed_on_arrival,
+    )
+    return sum(sizes), are_placed
 
 
 def store_before_events(

@@ -184,3 +184,13 @@ def _save_rows(bodies: Sequence[blobs.StagedBody]) -> None:
 
     if bodies:
         commit.run(save)
+
+
+def read_whole_bodies(wanted: Iterable[Body]) -> dict[str, bytes]:
+    """Return the bytes of bodies by their hash; a body without an intact copy here is left out."""
+    found = {}
+    for sha256, size_bytes in wanted:
+        data = b"".join(read_locally(Span(sha256, size_bytes, 0, size_bytes)))
+        if len(data) == size_bytes:
+            found[sha256] = data
+    return found

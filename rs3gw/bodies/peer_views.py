@@ -1,0 +1,225 @@
+"""Serves this node's bodies to other nodes, and stores the bodies that other nodes send.
+
+A paired region first offers bodies (`blobs_wanted`), and then sends the wanted ones as spans
+(`spans`). Members read a body with `blob` or `read_body`, and repairs read spans. The copies and
+pieces of a new write take another way, through `rs3gw.bodies.placing.own_files`.
+"""
+
+import collections
+import re
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+
+from django.http import HttpResponse, JsonResponse, StreamingHttpResponse
+from django.http.response import HttpResponseBase
+
+from cluster.peer.auth import SignedRequest, signed
+from cluster.peer.serving import (
+    Caller,
+    RequestRefused,
+    refusal,
+    retry_later,
+    serve,
+)
+from cluster.rpc import MEMBERS_AND_REGIONS
+from replication.log.receiving import body_receivers, wanted_bodies
+from rs3gw.bodies import body_queue, region_bodies, write_room
+from rs3gw.bodies.body_endpoints import (
+    FRAMES_CONTENT_TYPE,
+    MODEST_BYTES_MAX,
+    READ_BODY,
+    WANTED_BODIES,
+    OfferedBodies,
+    SpanResults,
+    WantedBodies,
+)
+from rs3gw.bodies.core import body_spans
+from rs3gw.bodies.core.encrypted_streams import BrokenStream
+from rs3gw.bodies.placing import arriving_bodies, file_stream, own_files, stored_bodies
+from rs3gw.bodies.transfers import span_streams
+from rs3gw.bodies.transfers.stream_encoding import link_keys
+from rs3gw.common import database
+from rs3gw.common.releases import Level, fallback_for
+from rs3gw.common.units import parse_count
+from rs3gw.storage.disks import blobs, disk_priority, incoming_files, partial_bodies
+from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing, DiskUnavailable, StorageFull
+
+# How long a sender is asked to wait while the same body is being received, or its disk is away.
+BODY_RETRY_SECONDS = 5
+WANTED_MAX = 2000
+READ_BYTES = 256 * 1024
+_SHA256 = re.compile(r"^[0-9a-f]{64}$")
+_RANGE = re.compile(r"^bytes=([0-9]{1,18})-([0-9]{1,18})$")
+
+
+def _caller_of(request: SignedRequest) -> Caller:
+    return Caller(request.peer.node_id, request.peer.scope)
+
+
+@serve(WANTED_BODIES)
+def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
+    """Return which of the offered bodies this node needs."""
+    sizes = {name: size for name, size in offer["bodies"][:WANTED_MAX] if _SHA256.match(name)}
+    must_take = sizes.keys() & offer.get("take", [])
+    lacking = must_take - own_files.lasting_among(must_take) if must_take else set()
+    if caller.is_member:
+        wanted = [
+            n for n, size in sizes.items() if n in lacking or wanted_bodies.from_member(n, size)
+        ]
+    else:
+        # A member that hangs must not hold up the other region. At worst, a body comes twice.
+        absent = stored_bodies.absent_from_region(sizes.items(), file_stream.OVERDUE_SECONDS)
+        wanted = list(lacking.union(name for name, _ in absent))
+    for sha256 in set(sizes).difference(wanted, must_take):
+        # The upload may take hours, and until it ends nothing keeps the collector away.
+        blobs.reset_age(sha256)
+    sent_by = offer.get("sent_by", "") if caller.is_member else caller.region
+    # A region that has to show a body sends its spans also to a member that has the body.
+    resumable = sizes if caller.is_member and sent_by else wanted
+    missing = partial_bodies.missing_ranges(((name, sizes[name]) for name in resumable), sent_by)
+    answer = WantedBodies(wanted=wanted, missing=missing)
+    if full := [name for name in lacking if incoming_files.is_full(sizes[name])]:
+        answer["full"] = full
+    if caller.is_member:
+        return answer
+    answer = body_receivers.share_out(sizes, answer, offer.get("other_bytes", (0, 0)), sent_by)
+    return region_bodies.with_bodies_to_show(caller.region, sizes, answer)
+
+
+#: Takes a body; refused when the bytes have another hash.
+#: Request: PUT blob/<sha256>
+#: By: members of 0.5.0
+#:
+#: Answers a body, whole or by `Range`; with `?size=`, only if it has that size.
+#: Request: GET blob/<sha256>
+#: By: members
+@signed(body="stream", scopes=MEMBERS_AND_REGIONS)
+def blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
+    """Store a body (PUT) or return it (GET)."""
+    if not _SHA256.match(sha256):
+        return refusal(400, "MalformedRequest", "A body is named by 64 hexadecimal digits.")
+    is_member = _caller_of(request).is_member
+    if is_member and request.method == "GET":
+        return _serve_blob(request, sha256)
+    if not is_member or request.method != "PUT":
+        return refusal(403, "Forbidden", "Only members may read or store whole bodies.")
+    return _store_whole_body(request, sha256)
+
+
+@fallback_for(Level.V0_5_0)
+def _store_whole_body(request: SignedRequest, sha256: str) -> HttpResponse:
+    """Store the body of a PUT as a whole copy.
+
+    A member of 0.5.0 sends its copies this way to a node whose labels it has not learnt yet,
+    because it assumes that such a node runs the release before its own.
+    """
+    chunks = iter(partial(request.META["wsgi.input"].read, READ_BYTES), b"")
+    size_bytes = parse_count(request.META.get("CONTENT_LENGTH", "")) or 0
+    store = partial(span_streams.store_whole, sha256, chunks, expected_bytes=size_bytes)
+    return _storing_response(lambda: {"size_bytes": store()})
+
+
+def _storing_response(store: Callable[[], object]) -> HttpResponse:
+    try:
+        return JsonResponse(store())
+    except BrokenStream as error:
+        return refusal(400, "BrokenStream", str(error))
+    except ConnectionError:
+        return refusal(400, "IncompleteBody", "The body was cut off.")
+    except StorageFull as error:
+        return refusal(503, write_room.NO_ROOM if error.lacks_room else error.code, error.message)
+    except BodyBusy as error:
+        return retry_later(error.code, error.message, BODY_RETRY_SECONDS)
+    except BodyMismatch as error:
+        return refusal(422, error.code, error.message)
+
+
+#: Takes [spans](#spans), and answers which bodies are `stored` now, and why others have `failed`;
+#: 429 while one of them is being checked. From another region it may carry the `batch` of the
+#: bodies, and then answers its `batch_results` once the region has them all.
+#: Request: PUT bodies?spans=
+#: By: members, paired regions
+#:
+#: Answers spans.
+#: Request: GET bodies?spans=
+#: By: members
+@signed(body="stream", scopes=MEMBERS_AND_REGIONS)
+def spans(request: SignedRequest) -> HttpResponseBase:
+    """Store several bodies or pieces of them (PUT), or return them (GET)."""
+    try:
+        named = body_spans.parse_spans(request.GET.get("spans", ""))
+    except ValueError as error:
+        return refusal(400, "MalformedRequest", str(error))
+    sender = _caller_of(request)
+    if request.method == "PUT":
+        chunks = iter(partial(request.META["wsgi.input"].read, READ_BYTES), b"")
+        if sender.is_member:
+            return _storing_response(partial(span_streams.store, named, chunks, keys=()))
+        if new := [one.length for one in named if not one.start]:
+            write_room.require_room(max(new))
+        return _storing_response(partial(_store_spans_of_region, request, named, chunks))
+    if sender.is_member and request.method == "GET":
+        content = span_streams.encode(named, span_streams.read_locally, None)
+        # Only repairs read spans.
+        content = disk_priority.read_behind_clients(content)
+        return StreamingHttpResponse(content, content_type=FRAMES_CONTENT_TYPE)
+    return refusal(403, "Forbidden", "Only members of this region may read bodies.")
+
+
+def _store_spans_of_region(
+    request: SignedRequest, named: Sequence[body_spans.Span], chunks: Iterable[bytes]
+) -> SpanResults:
+    """Store the spans of another region, and apply the batch that they carry if it is due."""
+    sender, sizes = _caller_of(request), dict(span.body for span in named)
+    if "unoffered" in request.GET:
+        if not body_receivers.takes_bodies_itself(sum(sizes.values())):
+            # The sender now offers the bodies, and learns which members have room for them.
+            collections.deque(chunks, maxlen=0)
+            return SpanResults(stored=[], failed=dict.fromkeys(sizes, "must offer it first"))
+        # Pieces of a body that was shown before are not written. An offer would have kept its file.
+        for sha256 in {span.sha256 for span in named if not span.start and not span.is_whole}:
+            blobs.reset_age(sha256)
+    keys = list(link_keys(sender.region))
+    results = span_streams.store(
+        named, chunks, keys, arriving_bodies.PUSHED_BY_REGION, sender.region
+    )
+    text = request.GET.get("batch")
+    if not results["stored"] or not text:
+        return results
+    if batch_results := region_bodies.apply_carried_batch(text, sender, results["stored"]):
+        results["batch_results"] = batch_results
+    return results
+
+
+def _serve_blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
+    try:
+        stored = blobs.open_local(sha256)
+    except DiskUnavailable as error:
+        return retry_later(error.code, error.message, BODY_RETRY_SECONDS)
+    if stored is None:
+        return refusal(404, BodyMissing.code, "This node does not hold that body.")
+    size_bytes = stored.size_bytes
+    wanted = parse_count(request.GET.get("size", ""))
+    if wanted is not None and wanted != size_bytes:
+        stored.close()
+        body_queue.report_damage(sha256, wanted, f"it has {size_bytes} bytes instead of {wanted}")
+        return refusal(404, BodyMissing.code, "This node's copy of that body is damaged.")
+    match = _RANGE.match(request.headers.get("Range", ""))
+    start, end = (int(match[1]), int(match[2])) if match else (0, size_bytes - 1)
+    length = max(0, min(end, size_bytes - 1) - start + 1)
+    content = stored.read(start, length)
+    response = StreamingHttpResponse(content, content_type="application/octet-stream")
+    response.status_code = 206 if match else 200
+    response.headers["Content-Length"] = str(length)
+    return response
+
+
+@serve(READ_BODY)
+def read_body(_: Caller, body: tuple[str, int]) -> bytes:
+    """Return a modest body; less of it if this node has no intact copy."""
+    sha256, size_bytes = body
+    if not _SHA256.match(sha256) or not 0 < size_bytes <= MODEST_BYTES_MAX:
+        raise RequestRefused("Name a body by its SHA-256, and read a large one with GET.")
+    data = b"".join(span_streams.read_locally(body_spans.Span(sha256, size_bytes, 0, size_bytes)))
+    database.answer_without_sync()
+    return data
