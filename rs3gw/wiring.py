@@ -33,7 +33,7 @@ from replication.core.rules import Rule
 from replication.jobs import job_registers
 from replication.jobs.turns import JobHandler, Turn, kinds
 from replication.log import handed_keys, notification_hooks, region_hooks, registers, write_holds
-from replication.log.receiving import applier, body_possession, body_receivers, copy_on_join
+from replication.log.receiving import applier, body_possession, copy_on_join
 from replication.log.sending import (
     drain,
     event_transport,
@@ -137,6 +137,7 @@ from rs3gw.bodies import (
 )
 from rs3gw.bodies.census import table_reports
 from rs3gw.bodies.core.body_spans import Span
+from rs3gw.bodies.placing import body_receivers
 from rs3gw.bodies.steps import deletes
 from rs3gw.bodies.transfers import stream_encoding
 from rs3gw.common import database

@@ -22,7 +22,6 @@ from cluster.peer.serving import (
     serve,
 )
 from cluster.rpc import MEMBERS_AND_REGIONS
-from replication.log.receiving import body_receivers, wanted_bodies
 from rs3gw.bodies import body_queue, region_bodies, write_room
 from rs3gw.bodies.body_endpoints import (
     FRAMES_CONTENT_TYPE,
@@ -35,7 +34,14 @@ from rs3gw.bodies.body_endpoints import (
 )
 from rs3gw.bodies.core import body_spans
 from rs3gw.bodies.core.encrypted_streams import BrokenStream
-from rs3gw.bodies.placing import arriving_bodies, file_stream, own_files, stored_bodies
+from rs3gw.bodies.placing import (
+    arriving_bodies,
+    body_receivers,
+    file_stream,
+    own_files,
+    stored_bodies,
+    wanted_bodies,
+)
 from rs3gw.bodies.transfers import span_streams
 from rs3gw.bodies.transfers.stream_encoding import link_keys
 from rs3gw.common import database

@@ -55,19 +55,13 @@ from replication.log.core.batch_encoding import Batch, ItemResult
 from replication.log.core.batch_results import DELIVERED_CODES
 from replication.log.errors import SenderEvicted
 from replication.log.notification_hooks import NOTIFY
-from replication.log.receiving import (
-    applied_events,
-    body_possession,
-    future_changes,
-    stand_ins,
-    wanted_bodies,
-)
+from replication.log.receiving import applied_events, body_possession, future_changes, stand_ins
 from replication.log.receiving.attached_bodies import Arrivals
 from replication.log.region_hooks import Gate
 from replication.log.sending.worker_wakeup import notifier
 from replication.log.status import member_progress
 from rs3gw.bodies import body_queue, body_reads
-from rs3gw.bodies.placing import stored_bodies
+from rs3gw.bodies.placing import stored_bodies, wanted_bodies
 from rs3gw.common import clock, database, hlc
 from rs3gw.common.errors import SealError
 from rs3gw.common.slots import Slot

@@ -19,7 +19,6 @@ from cluster.peer.serving import Caller, serve
 from cluster.rpc import call_many
 from replication.core.events import ReplicationEvent
 from replication.log import entry_conversion, region_hooks
-from replication.log.receiving import body_receivers
 from replication.models import RegionBody
 from rs3gw.bodies import body_reads, indexed_sizes
 from rs3gw.bodies.body_endpoints import (
@@ -29,6 +28,7 @@ from rs3gw.bodies.body_endpoints import (
     ShownQuery,
     WantedBodies,
 )
+from rs3gw.bodies.placing import body_receivers
 from rs3gw.bodies.placing.file_stream import OVERDUE_SECONDS
 from rs3gw.bodies.transfers import body_proofs
 from rs3gw.common import database

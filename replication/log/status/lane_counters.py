@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from replication.core.link_figures import AgeHistogram
-from replication.core.token_bucket import BandwidthTracker
 from replication.models import Lane
 from rs3gw.common import clock, process_state
+from rs3gw.common.token_bucket import BandwidthTracker
 
 WRITE_INTERVAL_SECONDS = 1.0
 

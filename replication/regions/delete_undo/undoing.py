@@ -25,7 +25,7 @@ from replication.regions.kept_deletes import kept_versions, wave_registers
 from replication.regions.kept_deletes.core.waves import Progress, Wave
 from replication.regions.kept_deletes.kept_versions import Deleted
 from replication.regions.sending import region_routes
-from rs3gw.bodies.transfers.stream_encoding import encoding_for
+from replication.regions.sending.region_sender import encoding_for
 from rs3gw.common import clock, hlc
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import selectors

@@ -7,7 +7,7 @@ the original events. A bucket's incarnation is the UUID that tells apart buckets
 """
 
 import logging
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import cache
 
@@ -31,7 +31,7 @@ from replication.regions.refusals import refused_buckets
 from replication.regions.sending import unsent_bodies, working_addresses
 from replication.regions.transforms import body_transforms, copy_policies
 from replication.regions.transforms.core import event_rewriting
-from rs3gw.bodies.transfers.stream_encoding import StreamEncoding, encoding_for
+from rs3gw.bodies.transfers.stream_encoding import StreamEncoding
 from rs3gw.common import database
 from rs3gw.common.errors import SealError
 from rs3gw.common.vector_clock import VectorClock
@@ -225,3 +225,15 @@ def _merge_former_bucket_clocks(
     shard = event.actor & SHARD_MASK
     same = {actor: seq for actor, seq in seen.items() if actor & SHARD_MASK == shard}
     return replace(event, context=event.context.merge(same))
+
+
+def encoding_for(rules: Iterable[Rule | None], secret: str) -> StreamEncoding | None:
+    """Return how to send what these rules select; None for neither compression nor encryption.
+
+    A batch of several rules is encrypted if one of them asks for it.
+    """
+    level, is_encrypted = 0, False
+    for rule in filter(None, rules):
+        level = max(level, rule.compression_level if rule.compression else 0)
+        is_encrypted |= rule.encryption
+    return StreamEncoding(level, secret if is_encrypted else "") if level or is_encrypted else None

@@ -4,10 +4,10 @@ import math
 import threading
 from collections.abc import Callable, Iterable, Iterator
 
-from replication.core.token_bucket import TokenBucket
 from rs3gw.bodies.errors import TransferInterrupted
 from rs3gw.bodies.transfers.transfer_runs import Pacing
 from rs3gw.common import clock
+from rs3gw.common.token_bucket import TokenBucket
 
 BURST_BYTES_MIN = 1024 * 1024
 WAIT_SECONDS_MAX = 0.5

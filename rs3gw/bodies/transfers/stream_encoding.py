@@ -4,7 +4,6 @@ import secrets
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from replication.core.rules import Rule
 from rs3gw.bodies.core import encrypted_streams
 from rs3gw.bodies.core.encrypted_streams import SALT_BYTES, LinkKey
 from rs3gw.common.slots import Slot
@@ -34,18 +33,6 @@ class StreamEncoding:
             level=self.level,
             key=LinkKey.of(self.secret) if self.secret else None,
         )
-
-
-def encoding_for(rules: Iterable[Rule | None], secret: str) -> StreamEncoding | None:
-    """Return how to send what these rules select; None for neither compression nor encryption.
-
-    A batch of several rules is encrypted if one of them asks for it.
-    """
-    level, is_encrypted = 0, False
-    for rule in filter(None, rules):
-        level = max(level, rule.compression_level if rule.compression else 0)
-        is_encrypted |= rule.encryption
-    return StreamEncoding(level, secret if is_encrypted else "") if level or is_encrypted else None
 
 
 def link_keys(region: str) -> Iterator[LinkKey]:

@@ -8,9 +8,10 @@ import pytest
 
 from cluster import selectors, transport
 from cluster.core.node import NodeInfo
-from replication.log.receiving import body_possession, body_receivers
+from replication.log.receiving import body_possession
 from rs3gw.bodies import member_room
 from rs3gw.bodies.core.node_room import Room
+from rs3gw.bodies.placing import body_receivers
 from rs3gw.common.releases import Level
 from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.errors import RegionFull

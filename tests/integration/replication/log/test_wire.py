@@ -18,9 +18,10 @@ from replication.log.sending import event_transport
 from replication.models import ReplicationRegion
 from replication.regions.agreed import pairing_keys
 from replication.regions.connections import region_writes
+from replication.regions.sending.region_sender import encoding_for
 from rs3gw.bodies import body_reads
 from rs3gw.bodies.transfers.body_offers import send_bodies
-from rs3gw.bodies.transfers.stream_encoding import StreamEncoding, encoding_for
+from rs3gw.bodies.transfers.stream_encoding import StreamEncoding
 from rs3gw.bodies.transfers.transfer_runs import Pacing
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage.disks import blobs, body_locations

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.core.token_bucket import WINDOW_SECONDS, BandwidthTracker, TokenBucket
+from rs3gw.common.token_bucket import WINDOW_SECONDS, BandwidthTracker, TokenBucket
 
 CAPACITY_BYTES = 1000
 RATE = 500.0

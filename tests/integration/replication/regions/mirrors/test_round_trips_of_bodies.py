@@ -16,12 +16,12 @@ import pytest
 from cluster.rpc.membership_endpoints import PING
 from cluster.transport import PeerClient, PeerUnreachable
 from replication.log.member_endpoints import EVENTS
-from replication.log.receiving import body_receivers
 from replication.log.sending import drain, large_transfers, throttling
 from replication.models import Delivery, Lane, RegionBody
 from replication.regions.sending import region_routes, unsent_bodies, working_addresses
 from rs3gw.bodies.body_endpoints import SPANS_PATH, WANTED_BODIES
 from rs3gw.bodies.core import body_spans
+from rs3gw.bodies.placing import body_receivers
 from rs3gw.storage.models import ObjectVersion
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, mirror
 from tests.simulation.regions.sites import etag_of, key_of
