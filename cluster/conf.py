@@ -113,9 +113,9 @@ def shared_settings() -> dict[str, str]:
 CAPACITY_WEIGHT_MAX = 999.0
 # The size of the node's disks.
 capacity_bytes: Slot[[], int] = Slot()
-# That of each disk that fails on its own; negative if it has failed.
+# Returns the capacity of each disk that can fail on its own; negative for a disk that has failed.
 disk_sizes: Slot[[], list[int]] = Slot()
-# Names the machine and the drives of the node, as `drive_labels` describes.
+# Returns the label that names the machine and the drives of this node; see `drive_labels`.
 drives_label: Slot[[], str] = Slot()
 
 

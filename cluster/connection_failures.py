@@ -15,6 +15,7 @@ _CLOSED = (ssl.SSLEOFError, ssl.SSLZeroReturnError, ssl.SSLSyscallError)
 
 
 def unreachable(address: str, error: Exception, link: Link) -> PeerUnreachable:
+    """Return the exception to raise for a failed connection, with its cause and advice."""
     kind = PeerTimeout if isinstance(error, TimeoutError) else PeerUnreachable
     if member_sockets.is_lost(error):
         kind = ConnectionLost
@@ -32,6 +33,7 @@ def _tls_failure(error: Exception, link: Link) -> Diagnosis | None:
 
 
 def _network_failure(address: str, error: Exception, link: Link) -> Diagnosis:
+    """Explain a connection failure that has nothing to do with TLS."""
     if isinstance(error, socket.gaierror):
         return diagnoses.UNKNOWN_HOST
     if isinstance(error, AddressRefused):
@@ -51,6 +53,7 @@ def _network_failure(address: str, error: Exception, link: Link) -> Diagnosis:
 
 
 def _own_problem() -> str:
+    """Return a problem and its advice if this node listens only on loopback; else ""."""
     listening = cluster_port.known_listening()
     if listening is None or not listening.loopback_problem():
         return ""

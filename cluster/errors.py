@@ -51,7 +51,10 @@ class PeerTimeout(PeerUnreachable):
 
 
 class ConnectionLost(PeerTimeout):
-    """The machine of a member has acknowledged nothing for seconds; a new connection may work."""
+    """The connection to a node of this region is dead, but a new connection may work.
+
+    The node's machine has not acknowledged any data for several seconds.
+    """
 
 
 class PeerTooOld(PeerUnreachable):

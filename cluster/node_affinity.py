@@ -11,6 +11,7 @@ from rs3gw.common import process_state
 
 HEADER = "X-Rs3gw-Receiver"
 EVENTS_PATH = "/_cluster/events"
+# Requests whose path begins with one of these must all reach the same node behind an address.
 PATHS = (EVENTS_PATH, "/_cluster/bodies", "/_cluster/blobs/wanted", "/_cluster/blobs/possessed")
 _receivers: dict[str, str] = process_state.resettable({})
 

@@ -208,7 +208,7 @@ def read_fresh_snapshot() -> Snapshot:
 
 
 def has_other_members() -> bool:
-    """Return whether the region has another node, whether that runs or not."""
+    """Return whether the region has another node, regardless of whether that node is running."""
     return Node.objects.filter(is_self=False).exclude(state=Lifecycle.LEFT).exists()
 
 

@@ -376,6 +376,7 @@ class PeerClient:
             raise
 
     def _close_failed(self, connection: http.client.HTTPConnection, error: BaseException) -> None:
+        """Close a failed connection. After a member's timeout, discard the unsent data too."""
         if self._is_in_region and isinstance(error, TimeoutError) and connection.sock is not None:
             member_sockets.discard_unsent(connection.sock)
         connection.close()

@@ -30,12 +30,17 @@ def on_state_changed(node_id: str, new: str) -> None:
 
 @cached_while_quiet
 def _own_frontiers() -> Frontiers:
+    """Return the sequence number up to which this node has applied each writer's changes."""
     return {str(actor): seq for actor, seq in selectors.frontiers().items()}
 
 
 @cached_while_quiet
 def _is_any_member_behind() -> bool:
-    """Return whether the frontiers are urgent: they tell such a member to ask others for keys."""
+    """Return whether this node's changes have waited a while for some member.
+
+    The frontiers are then gossiped urgently, because they tell that member to ask other nodes for
+    the latest state of keys.
+    """
     return lanes.is_any_member_behind(PUSH_HEAD_START_SECONDS)
 
 
@@ -63,6 +68,7 @@ def _apply_frontiers(node_id: str, items: tuple[tuple[int, int], ...]) -> None:
     lanes.confirm_frontiers(node_id, frontiers)
 
 
+# The section of the node's status report in which gossip carries its frontiers.
 FRONTIERS_SECTION = Section(
     "frontiers",
     Frontiers,

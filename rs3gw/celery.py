@@ -182,7 +182,10 @@ def _end_request_ids(**_: object) -> None:
 
 
 def _find_node() -> None:
-    """Do for the `celery` command what `rs3gw` does before the settings are read."""
+    """Find the node's data directory and load its settings, for the `celery` command.
+
+    The `rs3gw` command does the same by itself. The process exits if a setting is wrong.
+    """
     if not IS_INSTALLED:
         # Celery has the current folder on Python's path only while it imports this module.
         sys.path.append(str(HOME))

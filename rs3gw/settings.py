@@ -775,7 +775,8 @@ SECRET_KEY = envsecret("RS3GW_SECRET_KEY", bytes_min=32)
 _may_generate_key = not SECRET_KEY and not is_set("RS3GW_DATABASE_URL")
 if _may_generate_key:
     SECRET_KEY = generated_key.read_for_settings(RS3GW_DATA_DIR)
-# The process then runs on a random key. Only a start that creates the node stores that key.
+# Without a key, the process runs on a random key, which is stored only if this start creates the
+# node.
 RS3GW_LACKS_KEY = not SECRET_KEY
 _has_node = os.access(RS3GW_DATA_DIR / "identity.json", os.F_OK)
 _may_create_node = _command in {"serve", "init_node", "join", "migrate"} and not _has_node

@@ -29,6 +29,7 @@ from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import operation
 from rs3gw.common.rest.public_status import PublicStatus, is_public
 
+# A request with one of these headers has passed an HTTP proxy.
 PROXY_HEADERS = ("Forwarded", "X-Forwarded-For")
 
 
@@ -46,7 +47,10 @@ class NodesView(PublicStatus, APIView):
 
 
 def _without_fingerprints(node: NodeInfo) -> NodeInfo:
-    """Leave out the label with which guesses at the cluster secret could be tested."""
+    """Return a node without the label that has the fingerprints of the cluster's secrets.
+
+    A reader without a login could use the fingerprints to test guesses at a secret.
+    """
     labels = {name: value for name, value in node.metadata.items() if name != LABEL_SECRETS}
     return replace(node, metadata=labels)
 

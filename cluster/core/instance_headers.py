@@ -10,7 +10,7 @@ WANTED_HEADER = "X-Rs3gw-Wanted-Instance"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InstanceTerms:
-    """Who calls a paired region, and which of its instances may answer."""
+    """Says which instance of this region sends a request, and which instance may answer it."""
 
     sender: str
     wanted: str

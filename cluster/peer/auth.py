@@ -229,7 +229,10 @@ def is_still_allowed(request: SignedRequest, secret: str) -> bool:
 
 
 def _require_level(request: SignedRequest) -> None:
-    """Raise `ReleaseTooOld` for an old sender, unless a known node updates its membership."""
+    """Raise `ReleaseTooOld` if the sender of a request runs a release that is too old.
+
+    A node that is in the membership table may still send requests that update the membership.
+    """
     level = announced_levels.parse(request.META.get(_LEVEL_KEY, ""))
     if not announced_levels.is_too_old(level):
         return

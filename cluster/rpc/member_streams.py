@@ -31,7 +31,7 @@ KEY_PURPOSE = "member-stream"
 LIFETIME_SECONDS = 60.0
 OPEN_SECONDS_MAX = 2.0
 RETRY_SECONDS = 5.0
-# From one process to one member.
+# The most streams that one process opens to one member.
 STREAMS_MAX = 16
 RECEIVE_BYTES = 120 * 1024
 REQUESTS = Counter(

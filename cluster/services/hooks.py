@@ -35,7 +35,8 @@ may_shrink: Slot[[Electorate], bool] = Slot()
 # Raises `ClusterConflict` if the other nodes lack room for the bodies of this one.
 require_room_to_leave: Slot[[str], None] = Slot()
 
-# Says which objects are lost without this node, and whether the missing copies will fit.
+# Returns sentences that say which objects are lost if the node with this id is removed, and whether
+# the other nodes have room for the missing copies.
 describe_removal: Slot[[str], dict[str, str]] = Slot()
 
 # Called after the commit, by the process that made the change, with the node's id and its new
@@ -45,13 +46,13 @@ node_state_changed: Slot[[str, str], None] = Slot()
 # Called in the worker with the id of a member that has just answered a heartbeat or gossip.
 member_answered: Slot[[str], None] = Slot()
 
-# Does the write mode of some bucket need every member?
+# Returns whether some bucket has the write mode `sync`, which needs every member.
 has_sync_buckets: Slot[[], bool] = Slot()
 
 # Called when a removed node turns out to be running.
 meet_removed_node: Slot[[Removal], None] = Slot()
 
-# Returns the sections of the report that gossip carries.
+# Returns the declared sections of a node's status report, which gossip carries to the members.
 declared_sections: Slot[[], Sequence[Section[Any]]] = Slot()
 
 # Programs may add to the following two, as `cluster/README.md` shows.

@@ -85,7 +85,7 @@ def create(
 
 
 def _require_reachable() -> None:
-    """Refuse a token that would name an address where the new node finds nobody."""
+    """Raise `ClusterConflict` unless a new node could reach this node at the token's address."""
     if not node_confirmation.is_rehearsal() and (reason := cluster_port.why_unreachable()):
         raise ClusterConflict(reason)
     require_enabled()
@@ -223,6 +223,7 @@ def _gossiped_tokens() -> Sequence[JoinToken]:
     return [token_from_row(row) for row in _newest() if row.expires_at > since]
 
 
+# The section of the node's status report in which gossip carries the join tokens.
 SECTION: Section[Sequence[JoinToken]] = Section(
     "tokens",
     Codec(tokens_from_json, lambda tokens: [token.to_json() for token in tokens]),

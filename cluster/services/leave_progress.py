@@ -104,7 +104,10 @@ def finish(
 
 
 def record_return() -> None:
-    """Stop saying that this node has left: whoever reads that may erase it."""
+    """Mark the last completed leave as cancelled, because this node is joining again.
+
+    Otherwise its status would still say that the node has left, and an operator might erase it.
+    """
     latest = LeaveRun.objects.first()
     if latest is not None and latest.state == LeaveState.DONE:
         latest.state, latest.error = LeaveState.CANCELLED, "The node has joined again since."

@@ -399,10 +399,11 @@ def failure_count_fields(row: Node, verdict: Liveness) -> dict[str, Any]:
 
 
 def has_flap_penalty(row: Node) -> bool:
-    """Return whether a node stays unused for flapping although it responds.
+    """Return whether a node that responds again must stay unused, because it has failed too often.
 
-    A node that writes cannot do without is used at once: holding it back would only prolong the
-    outage. A node that was cut off itself has seen all others fail, and needs some of them.
+    The penalty does not apply if writes need the node, since it would only prolong the outage. That
+    is so if a write mode is `sync`, or if the other usable nodes are no majority. The second case
+    includes a node that was cut off itself, and has therefore seen all other nodes fail.
     """
     if row.held_until is None or clock.utcnow() >= row.held_until:
         return False

@@ -11,6 +11,7 @@ SIZE_CHANGE_FRACTION_MIN = 0.01
 
 
 def announce_if_changed() -> None:
+    """Tell the other members if this node's size, weight, disks or drives have changed."""
     own = selectors.self_info()
     if not conf.is_enabled() or own.lifecycle != Lifecycle.ACTIVE:
         return

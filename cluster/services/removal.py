@@ -118,6 +118,7 @@ def handle_removed_response(body: bytes) -> None:
         merge_removals(Removals([removal]))
 
 
+# The section of the node's status report in which gossip carries the removals of nodes.
 SECTION: Section[Removals] = Section(
     "removals",
     Codec(removals_from_json, Removals.to_json),

@@ -183,6 +183,7 @@ def _encrypt_secret(text: str, *, made_by: str = "", made_at_ms: int = 0) -> Clu
 
 
 def _accepted_secrets() -> Sequence[ClusterSecret]:
+    """Return the stored secrets whose signatures are still accepted, at most `SECRETS_MAX`."""
     if not conf.keys.label:
         return []
     now_ms = clock.now_ms()
@@ -191,11 +192,13 @@ def _accepted_secrets() -> Sequence[ClusterSecret]:
 
 
 def _merge_if_new(_sender: str, received: Sequence[ClusterSecret]) -> None:
+    """Merge the secrets that a member has sent, unless this node knows all of them."""
     names = {each.name for each in received}
     if names and Row.objects.filter(name__in=names).count() < len(names):
         merge_secrets(received)
 
 
+# The section of the node's status report in which gossip carries the cluster's secrets.
 SECTION: Section[Sequence[ClusterSecret]] = Section(
     "secrets",
     Codec(signing_secrets.secrets_from_json, lambda known: [each.to_json() for each in known]),

@@ -145,11 +145,12 @@ def _confirm_token_owner(token: JoinToken, candidate: Candidate) -> JoinToken:
 
 
 def _survivors_who_decide(token: JoinToken, candidate: Candidate) -> set[str]:
-    """Return the members that may admit a node without a majority, if all of them agree.
+    """Return the members that may together admit a new node although they are no majority.
 
-    The node must replace a member, and no absent member may have decided about the token. So the
-    token must be newer than the last contact with each failed member. In a region of two, this node
-    has voted in every decision. The set is empty if a majority is needed.
+    This exception applies only to a node that replaces a member, and only if no absent member can
+    have voted on the token. So the token must be newer than the last contact with each failed
+    member. A region of two needs no such test, because this node has voted in every decision. The
+    result is empty if a majority is needed.
     """
     snapshot = selectors.snapshot()
     peers = [node for node in snapshot.peers if node.is_counted]

@@ -186,6 +186,7 @@ def _try_seeds(
 def _send_join_request(
     ticket: _JoinCredentials, seed: str, labels: Mapping[str, str]
 ) -> dict[str, object]:
+    """Ask the member at the address `seed` to admit this node, and return its response."""
     body = {
         "public_key": secret_handover.public_key_of(ticket.private_key),
         "address": settings.RS3GW_CLUSTER_ADVERTISE_ADDR,

@@ -55,10 +55,13 @@ VOTE = Endpoint(
 
 
 def agree_on_owner(token: JoinToken, wanted: str, survivors: Collection[str] = ()) -> str:
-    """Return the fingerprint of the only node that may ever use a token.
+    """Hold a vote among the members on which node may use a token, and return its fingerprint.
 
-    `wanted` is the fingerprint of the requester. If `survivors` are given and all agree, that is
-    as good as a majority. Raises `RetryLater` without either, or if others are deciding just now.
+    A token gets only one owner, ever. `wanted` is the fingerprint of the node that asks. If
+    `survivors` names members and all of them agree, their votes count as a majority.
+
+    Raises:
+        RetryLater: Too few members have agreed, or another vote is under way.
     """
     own_id, number = selectors.self_info().node_id, 0
     for attempt in range(ATTEMPTS_MAX):
@@ -84,6 +87,7 @@ def agree_on_owner(token: JoinToken, wanted: str, survivors: Collection[str] = (
 
 
 def _are_enough(voters: Collection[str], survivors: Collection[str]) -> bool:
+    """Return whether the voters are a majority, or include all of the given survivors."""
     have_all_agreed = bool(survivors) and set(voters).issuperset(survivors)
     return have_all_agreed or selectors.electorate().is_reached(voters)
 

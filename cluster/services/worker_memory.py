@@ -86,9 +86,10 @@ class WorkerMemory:
             return self._detector.is_silent(node_id, now)
 
     def store_liveness(self, rows: Mapping[str, Node], now: float) -> None:
-        """Store which peers became suspect or failed; they recover only through contact.
+        """Store which peers the failure detector now regards as suspect or failed.
 
-        `rows` must have been read just now.
+        This never improves a peer's state; only contact with the peer does. The caller must have
+        read `rows` just now.
         """
         for node_id, row in rows.items():
             if row.is_self or row.state == Lifecycle.LEFT or not self._worse_verdict(row, now):

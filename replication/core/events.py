@@ -71,7 +71,8 @@ RESTORES = "restores"
 UNKEPT = "unkept"
 # Key of a payload: in the region of its origin, the object's parts were placed when they arrived.
 PARTS_PLACED = "parts_placed"
-# A job or a command has made this `quorum` or `sync` write, so no member gets a note of it.
+# Key of a payload: a job or a command, and not a client, has made this `quorum` or `sync` write.
+# The other members therefore get no note that announces the change ahead of its event.
 UNNOTED = "unnoted"
 # Key of a payload: a mirror sends this change of a bucket. The receiver's gate checks that.
 MIRRORED = "mirrored"

@@ -128,7 +128,7 @@ def change_options(job: CopyJob, author: str, **options: object) -> None:
 
 
 def note_in_options(job: CopyJob, **options: object) -> None:
-    """Add facts to the options of a job for all nodes. Its state and its author stay."""
+    """Add entries to the options of a job on all nodes, without changing its state or author."""
     if order := ORDERS.read(job.name):
         noted: JobValue = {**order, "options": {**order.get("options", {}), **options}}
         publish_job(job.name, noted, order["author"])

@@ -117,8 +117,9 @@ class Turn(Generic[J]):
 
     def release(self) -> None:
         """End the turn, so that another one may begin."""
-        # The worker's changes get into the journal only with the next answer to a client. Whoever
-        # sees that a copy is done may delete its source before that.
+        # Make the copied objects durable before the job is shown as done, because a user may then
+        # delete their source. Otherwise the worker's changes would reach the journal only with the
+        # next answer to a client.
         has_copied = isinstance(self.job, CopyJob) and self._result is not None
         if has_copied:
             database.wait_for_sync()

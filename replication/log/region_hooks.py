@@ -53,7 +53,7 @@ class Gate(Protocol):
 regions_sharing_settings: Slot[[], Sequence[str]] = Slot()
 # Returns a test of whether an event changes a setting that is shared with a region.
 shared_event_filter: Slot[[str], Callable[[ReplicationEvent], bool]] = Slot()
-# Returns those of some bodies that belong to a version which a region may read.
+# Returns those of the given bodies that belong to a version which the named region may read.
 bodies_shared_with: Slot[[str, Collection[Body]], Collection[Body]] = Slot()
 # Starts a job that copies everything to a region again.
 start_resync: Slot[[str], object] = Slot()

@@ -62,7 +62,10 @@ def write_local(scope: str, name: str, value: Value, author: str) -> None:
 
 
 def write(scope: str, name: str, value: Value, *, stamp: Stamp, author: str) -> bool:
-    """Merge a value into a register, with its shard locked; return whether it wins."""
+    """Merge a value into a register, and return whether it becomes the current value.
+
+    The caller must have locked the register's clock shard.
+    """
     register = None
     if database.fetch_one(_EXISTS, (scope, name)):
         register = Register.objects.filter(scope=scope, name=name).first()

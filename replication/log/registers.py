@@ -304,6 +304,7 @@ def defined_scopes() -> list[str]:
 
 
 def unlisted_scopes() -> list[str]:
+    """Return the kinds of registers that the admin leaves out of its lists of settings."""
     return [scope for scope, kind in _kinds.items() if not kind.is_listed]
 
 

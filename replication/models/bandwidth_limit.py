@@ -64,7 +64,7 @@ class BandwidthLimit(models.Model):
 
     @property
     def is_shared(self) -> bool:
-        """Whether the limit is set, and applies to all nodes together."""
+        """Whether the limit has a rate or a schedule that applies to all nodes together."""
         return bool(self.bytes_per_second or self.schedule) and not self.per_node
 
     def to_limit(self) -> Limit:

@@ -65,7 +65,10 @@ class RegionBody(models.Model):
 
 
 class DeletedBody(models.Model):
-    """A body that the census has forgotten; see `rs3gw.bodies.census.deleted_bodies`."""
+    """The time at which a body was deleted, kept after the census has removed the body's row.
+
+    See `rs3gw.bodies.census.deleted_bodies`.
+    """
 
     sha256 = models.CharField(primary_key=True, max_length=64)
     deleted_ms = models.BigIntegerField(db_index=True)

@@ -73,7 +73,10 @@ class DropMark(models.Model):
 
 
 class CheckedCode(models.Model):
-    """A body whose pieces with this `k` were just found to give it, here or by a member."""
+    """Records that a body's erasure-coded pieces were just verified, here or by another member.
+
+    `k` is the number of pieces that restore the body. See `rs3gw.bodies.checked_codes`.
+    """
 
     sha256 = models.CharField(primary_key=True, max_length=64)
     k = models.SmallIntegerField()

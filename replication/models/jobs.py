@@ -9,7 +9,8 @@ from replication.core.job_state import percent_done, seconds_left
 from rs3gw.common import clock
 from rs3gw.storage.fields import KeyField
 
-# A job stands still if it has finished no body for this long, plus the time for one at this rate.
+# A job counts as stalled if it has finished no body for `STALLED_SECONDS`, plus the time that its
+# average body takes at `SLOW_BYTES_PER_SECOND`, or at its bandwidth limit if that is lower.
 STALLED_SECONDS = 30.0
 SLOW_BYTES_PER_SECOND = 5 * 2**20
 SAMPLE_MAX = 20
@@ -216,19 +217,19 @@ class HealingJob(Job):
     def percent(self) -> int:
         if not (self.disk and self.total_bytes):
             return super().percent
-        # A disk's many small files are done long before its large ones.
+        # Count bytes, because a disk's many small files are done long before its large files.
         return percent_done(self.done_bytes, self.total_bytes, is_over=self.state == JobState.DONE)
 
     @property
     def is_advancing(self) -> bool:
-        """Whether the job has got further lately. Only then does it have a rate and a time left."""
-        # These jobs do not use the queue, and each of their turns reads something.
+        """Whether the job has made progress lately. Only then are a rate and a time left shown."""
+        # These kinds do not use the repair queue, and each of their turns reads something.
         has_turns = self.kind in (JobKind.SCRUB, *TAKEOVER_KINDS)
         moment = self.worked_at if has_turns else self.advanced_at
         if self.state != JobState.RUNNING or moment is None:
             return False
         if self.disk and self.last_error:
-            # It has done what it can, and says what it waits for.
+            # The job has done what it can, and its error says what it waits for.
             return False
         limit = self.limit_bytes_per_second or settings.RS3GW_HEAL_BYTES_PER_SECOND
         rate = min(limit or SLOW_BYTES_PER_SECOND, SLOW_BYTES_PER_SECOND)
@@ -237,12 +238,12 @@ class HealingJob(Job):
 
     @property
     def seconds_left(self) -> float | None:
-        """The remaining time at the average rate; None unless the job is getting further."""
+        """The remaining time at the average rate; None unless the job is making progress."""
         return super().seconds_left if self.is_advancing else None
 
     @property
     def rate_bytes_per_second(self) -> float:
-        """How much was fetched or sent in a second so far; 0 when the job stands still."""
+        """The average rate at which the job has fetched or sent data; 0 if it has stalled."""
         is_moving = self.is_advancing and self.worked_seconds > 0
         return self.moved_bytes / self.worked_seconds if is_moving else 0.0
 

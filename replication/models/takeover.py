@@ -1,8 +1,9 @@
-"""What a node knows about each bucket and version that it has taken over from MinIO's drives.
+"""Database models that record each bucket and version that a node has taken over from MinIO.
 
-These rows belong to the node that has the drives, and are not replicated. They are in the database,
-and not in the catalog of the drives, so that a restore or a recovery brings them back together with
-the objects that they describe.
+In a takeover, a node copies the objects from the drives of a stopped MinIO, and then checks the
+copies against what MinIO recorded. These rows belong to the node that has the drives, and are not
+replicated. They are in the database, and not in the catalog of the drives, so that a restore or a
+recovery brings them back together with the objects that they describe.
 """
 
 from django.db import models

@@ -49,7 +49,7 @@ def confirm_comparisons(**_: object) -> NextRun:
 
 @background_task("replication.tasks.fetch_statements", Every(5.0, "fetch-statements"))
 def fetch_statements(**_: object) -> NextRun:
-    """Ask paired regions whether they still have their copies, if their reports do not say."""
+    """Ask paired regions whether they still have their copies, unless their reports say so."""
     return AGAIN if region_statements.refresh_unreported() else IDLE
 
 
@@ -93,7 +93,7 @@ def follow_region_members(**_: object) -> NextRun:
     Every(settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS, "recheck-links"),
 )
 def recheck_links(**_: object) -> NextRun:
-    """Repeat failed canaries, so that their warnings end soon."""
+    """Send failed canaries (test messages over a link) again, so that their warnings end soon."""
     return AGAIN if canaries.resend_failed_canaries() else IDLE
 
 

@@ -84,7 +84,7 @@ class Partner:
 
 
 def unseal(sealed: str) -> str:
-    """Decrypt a register's secret."""
+    """Decrypt a secret that is stored in one of the alerts' registers."""
     return secretbox.unseal_from_cluster(sealed, purpose=PURPOSE).decode()
 
 

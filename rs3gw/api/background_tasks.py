@@ -40,5 +40,8 @@ class TaskListView(NodeOwnedView):
 
     @fallback_for(Level.V0_5_0)
     def is_answered_here(self, node_id: str) -> bool:
-        """Also answer for a member of 0.5.0, which has no relay but reports its tasks."""
+        """Return whether this node answers a request for a node, instead of relaying it.
+
+        That includes a member of 0.5.0, which takes no relayed requests but reports its tasks.
+        """
         return super().is_answered_here(node_id) or node_id in selectors.nodes_below(Level.V0_6_0)

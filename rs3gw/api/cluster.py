@@ -20,6 +20,7 @@ from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.common.rest.public_status import PublicStatus, is_public
 
+# Replaces the text of an error for a reader without a login.
 HIDDEN_ERROR = "Log in to read this error."
 
 
@@ -105,7 +106,7 @@ class StatusView(PublicStatus, APIView):
         """Return the state of this node's region."""
         node, protection = cluster.self_info(), protection_status.current()
         return {
-            # With the id, guesses at the cluster secret could be tested.
+            # Hide the id without a login, because it could be used to test guesses at the secret.
             "cluster_id": "" if is_public(request) else cluster_id(),
             "node_id": node.node_id,
             "region": settings.RS3GW_REGION,

@@ -83,7 +83,7 @@ class OverviewView(APIView):
     @operation("overview", answer=OverviewSerializer)
     def get(self, request: Request) -> Data:
         """Return what the overview page shows: whether data is at risk, and why."""
-        # Before the findings, which then use the space that the members have just reported.
+        # Ask for the room first, so that the findings use the figures that the members report now.
         room_left = region_answers.room_left()
         state = assess()
         return {

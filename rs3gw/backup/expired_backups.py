@@ -15,7 +15,11 @@ def among(
     spared: Collection[str] = (),
     damaged: Collection[str] = (),
 ) -> list[str]:
-    """Return the backups to delete. Neither a damaged one nor another instance's pushes one out."""
+    """Return which of the named backups have expired under their schedule, and are to be deleted.
+
+    Neither a damaged backup nor a backup from another instance of the region makes a sound backup
+    of this instance expire.
+    """
     # The schedule may have changed during the backup.
     schedule = {one.id: one for one in SCHEDULES.read_all().values()}.get(schedule_id)
     if schedule is None:

@@ -54,7 +54,7 @@ def is_recorded() -> bool:
 
 
 def why_copy() -> str:
-    """Return why the data directory is a copy; "" if nothing proves that."""
+    """Return the evidence that the data directory is a copy of another; "" if there is none."""
     directory = _directory()
     former, now = _recorded_location(directory), _location_of(directory)
     if former is None or former == now or not identity.path().exists():

@@ -63,7 +63,7 @@ def find_value(name: str, *, asks_others: bool = True) -> Any:
 
 
 def find_values(prefix: str) -> list[Any]:
-    """Return what the processes of this node have kept under the names with a prefix."""
+    """Return the values that this node's processes have kept under names with a given prefix."""
     _recent_copy.get()
     kept = published_values.copy_all()
     return [value for name, (_, value) in kept.items() if name.startswith(_NO_TABLE + prefix)]

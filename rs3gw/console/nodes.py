@@ -139,7 +139,7 @@ def nodes_page(request: HttpRequest) -> HttpResponse:
         **region_answers.current(),
         "write_advice": durability_report.current().advice,
         "newcomers": join_tokens.waiting_tokens(),
-        # The template calls it, and only while a node waits.
+        # A function, which the template calls only while a new node waits for approval.
         "join_notice": scheme_notices.for_any_join,
         "warnings": list(filter(None, warnings)),
         "is_alone": not conf.is_enabled(),
@@ -194,7 +194,8 @@ def _node_rows() -> list[NodeRow]:
             buttons=_node_buttons(node),
         )
         rows.append(row)
-    # Behind a balancer another node draws each refresh, which must not move the buttons.
+    # Sort by id alone. Behind a load balancer, each refresh may come from another node, and the
+    # buttons must stay in their places.
     return sorted(rows, key=lambda row: row.node.node_id)
 
 
@@ -258,7 +259,7 @@ def _node_buttons(node: NodeInfo) -> list[Button]:
             "admin:node-step",
             args=(node.node_id, step.value),
             permission=PERMISSIONS[step],
-            # Another node removes a node. All other steps are its own.
+            # A removal runs on another node. All other steps run on the node that they concern.
             node="" if step is Step.REMOVE else node.node_id,
         )
         for step in node_removal.offered_steps(node)

@@ -62,7 +62,7 @@ class LinkRow:
 
 
 def overview_page(request: HttpRequest) -> HttpResponse:
-    # Before the findings, which then use the space that the members have just reported.
+    # Ask for the room first, so that the findings use the figures that the members report now.
     room = region_answers.room_left()
     state = assess()
     nodes, regions, jobs = state.nodes, state.regions, state.jobs

@@ -29,7 +29,8 @@ def collect() -> Iterator[Metric]:
     for name, text, value_of in _GAUGES:
         gauge = GaugeMetricFamily(name, text, labels=METRIC_LABELS)
         for disk in disks:
-            # With another label, a disk that was given up would raise a second alert.
+            # A disk that was given up keeps its former path, because a changed label would raise a
+            # second alert.
             gauge.add_metric([disk.id, disk.path or disk.former_path], value_of(disk))
         yield gauge
     labels = ["disk", "path", "state", "use"]

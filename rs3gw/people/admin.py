@@ -280,7 +280,7 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
         if isinstance(response, HttpResponseRedirect) and (user := self.get_object(request, id)):
             for warning in self.warnings_about(user):
                 self.message_user(request, warning, "warning")
-            # Django has named the person by primary key.
+            # Django's redirect has the primary key, which may differ on the next node.
             return redirect("admin:auth_user_change", row_ids.id_of(user))
         return response
 

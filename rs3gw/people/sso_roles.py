@@ -73,7 +73,10 @@ def _refuse_blocked(user: User) -> None:
 
 
 def limit_to_groups(user: User, groups: Sequence[str] | None) -> None:
-    """Take away what a person's groups no longer give. Only a login in this region adds any."""
+    """Remove the role and the teams that a person's single sign-on groups no longer grant.
+
+    This never adds a right; only a login in this region does.
+    """
     if not settings.RS3GW_OIDC_ISSUER:
         return
     role = None if groups is None else role_of({settings.RS3GW_OIDC_CLAIM: groups})
@@ -81,7 +84,8 @@ def limit_to_groups(user: User, groups: Sequence[str] | None) -> None:
     if role is None:
         passwords.end_login(user)
         if not user.has_usable_password():
-            # Their browsers' logins end with the former text, and stay ended if the groups return.
+            # A new unusable password ends the person's browser sessions, which depend on the stored
+            # value. The sessions stay ended if the groups return.
             user.set_unusable_password()
             user.save(update_fields=["password"])
     if user.is_staff and ranks.index(role) < ranks.index(services.role_of(user)):

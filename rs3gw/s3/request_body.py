@@ -16,6 +16,7 @@ from rs3gw.storage.core import checksums
 from rs3gw.storage.disks import blobs
 
 READ_BYTES = 256 * 1024
+# A body of at least this size is read in larger chunks than `READ_BYTES`.
 LARGE_BODY_BYTES_MIN = 4 * 2**20
 DOCUMENT_BYTES_MAX = 2 * 2**20
 CHECKSUM_PREFIX = "x-amz-checksum-"
@@ -33,7 +34,7 @@ def receive_body(
     Args:
         key: Encrypts the body; None to store it as it is.
         algorithm: A checksum to compute although the client did not declare it.
-        is_kept: False if it is only read again, and then discarded.
+        is_kept: False if the caller only reads the body once more, and then discards it.
 
     Raises:
         S3Error: Something does not match; nothing was stored.

@@ -73,7 +73,7 @@ class NodeFiles:
             raise SetupError(f"Services cannot see {folder}. Use a folder below /mnt or /srv.")
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         if os.statvfs(folder).f_flag & os.ST_RDONLY:
-            # A disk that has a node's files can still give them.
+            # Accept a read-only disk that already has a node's files, because they can be read.
             if any(folder.glob("disk-*/")):
                 return
             raise SetupError(f"{folder} is read-only. Mount it for writing, or use another.")

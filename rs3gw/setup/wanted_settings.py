@@ -58,9 +58,10 @@ def for_existing_node(choices: Choices, present: Mapping[str, str], name: str) -
 def missing_cluster_secret(
     files: NodeFiles, present: Mapping[str, str], changes: Mapping[str, str]
 ) -> dict[str, str]:
-    """Return the setting of a new cluster secret, if the changes turn on a cluster without one.
+    """Return the setting for a new cluster secret, if the changes enable a cluster that has none.
 
-    A standalone node that was restored or recovered has no such secret, and would not start.
+    A standalone node that was restored or recovered has no cluster secret, and would not start with
+    the cluster enabled.
     """
     was_on, is_on = (
         values.get("RS3GW_CLUSTER_ENABLED", "").lower() in TRUE_WORDS

@@ -93,7 +93,7 @@ def publish_changes() -> list[ReplicationEvent]:
         return []
     # The audit log has these changes already, so the ones gathered here are dropped.
     with audit_trail.collect_changes(), transaction.atomic():
-        # An arriving person takes these two locks in the same order.
+        # Lock the shard before the rows, as an arriving person does, to avoid a deadlock.
         lock_shard(CONTROL_SHARD)
         list(User.objects.select_for_update().order_by("pk"))
         return [event for change in _pending_changes() if (event := change())]

@@ -93,6 +93,7 @@ def lapse_times() -> list[datetime]:
 
 
 def last_confirmation(sign_on_id: str) -> Confirmation:
+    """Return the record of a person's last login, or an empty record if there is none."""
     return _confirmation(sign_on_id) or Confirmation(revoked=0)
 
 

@@ -78,7 +78,10 @@ _totals = Expiring(_read_totals, TOTALS_FRESH_SECONDS)
 
 
 def storage_figures(room: RoomLeft | None = None) -> StorageFigures:
-    """Return the figures of the region. A caller that has the `room` left already passes it."""
+    """Return the region's figures on stored data, free space and requests.
+
+    A caller that has already computed the room that is left passes it as `room`.
+    """
     room = room or room_left.current()
     own_id, peers = identity.load().node_id, cluster.peers()
     answers = {

@@ -64,11 +64,11 @@ class LimitState:
 
 @dataclass(frozen=True, slots=True)
 class ActiveLimit:
-    """A limit in effect now.
+    """A bandwidth limit that is in effect now, as it applies to this node.
 
     Attributes:
-        bytes_per_second: What this node may send, > 0.
-        share: Which fraction of the limit that is; the other nodes have the rest.
+        bytes_per_second: The rate at which this node may send; always above 0.
+        share: The fraction of the whole limit that this node has; the other nodes have the rest.
     """
 
     name: str
@@ -172,7 +172,7 @@ def wait_seconds(
 
 
 def paid_bytes(levels: LimitStates, bound: ActiveLimit, *, now: float) -> float:
-    """Return how many bytes a limit has let pass so far, of all classes."""
+    """Return how many bytes a limit has let pass so far, summed over all classes of traffic."""
     level = refill(levels.get(bound.name, LimitState()), bound.bytes_per_second, now)
     return sum(account.paid for account in level.accounts.values())
 

@@ -56,8 +56,9 @@ FATAL = frozenset(
         Outcome.WRONG_CLOCK,
     }
 )
-# These end when the destination is heard again: the time in a message's signature was accepted too.
-# After any other error, the destination was known to be up anyway.
+# The failures that count as over when the destination is heard from again. A wrong clock is among
+# them, because a message is accepted only if the time in its signature is right. With any other
+# failure the destination was known to be running, so a message from it proves nothing.
 ENDED_BY_CONTACT = frozenset({Outcome.UNREACHABLE, Outcome.WRONG_CLOCK})
 STATUS_OUTCOMES = {
     401: Outcome.CONFIG_ERROR,
@@ -219,10 +220,11 @@ def after_inbound_message(breaker: Breaker, *, now: float, limits: BreakerLimits
 
 
 def after_answered_heartbeat(breaker: Breaker, *, now: float) -> Breaker:
-    """Return the breaker after its destination has answered a heartbeat: closed, if it was silent.
+    """Return the breaker's state after its destination has answered a heartbeat.
 
-    The answer counts as a successful probe. So neither the wait that has grown during a long cut
-    matters, nor a probe that was sent into the cut and has yet to fail.
+    The answer counts as a successful probe, and closes a breaker whose cause is in
+    `ENDED_BY_CONTACT`. Sending thus resumes at once after a long network cut, without waiting for
+    the backoff or for a probe that was sent during the cut.
     """
     return _closed(breaker, now) if breaker.cause in ENDED_BY_CONTACT else breaker
 
@@ -262,6 +264,7 @@ def _after_success(breaker: Breaker, now: float, limits: BreakerLimits) -> Break
 
 
 def _closed(breaker: Breaker, now: float) -> Breaker:
+    """Return a closed breaker, which lets requests pass, with the operator's override kept."""
     return Breaker(since=now, force=breaker.force, force_until=breaker.force_until)
 
 

@@ -200,10 +200,12 @@ class HeldPromise(Structure):
             self.record_promise(promise, asked_at, now)
 
     def has_promised(self, actor: int, seq: int) -> bool:
-        """Return whether the member cannot have acknowledged a client's change without a note.
+        """Return whether the member's promise covers the change with this writer and number.
 
-        The result holds up to the time of the member's last promise, whatever the clocks do: after
-        a note was left out, the next promise has a new term, which raises `unnoted`.
+        If so, the member cannot have acknowledged the change to a client without sending a note of
+        it. The result holds up to the time of the member's last promise, whatever the clocks do:
+        after the member has left out a note, its next promise has a new term, which raises
+        `unnoted`.
         """
         writer = self.writers[actor % SHARDS_MAX]
         return writer.actor == actor and seq > writer.unnoted

@@ -255,7 +255,8 @@ def merge_control_snapshot(snapshot: Mapping[str, Any]) -> None:
     """Merge the writers, buckets and registers of another node, a few at a time."""
     limit = future_changes.newest_hlc()
     newest = max((one["hlc"] for one in snapshot["registers"] if one["hlc"] <= limit), default=0)
-    # The handed keys come first, because they may be needed to open the other registers.
+    # Merge the encryption keys that nodes have handed over first, because they may be needed to
+    # decrypt the other registers.
     records = sorted(snapshot["registers"], key=lambda one: one["scope"] != handed_keys.KEYS.scope)
     steps: list[Callable[[], None]] = [
         *(partial(_merge_remote_writer, *item) for item in snapshot.get("remote", {}).items()),
@@ -268,7 +269,8 @@ def merge_control_snapshot(snapshot: Mapping[str, Any]) -> None:
     ]
 
     def merge(some: Sequence[Callable[[], None]]) -> Iterator[list[None]]:
-        # As for arriving events: other changes wait, and are then ordered after these.
+        # Lock and advance all clocks, as arriving events do. Local changes then wait, and get later
+        # timestamps than the merged registers.
         rows.observe_all_clocks(newest)
         return ([step()] for step in some)
 
@@ -340,6 +342,7 @@ def _merge_revisions(record: Mapping[str, Any]) -> None:
 
 
 def _adopt_frontiers(frontiers: Mapping[str, int]) -> None:
+    """Record other writers' changes as applied, up to the given sequence number of each writer."""
     own_writers = {identity.load().actor | shard for shard in range(clock_shards.shard_count())}
     for actor, frontier in sorted((int(text), seq) for text, seq in frontiers.items()):
         if actor not in own_writers and frontier > 0:

@@ -364,10 +364,11 @@ class BatchPipeline:
         return count if may_grow else min(count, planned)
 
     def _choose_attached(self, for_streams: ForStreams) -> ForStreams:
-        """Return the events with modest bodies that stay in the batch, which saves a stream's rows.
+        """Return the events with medium-sized bodies that stay in the batch, and get no stream.
 
-        Another region gets their bodies attached, which also saves two round trips.
-        There are none after a failure: a destination with a full disk must still get deletes.
+        That saves the database rows of a stream. Another region gets the bodies attached to the
+        batch, which also saves two round trips. No event stays after a failed attempt, because a
+        destination with a full disk must still get the deletes in the batch.
         """
         modest = [one for one in for_streams if one[1].startswith(bandwidth_shares.MEDIUM)]
         bytes_max = ATTACHED_BYTES_MAX if self._is_to_region else BATCH_BODY_BYTES_MAX

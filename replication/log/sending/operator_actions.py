@@ -154,7 +154,7 @@ def retry_failures(
 
 
 def retry_sealed() -> None:
-    """Send the events again that have failed because a node could not open their secrets."""
+    """Retry the events that have failed because the destination could not decrypt their secrets."""
     # Up to 0.5.0, a member answered such an event with the name of the error.
     failed = Delivery.objects.filter(
         Q(cause=Cause.SEALED) | Q(cause=Cause.CANNOT_APPLY, reason__startswith="SealError")

@@ -61,7 +61,7 @@ def write_samples(now: datetime | None = None) -> bool:
     if last_at is not None and at <= last_at and (at == last_at or _is_stored(at)):
         return False
     follows = last if last_at == at - _MINUTE else None
-    # The reports of members change without a commit.
+    # Check the members' reports separately, because they change without a database commit.
     are_members_quiet = all(one == LinkStats() for one in _member_link_stats())
     if follows is not None and mark in _quiet_marks and are_members_quiet:
         _LIVE.remember(follows, quiet_until=at)

@@ -163,7 +163,10 @@ def _candidate_events_filter(rule: Rule) -> Q:
 
 
 def has_rule_pauses() -> bool:
-    """Return whether a lane has passed changes of a paused rule, which its lag then leaves out."""
+    """Return whether a lane has skipped changes because their rule was paused.
+
+    The lag of that lane does not include those changes.
+    """
     return bool(_pauses())
 
 

@@ -24,7 +24,7 @@ def current() -> Durability:
         **asdict(promises[default]),
         members=layout.members,
         members_down=layout.members - len(cluster_selectors.routable()),
-        # Without a majority, the region would refuse the change.
+        # Give no advice without a majority, because the region would refuse the advised change.
         advice=advice(default, layout) if cluster_selectors.is_quorum_available() else "",
         other_modes=[
             BucketPromise(

@@ -195,7 +195,8 @@ def _granting_nodes(answers: Mapping[str, bool]) -> list[str]:
 def _release_claim(scope: str, key: str, token: str) -> None:
     claims.release(scope, key, token)
     request = ClaimRequest(bucket=scope, key=key, token=token)
-    # A release that met a short cut is tried for as long as the claim would block the key.
+    # Keep trying for as long as the claim would block the key, so that the release outlasts a short
+    # network cut.
     releases = [(node, request) for node in usable_peers()]
     start_calls(RELEASE_KEY, releases, timeout_seconds=CLAIM_SECONDS)
 

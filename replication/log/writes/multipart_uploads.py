@@ -124,6 +124,11 @@ def _fetch_upload_row(upload_id: str) -> MultipartUpload:
 
 
 def _adopt(record: Json) -> MultipartUpload:
+    """Store an upload that another node has described, and return its row.
+
+    Raises:
+        NodesUnreachable: This node does not know the upload's bucket yet.
+    """
     if selectors.find_exact_incarnation(record["incarnation"]) is None:
         raise NodesUnreachable(
             "The bucket of this upload was just made again, and this node has not heard of that "

@@ -75,7 +75,11 @@ def put_part(upload: MultipartUpload, number: int, body: StagedBody) -> PartReco
 
 
 def _copies_of(body: StagedBody) -> int:
-    """Return the copies that a write mode may count on. Pieces count as those that it asked for."""
+    """Return how many copies of a part's body count towards the bucket's write mode.
+
+    A body that is stored as erasure-coded pieces counts as the number of copies that the write has
+    asked for.
+    """
     if not isinstance(body, NewBody):
         return int(body.inline is None)
     with_copy = sum(bool(holdings.disks_with_code(own, 1)) for own in body.stored.values())

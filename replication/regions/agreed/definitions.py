@@ -22,7 +22,8 @@ from replication.regions.core.shares import (
 )
 
 _S3_ACCESS = ("credentials", "signing_region", "addressing", "creates_buckets")
-# Nodes of 0.5.0 do not know `limit_per_node`, so they merge it by itself, and all must merge alike.
+# The fields of a rule that are merged each by itself. `limit_per_node` is among them because nodes
+# of 0.5.0 do not know that field and so merge it separately, and all nodes must merge alike.
 _APART = {"is_enabled", "selects_since_ms", "limit_per_node"}
 _MERGE = ByField(
     together={

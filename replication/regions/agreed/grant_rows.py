@@ -83,7 +83,7 @@ def publish_unsent(*, author: str = "") -> bool:
         for key in list(rows.values_list("pk", flat=True)):
             # Read again, because an admin may have changed it meanwhile.
             with transaction.atomic():
-                # An arriving grant takes these two locks in the same order.
+                # Lock the shard before the row, as an arriving grant does, to avoid a deadlock.
                 lock_shard(CONTROL_SHARD)
                 for row in rows.select_for_update().filter(pk=key):
                     _publish_row(row, author)

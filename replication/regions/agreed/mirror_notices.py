@@ -26,7 +26,7 @@ class Kind(StrEnum):
     UNKNOWN_THERE = "unknown-there"
     # This region was restored from a backup that has earlier terms.
     OLDER_TERMS = "older-terms"
-    # This region has paired again, and may have writes to send although the mirror ends by that.
+    # This region has paired again, which ends the mirror, but it may still have writes to send.
     PAIRED_AGAIN = "paired-again"
 
 

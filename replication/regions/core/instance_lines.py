@@ -34,7 +34,7 @@ class Instance:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Card:
-    """What a node tells a paired region about itself.
+    """The description of itself that a node sends to a paired region with a request.
 
     Attributes:
         is_serving: False while it joins, when it may not know its instance yet, or has left.

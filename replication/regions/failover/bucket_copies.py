@@ -124,7 +124,7 @@ class CopyLookup:
 
 
 def _has_mirrored_writes(region: str) -> bool:
-    """Return whether any mirror with a region, also an ended one, has sent this one's writes."""
+    """Return whether a current or an ended mirror has sent this region's writes to a region."""
     return any(
         mirror_terms.roles(mirror).was_refilled
         or any(terms.writes == mirror_terms.WRITES_BOTH for terms in (mirror, *mirror.revisions))

@@ -82,6 +82,7 @@ class SharedBodies:
         return None if entry is None else self._describe(entry)
 
     def _describe(self, entry: Entry) -> Version | None:
+        """Return an index entry as a `Version`, or None if it is the kept copy of a deleted one."""
         if entry.bucket_id == self._kept_deletes_id:
             return None
         written_in = entry.as_written().origin_region or settings.RS3GW_REGION
@@ -123,7 +124,7 @@ class SharedBodies:
 
 
 def shared_among(region: str, bodies: Collection[Body]) -> set[Body]:
-    """Return those of some bodies that a region is entitled to."""
+    """Return those of the given bodies that a region is entitled to read."""
     shared = SharedBodies(region)
     return {body for body in bodies if shared.readable_version(body)}
 

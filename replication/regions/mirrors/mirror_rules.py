@@ -190,6 +190,7 @@ def _plan_rule_changes() -> tuple[list[Step], bool]:
 
 
 def rules_of_ended_mirrors() -> list[Rule]:
+    """Return the rules that still belong to a mirror, although that mirror needs them no more."""
     regions = ReplicationRegion.objects.values_list("name", flat=True)
     ended = [name for name in regions if not mirror_states.needs_rules(name)]
     return [row.to_rule() for row in _ROWS.filter(is_mirror=True, region__name__in=ended)]

@@ -43,13 +43,15 @@ def read_all() -> dict[str, State]:
 
 
 def needs_rules(region: str) -> bool:
-    """Return whether there is a mirror, or a new pairing has ended it and its offer is open.
+    """Return whether the replication rules of the mirror with a region must be kept.
 
-    The rules then still send the writes that waited, and the new mirror takes them over.
+    They are kept while the mirror exists. They are also kept if a new pairing has ended the mirror
+    and the offer of a new mirror is open. The rules then still send the writes that were waiting,
+    and the new mirror takes the rules over.
     """
     last = mirror_terms.last_mirror_with(region)
     has_paired = last and mirror_notices.read(last, mirror_notices.Kind.PAIRED_AGAIN)
-    # Last, in case the offer is accepted meanwhile.
+    # Read the state last, because the offer may be accepted meanwhile.
     state = read(region)
     if state.mirror or not last or not has_paired:
         return state.mirror is not None

@@ -190,7 +190,11 @@ def accept(region: str, *, offer_id: str = "", author: str) -> str:
 
 
 def _release_former_rules(region: str) -> None:
-    """Rules of an ended mirror would send what was done here since it ended, deletes too."""
+    """Remove the rules of an ended mirror with a region; raise `ControlError` if some are left.
+
+    In a new mirror, those rules would send all changes that were made here since the former mirror
+    ended, including deletes.
+    """
     mirror_rules.run_batch(mirror_rules.BATCH_SECONDS_MAX)
     if left := [one for one in mirror_rules.rules_of_ended_mirrors() if one.region == region]:
         raise ControlError(
@@ -291,7 +295,8 @@ def pair_for_offer(token: str, *, author: str) -> Offer | None:
     last_mirror = returning_regions.describe_last_mirror(region)
     pairing.join_region(token, author=author, last_mirror=last_mirror)
     if former and mirror_terms.roles(former).sends_writes:
-        # First, so that the worker keeps its rules if it has ended there.
+        # Save the notice before the exchange, so that the worker keeps the mirror's rules if the
+        # other region has ended the mirror.
         mirror_notices.save(former, Kind.PAIRED_AGAIN, Notice(since_ms=clock.now_ms()))
     if former:
         _call_region(region, lambda row: state_exchange.synchronize(row, author=author))

@@ -29,7 +29,7 @@ class Deletions(TypedDict):
 
 
 class Copy(TypedDict):
-    """A bucket of the mirror, with the dot and the time of its creation."""
+    """A bucket of the mirror: its owner, and the writer, number and time of its creation."""
 
     owner: str
     actor: int
@@ -101,6 +101,10 @@ def _find_deleted(mirror: Mirror, copies: dict[str, Copy]) -> Deletions:
 
 
 def _was_known(copy: Copy, written: dict[int, int]) -> bool:
+    """Return whether this region once had the change that created a bucket.
+
+    `written` has the last sequence number of each writer of this region.
+    """
     is_covered = 0 < copy["seq"] <= written.get(copy["actor"], 0)
     return is_covered and not unseen_writes.includes(copy["actor"], copy.get("hlc", 0))
 

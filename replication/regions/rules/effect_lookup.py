@@ -88,10 +88,10 @@ def _rules_by_route(
 
 
 def _mirror_needs(rule: Rule, planned: TermsByRegion) -> bool:
-    """Return whether a mirror still covers the bucket of one of its rules.
+    """Return whether a mirror still covers the bucket of one of the mirror's rules.
 
-    A worker may save a mirror's rule just after the bucket has left the mirror. Its next pass
-    deletes that rule, which therefore overrides no other one.
+    A worker may save such a rule just after the bucket has left the mirror. The worker's next pass
+    deletes the rule, so the rule must not count as overriding other rules.
     """
     current = mirror_terms.active_mirror_with(rule.region) or Terms()
     return planned.get(rule.region, current).covers(rule.bucket)

@@ -54,7 +54,7 @@ def summarize(rules: Iterable[BucketReplicationConfig]) -> list[RuleSummary]:
     summaries = []
     for row, rule in parsed.items():
         state, effect = states[row.pk], effects[rule.name]
-        # The chip counts what waits on all nodes, so it is the same at each of them.
+        # Count what waits on all nodes, so that every node shows the same status for the rule.
         state = replace(
             state,
             waiting=max(state.waiting, progress[rule.name].changes_waiting),

@@ -77,7 +77,8 @@ def validate_rule(
     related = BucketReplicationConfig.objects.filter(Q(name=name) | Q(bucket=bucket, region=region))
     rows = {row.name: row for row in related.select_related("region")}
     stored = rows.pop(name, None)
-    # A stored limit keeps its meaning unless the caller chooses one. A later limit is a new one.
+    # A stored limit keeps its `limit_per_node` unless the caller passes that option. A rule without
+    # a limit loses the flag, so that a limit which is set later is shared by the nodes.
     per_node = options.get("limit_per_node", stored is not None and stored.limit_per_node)
     rule = replace(rule, limit_per_node=per_node and rule.has_limit)
     if stored is not None and stored.bucket == bucket:
@@ -315,7 +316,7 @@ def resume_rule(rule: BucketReplicationConfig, *, author: str) -> None:
 
 
 def share_limit(name: str, author: str) -> None:
-    """Convert a rule's limit for each node to one that the nodes share."""
+    """Change a rule's bandwidth limit from a limit for each node to a limit for all together."""
     rule = BucketReplicationConfig.objects.select_related("region").get(name=name)
     options = rule.to_rule().options() | {"limit_per_node": False}
     save_rule(name=name, bucket=rule.bucket, region=rule.region, author=author, **options)

@@ -115,7 +115,10 @@ def region_destination(region: ReplicationRegion) -> event_transport.Destination
 
 
 def connect_to(destination: event_transport.Destination) -> Sender:
-    """Return a sender to a region. Its nodes are pinged unless the first has just taken a batch."""
+    """Return a sender to a reachable node of a region.
+
+    The region's nodes are pinged to find one, unless the first has just accepted a batch.
+    """
     first = destination.addresses[:1]
     if first and working_addresses.has_just_worked(first[0]):
         destination = replace(destination, addresses=first)
@@ -123,7 +126,10 @@ def connect_to(destination: event_transport.Destination) -> Sender:
 
 
 def _was_given_back(event: ReplicationEvent) -> bool:
-    """Return whether a mirror has returned this version, which it may have deleted since."""
+    """Return whether an event is a copy of a version that this region wrote and has got back.
+
+    A mirror must not send the version again, because the other region may have deleted it since.
+    """
     return is_copy(event) and bool(event.key) and event.origin_region == settings.RS3GW_REGION
 
 

@@ -139,7 +139,7 @@ def summary(region: str = "", *, received: Collection[str] = ()) -> RemoteCopies
 
 
 def _importing_buckets(names: Collection[str], regions: Collection[str]) -> set[str]:
-    """Return the buckets that lack objects of an import, here or in one of these regions."""
+    """Return the buckets that an import is still filling, here or in one of these regions."""
     found = set(buckets_lacking_imported_objects())
     for statement in map(receipts.current_statement, regions):
         if statement is not None and statement.importing:

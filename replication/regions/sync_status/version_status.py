@@ -370,7 +370,8 @@ def _store_member_progress(node_id: str, received: Report) -> None:
         link_breakers.on_region_message(region)
 
 
-# It is urgent because clients see it as the replication status of their objects.
+# The section of the node's status report that says how far its changes have reached other regions.
+# It is sent urgently, because clients see it as the replication status of their objects.
 SECTION: Section[Report] = Section(
     "regions",
     Codec(report_from_json, report_to_json),

@@ -19,7 +19,7 @@ from rs3gw.backup.packs import pack_reads
 from rs3gw.backup.packs.inventory import Inventory
 from rs3gw.common import clock, json_codec
 
-# The rest of a manifest has secrets.
+# The fields of a manifest that are cached in a head's outline. The other fields have secrets.
 OUTLINED = ("node_id", "nodes", "absent_nodes", "lacking", "key_arns", IMPORTING)
 # This query returns no stamp for a head whose cached outline lacks the field `IMPORTING`. The head
 # then looks changed, so `update` reads the head again and rebuilds the outline.

@@ -34,7 +34,7 @@ class _BodyReader(Consumer):
         if self._is_needed(sha256) and not (
             blobs.is_on_disk(sha256) or body_inventory.can_read_alone(sha256)
         ):
-            # A backup names the size of a body only after its bytes.
+            # The size is not known yet, because a backup names it only after the body's bytes.
             arriving_bodies.restore((sha256, 0), chunks)
         deque(chunks, maxlen=0)
 

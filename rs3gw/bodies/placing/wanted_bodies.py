@@ -1,4 +1,9 @@
-"""Decides for which bodies the event of a member has to wait, unless its sender has placed them."""
+"""Decides whether this node needs a body before it applies an event from another member.
+
+A body is the stored bytes of an object, and a member is a node of this region. The placement map
+names the holders of each body, which are the nodes that should store it. The question does not
+arise if the sender says that it has stored the event's bodies in the region already.
+"""
 
 from rs3gw.bodies import body_holders, coded_counts
 from rs3gw.bodies.placing import planners, stored_bodies
@@ -7,10 +12,11 @@ from rs3gw.storage.disks import incoming_files
 
 
 def from_member(sha256: str, size_bytes: int) -> bool:
-    """Return whether a member's lane has to bring this node a whole copy before the event.
+    """Return whether the sending member must give this node a whole copy of a body first.
 
-    A holder without room takes the event alone; the queue of the next member with room then fetches
-    the body. A body that is to be coded comes as pieces, which the sender sees to.
+    That is so if this node is a holder, lacks the body, and has room for it. A holder without room
+    accepts the event without the body; the repair queue of the next member with room then fetches
+    the body. A body that is to be erasure-coded arrives as pieces, which the sender distributes.
     """
     body = [(sha256, size_bytes)]
     return (

@@ -125,7 +125,7 @@ def _derived_keys() -> list[bytes]:
 
 
 def _candidate_keys(name: str) -> Iterator[bytes]:
-    """Yield the keys that may be meant by a name, best first."""
+    """Yield the keys that a key's name may refer to, the most likely key first."""
     if given := _configured_keys().get(name):
         yield given
     if name == CLUSTER_KEY:

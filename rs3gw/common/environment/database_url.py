@@ -63,9 +63,9 @@ def database_settings(
 
 
 def _behind_link(file: str) -> str:
-    """Return the target of a database file that is a symbolic link, and any other file as it is.
+    """Return the target of a database file that is a symbolic link; any other path unchanged.
 
-    SQLite keeps its log beside the target. Whatever syncs, measures or moves that log must look
-    there too.
+    SQLite keeps its write-ahead log beside the target, so code that syncs, measures or moves the
+    log must look there too.
     """
     return os.path.realpath(file) if os.path.islink(file) else file  # noqa: PTH114  (it must not raise)

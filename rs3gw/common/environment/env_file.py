@@ -94,9 +94,12 @@ def _parse_value(number: int, name: str, text: str) -> str:
 
 
 def names_in_use() -> set[str]:
-    """Return the names of the variables in the environment and in the file, before it is loaded."""
+    """Return the names of the variables that the environment or the file of settings sets.
+
+    This works before the file is loaded into the environment.
+    """
     names = set(os.environ)
-    # The settings report a file that cannot be used.
+    # Ignore a file that cannot be used; loading the settings reports that error later.
     with suppress(SettingError):
         if file := env.raw_value(VARIABLE):
             names.update(read(file))

@@ -1,7 +1,7 @@
-"""Addresses of admin pages that name a node, such as `/admin/node/node-1/replication/lane/`.
+"""Builds the URLs of admin pages that name a node, such as `/admin/node/node-1/replication/lane/`.
 
-Behind a load balancer any node may get a request. An address that names a node means the same at
-all of them, because `cluster.relay` carries the request to that node.
+Behind a load balancer, any node may get a request. A URL that names a node shows the same page
+whichever node gets it, because `cluster.relay` forwards the request to the named node.
 """
 
 import re

@@ -65,7 +65,7 @@ def risk_findings(links: Sequence[LinkFacts], jobs: Sequence[JobSummary]) -> lis
             job.title, advice=job.problem, buttons=[OPEN_WORK], about=job.title
         )
         for job in jobs
-        # The finding about a failed disk says what holds its job up.
+        # Leave out the job of a failed disk: the finding about that disk names the problem.
         if job.problem and not job.is_of_failed_disk
     ]
     return [
@@ -219,7 +219,7 @@ def _redundancy_findings() -> Iterator[Finding]:
         detail = " ".join(summary.violations)
         advice = plan_texts.CURE if current_plan().pieces else None
         if current_inputs().waiting_nodes:
-            # The region has the node already, but that lacks room.
+            # Do not advise another node: the region has the node already, but it lacks room.
             advice = declared.SCHEME_LACKS_ROOM.advice
         yield declared.PLACEMENT_BROKEN.finding(
             "Objects have less redundancy than configured",

@@ -48,7 +48,10 @@ def button(context: Context, button: Button | None, css: str = "button quietly s
 
 
 def _address_of(button: Button) -> str:
-    """Return where a button leads. A node-owned page is this node's, unless it names another."""
+    """Return the URL of a button.
+
+    A page that belongs to one node is opened at this node, unless the button names another node.
+    """
     default_node = identity.load().node_id if pages.is_of_node(button.page) else ""
     return at_node(reverse(button.page, args=button.args), button.node or default_node)
 

@@ -126,7 +126,7 @@ class LinkFacts:
 
     @property
     def buttons(self) -> list[Button]:
-        """Return the operator's actions."""
+        """The buttons with which an operator can resume, retry or pause this link."""
         if self.lanes_paused or self.is_region_paused:
             return [self.resume_button]
         pause = link_action_button("Pause", "pause", *self.key, node=self.node)

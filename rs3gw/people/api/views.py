@@ -115,7 +115,7 @@ class LoginView(APIView):
             raise exceptions.AuthenticationFailed(error.message, code=error.code) from None
         if not (user.is_staff or members.is_member(user)):
             raise exceptions.AuthenticationFailed(services.LoginRefusedError.default_message)
-        # The audit log names the person.
+        # Set the user, so that the audit log names the person who has logged in.
         request.user = user
         return _new_token(user, data)
 

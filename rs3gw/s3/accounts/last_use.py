@@ -73,6 +73,7 @@ def _merge_uses(_sender: str, section: dict[str, int]) -> None:
             _advance_last_used(key_id, reported[key_id])
 
 
+# The section of the node's status report in which gossip carries the recent uses of access keys.
 SECTION = Section(
     "keys",
     dict[str, int],

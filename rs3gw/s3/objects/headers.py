@@ -164,7 +164,8 @@ def add_object_headers(response: HeaderTarget, entry: Entry) -> None:
         if value:
             response[name] = _encode_header_value(value)
     if headers.content_disposition:
-        # Browsers read a file name in UTF-8, but not a value that is encoded as a whole.
+        # Send raw UTF-8: browsers read that in a file name, but not a value that is encoded as a
+        # whole.
         text = headers.content_disposition.replace("\r", " ").replace("\n", " ")
         response["Content-Disposition"] = text.encode(errors="replace").decode("latin-1")
     if (shown := headers.tier or headers.storage_class) != "STANDARD":

@@ -71,7 +71,10 @@ class Handler(S3SettingHandler):
     put = staticmethod(put_notification)
 
     def write_untested(self, bucket: Bucket, document: str, *, author: str) -> None:
-        """Like `write`, for targets that may not run yet."""
+        """Store a bucket's notification setting like `write`, but without testing its targets.
+
+        This is for targets that may not be running yet.
+        """
         request = self._request("PUT", bucket, document.encode(), author)
         request.headers = {**request.headers, "x-amz-skip-destination-validation": "true"}
         self.put(request)

@@ -108,7 +108,7 @@ def _drop_file(
     # A file that came after the move, from healing or a backup, may be the only good copy.
     copy = Copy(sha256, entry.actor, entry.seq, mark.move)
     run.repair_copy(tier, copy, size, reads=arrived_at > moved_at)
-    # A recovery must know of the move.
+    # Make the move durable before the file goes, so that a recovered index knows of the move.
     database.wait_for_sync()
     with collector_lock.try_collector_lock() as may_drop:
         is_spare = may_drop and not tiered_bodies.is_needed_on_disk(sha256)

@@ -72,7 +72,7 @@ def _node_findings(
 def stopped_worker_findings(
     nodes: Sequence[NodeFacts], workers: WorkerFacts, now: datetime
 ) -> Iterator[Finding]:
-    """Yield a finding for each stopped worker: that of this node, then those of the others."""
+    """Yield a finding for each node whose worker has stopped, beginning with this node."""
     if workers.down_since is not None:
         since = format_past_time(workers.down_since, now)
         yield declared.WORKER_DOWN.finding(
