@@ -67,10 +67,10 @@ class Protected:
             return here
         count, names = len(self.backups), [one.name for one in self.backups[:BACKUPS_NAMED]]
         perhaps = "" if any(one.is_certain for one in self.backups) else "perhaps "
-        return (
-            f"{here} here, and {perhaps}objects in {count:,} kept backup{'s' * (count > 1)} "
-            f"({', '.join(names)}{', ...' * (count > BACKUPS_NAMED)})"
-        )
+        noun = "backups" if count > 1 else "backup"
+        if count > BACKUPS_NAMED:
+            names.append("...")
+        return f"{here} here, and {perhaps}objects in {count:,} kept {noun} ({', '.join(names)})"
 
     def __str__(self) -> str:
         if not self.objects and not self.is_complete:

@@ -81,7 +81,7 @@ def logging_target(bucket: Bucket) -> dict[str, str]:
 
 def logging_xml(target: dict[str, str]) -> bytes:
     place = xml.tags(TargetBucket=target.get("bucket"), TargetPrefix=target.get("prefix"))
-    names = xml.element("TargetObjectKeyFormat", "<SimplePrefix/>" * ("format" in target))
+    names = xml.element("TargetObjectKeyFormat", "<SimplePrefix/>" if "format" in target else "")
     return xml.document("BucketLoggingStatus", xml.element("LoggingEnabled", place, names))
 
 

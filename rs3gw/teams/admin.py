@@ -154,7 +154,8 @@ def _save_member(
         (one.username, one.state) == (username, "blocked") for one in services.memberships_in(team)
     )
     warning = "They have no access while an admin has blocked them or disabled the team."
-    return _done(request, f"{username} has the role {role} in {team}.", [warning] * is_shut_out)
+    warnings = [warning] if is_shut_out else []
+    return _done(request, f"{username} has the role {role} in {team}.", warnings)
 
 
 def _done(request: HttpRequest, text: str, warnings: Sequence[str] = ()) -> HttpResponse:

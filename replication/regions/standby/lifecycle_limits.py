@@ -97,7 +97,9 @@ class ExpiryLimit:
 
 def _unapproved_rules(bucket: Bucket) -> _Rules | None:
     """Return the newest setting that deletes, and that needs an approval to do so freely."""
-    names = ["lifecycle", *(["history"] * History.from_text(bucket.history).delete_older)]
+    names = ["lifecycle"]
+    if History.from_text(bucket.history).delete_older:
+        names.append("history")
     found = filter(None, (held_changes.setting_write(bucket, name) for name in names))
     held = held_changes.read(bucket, LIFECYCLE)
     approved_hlc = held["hlc"] if held and held["state"] == APPROVED else 0

@@ -210,12 +210,15 @@ def link_statuses(
         canary = canaries.get((kind, destination))
         compared_at, is_equal = compared.get((kind, destination), (None, False))
         is_stopped = any(status.lane.state != LaneState.RUNNING for status in group)
+        link_obstacles = list(obstacles[kind, destination])
+        if is_stopped:
+            link_obstacles.append(LINK_STOPPED)
         evidence = Evidence(
             waiting=sum(lane.pending + lane.retrying for lane in group),
             waiting_seconds=max((lane.lag_seconds for lane in group), default=0.0),
             parked=sum(lane.parked for lane in group),
             refusals=refusals.get(destination, ()) if kind == REGION else (),
-            obstacles=(*obstacles[kind, destination], *[LINK_STOPPED] * is_stopped),
+            obstacles=tuple(link_obstacles),
             compared_age_seconds=_age(compared_at, now),
             is_equal=is_equal,
             canary_age_seconds=None if canary is None else _age(canary.sent_at, now),

@@ -110,8 +110,9 @@ def empty_bucket(request: HttpRequest) -> HttpResponse:
         with errors_as_messages(request):
             job = emptying.start(bucket=bucket, prefix=prefix, delete_bucket=deletes, author=author)
             return redirect_to_job(request, job)
+    action = "Empty and delete" if deletes else "Empty"
     context = {
-        "title": f"Empty{' and delete' * deletes} this {'folder' if prefix else 'bucket'}?",
+        "title": f"{action} this {'folder' if prefix else 'bucket'}?",
         **Selection(bucket, prefix).count_for_page(all_versions=True),
         "noun": "version" if bucket.versioning else "object",
         "deletes": deletes,
@@ -247,7 +248,7 @@ def _move_selection(
     if "name" in to:
         is_folder = chosen.names[0].endswith("/")
         chosen = Selection(bucket, chosen.prefix + chosen.names[0], [] if is_folder else [""])
-        to_prefix += to["name"] + "/" * is_folder
+        to_prefix += f"{to['name']}/" if is_folder else to["name"]
     # In another bucket, the bytes may have to be encrypted.
     if count > INLINE_MOVES_MAX or target.pk != bucket.pk:
         author = request.user.get_username()

@@ -84,10 +84,10 @@ class ReplicationGrantAdmin(ServiceModelAdmin):
     def get_fields(self, request: HttpRequest, obj: Any = None) -> list[Any]:
         if obj is None:
             return ["account", "region", "buckets"]
-        is_editable = services.is_s3_endpoint_grant(obj) and self.has_change_permission(
-            request, obj
-        )
-        return [*self.get_readonly_fields(request, obj), *["buckets"] * is_editable]
+        fields = list(self.get_readonly_fields(request, obj))
+        if services.is_s3_endpoint_grant(obj) and self.has_change_permission(request, obj):
+            fields.append("buckets")
+        return fields
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
         if not change and services.find(account=obj.account, region=obj.region):

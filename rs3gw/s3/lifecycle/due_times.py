@@ -45,8 +45,9 @@ class Plan:
 
     @cached_property
     def _history_seconds(self) -> float:
-        is_kept = self.action == LifecycleAction.EXPIRE
-        return float(History.from_text(self.bucket.history).days * self.day_seconds * is_kept)
+        if self.action != LifecycleAction.EXPIRE:
+            return 0.0
+        return float(History.from_text(self.bucket.history).days * self.day_seconds)
 
     def due_at(self, group: VersionGroup) -> float:
         """Return when the first of these versions is due; infinite for never."""
