@@ -124,7 +124,8 @@ def _spell_out(args: Sequence[str], params: Sequence[click.Parameter]) -> list[s
             break
         name, equals, value = word.partition("=")
         meant = [one for one in options if one.startswith(name)]
-        # `--node` came later, and `leave --no` still means `--no-wait`.
+        # `--node` was added later, and must not make an abbreviation ambiguous that scripts may
+        # use: `leave --no` still means `--no-wait`.
         meant = [one for one in meant if one != "--node"] or meant
         if name.startswith("--") and len(meant) == 1:
             words[at] = meant[0] + equals + value

@@ -18,7 +18,7 @@ def row_for_people(disk: Report) -> Report:
         ),
         "state": "being read" if disk.get("is_being_read") else disk["state"],
         "problem": disk["problem"] or disk.get("drive_warning"),
-        # The step for a failed disk says what holds its job up.
+        # For a failed disk, the step below the table already says what blocks the rebuild.
         "job_problem": "" if disk["has_failed"] else disk["job_problem"],
     }
 

@@ -85,7 +85,7 @@ def run(operation: Operation, /, **params: Any) -> None:
     if operation.command == "regions pair" and invocation.reader() is not invocation.Reader.PERSON:
         add_rule = f"rs3gw rules create NAME BUCKET {response['name']}"
         invocation.tell([f"Next: add a rule with `{add_rule}`."], is_warning=True)
-    # Their former names always check.
+    # When a command in CHECKS is called by its former name, it behaves as if `--check` were given.
     is_checked |= operation.command in CHECKS and invocation.command_name() != operation.command
     if is_checked and not CHECKS[operation.command](response):
         ctx.exit(1)

@@ -7,17 +7,17 @@ from rs3gw.command_line.shared_reports import Report
 from rs3gw.common.units import format_bytes, format_duration
 
 
-def status(found: Report) -> Iterator[str]:
-    wanted = found["wanted"]
-    guide = found.get("guide")
-    if "may_fail" in found:
-        yield from shared_reports.answers(found)
+def status(report: Report) -> Iterator[str]:
+    wanted = report["wanted"]
+    guide = report.get("guide")
+    if "may_fail" in report:
+        yield from shared_reports.answers(report)
     elif guide:
         yield f"{guide['headline']}."
     yield f"Wanted:   {_summary(wanted)}"
-    yield f"Counted:  {' '.join(shared_reports.protection(found))}"
-    if found.get("uncoded_bytes"):
-        yield f"To code:  {format_bytes(found['uncoded_bytes'])}"
+    yield f"Counted:  {' '.join(shared_reports.protection(report))}"
+    if report.get("uncoded_bytes"):
+        yield f"To code:  {format_bytes(report['uncoded_bytes'])}"
     yield from _space(wanted)
     if wanted["shortfall"]:
         yield wanted["shortfall"]
@@ -29,31 +29,33 @@ def status(found: Report) -> Iterator[str]:
         yield from disk_guides.steps(guide)
 
 
-def change(found: Report) -> Iterator[str]:
-    yield f"Wanted:   {_summary(found['before'])}"
-    if not found["is_change"]:
+def change(report: Report) -> Iterator[str]:
+    yield f"Wanted:   {_summary(report['before'])}"
+    if not report["is_change"]:
         yield "That is set already."
-        yield from _held_back(found["before"])
+        yield from _held_back(report["before"])
         return
-    yield f"Instead:  {_summary(found['after'])}"
-    yield from _space(found["after"])
-    if capacity_bytes := found["after"]["capacity_bytes"]:
+    yield f"Instead:  {_summary(report['after'])}"
+    yield from _space(report["after"])
+    if capacity_bytes := report["after"]["capacity_bytes"]:
         yield f"          Empty disks hold about {format_bytes(capacity_bytes)} of large objects."
-    if found["written_bytes"]:
+    if report["written_bytes"]:
         yield (
-            f"Time:     about {format_duration(found['estimated_seconds'])} to write "
-            f"{format_bytes(found['written_bytes'])}, while the region runs."
+            f"Time:     about {format_duration(report['estimated_seconds'])} to write "
+            f"{format_bytes(report['written_bytes'])}, while the region runs."
         )
-    yield from found["notes"]
-    yield from _not_covered(found["after"])
-    if found["is_lowering"]:
+    yield from report["notes"]
+    yield from _not_covered(report["after"])
+    if report["is_lowering"]:
         yield "This lowers the protection: copies or pieces are deleted."
 
 
-def progress(found: Report) -> str:
-    if not found["is_counted"]:
+def progress(report: Report) -> str:
+    if not report["is_counted"]:
         return "Counting what is stored."
-    return f"Left: {format_bytes(found['left_bytes'])} in {found['left_bodies']:,} of the objects."
+    return (
+        f"Left: {format_bytes(report['left_bytes'])} in {report['left_bodies']:,} of the objects."
+    )
 
 
 def _summary(wanted: Report) -> str:

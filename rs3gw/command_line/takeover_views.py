@@ -11,8 +11,8 @@ from rs3gw.common.units import format_bytes
 def report(takeover: Mapping[str, Any]) -> Iterator[str]:
     """Yield the takeover's state, its counts, its notable versions and the files that are left."""
     yield f"{takeover['headline']}. {takeover['advice']}".strip()
-    for one in takeover["counts"]:
-        yield f"  Versions that {one['meaning']}: {one['count']:,}"
+    for count in takeover["counts"]:
+        yield f"  Versions that {count['meaning']}: {count['count']:,}"
     if versions := takeover["unsettled"] + takeover["repaired"]:
         yield from table(versions, ("state", "bucket", "key", "version_id"))
     yield from files_left(takeover)

@@ -120,7 +120,7 @@ def _pagerduty(url: str, document: Document) -> Post:
         "dedup_key": hashlib.sha256("\n".join((document["region"], *subject)).encode()).hexdigest(),
         "payload": {
             "summary": _title(document),
-            "source": (alert and alert["node"]) or document["region"],
+            "source": alert["node"] if alert and alert["node"] else document["region"],
             "severity": _severity(document),
             "timestamp": document["at"],
             "custom_details": alert or {},

@@ -27,15 +27,17 @@ def kind_of(url: str, nodes: Sequence[Node], *, is_proxied: bool) -> Address:
         is_proxied: Whether that request has passed an HTTP proxy.
     """
     host, port = _place(url)
-    by_url = [node["is_self"] for node in nodes if _place(node["s3_url"]) == (host, port)]
-    by_host = [node["is_self"] for node in nodes if _place(f"//{node['address']}")[0] == host]
-    if by_url == [True]:
+    by_url = [node for node in nodes if _place(node["s3_url"]) == (host, port)]
+    by_host = [node for node in nodes if _place(f"//{node['address']}")[0] == host]
+    if len(by_url) == 1 and by_url[0]["is_self"]:
         return Address.OWN
-    if by_host == [True] and not by_url:
+    if len(by_host) == 1 and by_host[0]["is_self"] and not by_url:
         # A node's machine may also run the balancer, on another port.
         return Address.UNKNOWN
-    # Nodes on several machines may each listen on their machine's loopback address.
+    # A URL that several nodes announce is a balancer's. The exception is a loopback URL, because
+    # nodes on different machines may each listen on their own machine's loopback address.
     is_public_url = len(by_url) > 1 and (host != _LOOPBACK or len(by_host) > 1)
+    # Several nodes listen on this host, but none of them on this port.
     is_other_port = not by_url and sum(_place(node["s3_url"])[0] == host for node in nodes) > 1
     return Address.SHARED if is_proxied or is_public_url or is_other_port else Address.UNKNOWN
 

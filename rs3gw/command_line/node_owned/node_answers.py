@@ -24,9 +24,11 @@ class Answer:
 def ask(path: str, query: Mapping[str, Any] | None = None) -> list[Answer]:
     """Return each node's answer to a GET. If no node has one, the command ends."""
     response = _ask_upgraded_node(path, {**(query or {}), "node": node_choice.ALL})
-    answers = [Answer(one["node"], one["answer"], one["unknown"]) for one in response["nodes"]]
-    if all(one.unknown for one in answers):
-        raise RemoteError("\n".join(one.unknown for one in answers))
+    answers = [
+        Answer(reply["node"], reply["answer"], reply["unknown"]) for reply in response["nodes"]
+    ]
+    if all(reply.unknown for reply in answers):
+        raise RemoteError("\n".join(reply.unknown for reply in answers))
     return answers
 
 
@@ -51,27 +53,29 @@ def _ask_upgraded_node(path: str, query: Mapping[str, Any]) -> Any:
 
 def all_pages(path: str, filters: Mapping[str, Any]) -> list[Answer]:
     """Return each node's list, as `invocation.all_pages` does for one."""
-    found = []
-    for one in ask(path, {"limit": invocation.ROWS, **filters}):
+    complete = []
+    for reply in ask(path, {"limit": invocation.ROWS, **filters}):
         # The link to a further page names its node.
-        rows = None if one.unknown else invocation.rest_of_list(one.answer, path, filters)
-        found.append(replace(one, answer=rows))
-    return found
+        rows = None if reply.unknown else invocation.rest_of_list(reply.answer, path, filters)
+        complete.append(replace(reply, answer=rows))
+    return complete
 
 
 def rows_of(answers: Sequence[Answer], field: str = "results") -> list[dict[str, Any]]:
     """Return the rows of all lists, each with its `node`."""
-    known = (one for one in answers if not one.unknown)
+    known = (reply for reply in answers if not reply.unknown)
     return [
-        {**row, "node": one.node} for one in known for row in printing.rows_in(one.answer, field)
+        {**row, "node": reply.node}
+        for reply in known
+        for row in printing.rows_in(reply.answer, field)
     ]
 
 
 def merged(answers: Sequence[Answer], field: str = "results") -> Any:
     """Return the rows of all nodes in the form of one node's response."""
-    first = next(one.answer for one in answers if not one.unknown)
+    first = next(reply.answer for reply in answers if not reply.unknown)
     rows = rows_of(answers, field)
-    unknown = [one.node for one in answers if one.unknown]
+    unknown = [reply.node for reply in answers if reply.unknown]
     return rows if isinstance(first, list) else {**first, field: rows, "unknown_nodes": unknown}
 
 
@@ -80,7 +84,9 @@ def tell_unknown(answers: Sequence[Answer]) -> None:
 
     A script gets these lines on standard error.
     """
-    lines = [f"Unknown: {printing.format_cell(one.unknown)}" for one in answers if one.unknown]
+    lines = [
+        f"Unknown: {printing.format_cell(reply.unknown)}" for reply in answers if reply.unknown
+    ]
     if invocation.reader() is Reader.PERSON:
         invocation.tell(lines)
     else:
@@ -93,14 +99,16 @@ def show_each(answers: Sequence[Answer], lines: Lines, for_people: Lines | None 
     view = for_people if is_person and for_people else lines
 
     def sections(_: Any) -> Iterator[str]:
-        for one in answers:
-            if not one.unknown:
-                yield f"{one.node}:"
+        for reply in answers:
+            if not reply.unknown:
+                yield f"{reply.node}:"
                 yield from (
-                    f"  {naming_node(line, one.node)}".rstrip() for line in view(one.answer)
+                    f"  {naming_node(line, reply.node)}".rstrip() for line in view(reply.answer)
                 )
 
-    fields = [{"node": one.node, "answer": one.answer, "unknown": one.unknown} for one in answers]
+    fields = [
+        {"node": reply.node, "answer": reply.answer, "unknown": reply.unknown} for reply in answers
+    ]
     invocation.show_plain({"nodes": fields}, sections)
     tell_unknown(answers)
 

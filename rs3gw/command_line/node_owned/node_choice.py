@@ -56,7 +56,7 @@ class Region:
     @property
     def older(self) -> list[str]:
         """The nodes whose release ignores the node that a request names."""
-        return sorted(one["node_id"] for one in self.nodes if one.get("level", 0) < Level.V0_6_0)
+        return sorted(node["node_id"] for node in self.nodes if node.get("level", 0) < Level.V0_6_0)
 
     @property
     def has_relay(self) -> bool:
@@ -81,8 +81,8 @@ def region() -> Region:
     options = invocation.options()
     if "region" not in options:
         options["region"] = _read_region()
-    found: Region = options["region"]
-    return found
+    members: Region = options["region"]
+    return members
 
 
 def _read_region() -> Region:
@@ -164,22 +164,22 @@ def choose_answering() -> None:
 
 def name_node(name: str) -> None:
     """Send all further requests for a node's things to this node, or refuse if that cannot be."""
-    found = region()
+    members = region()
     if name == ALL:
-        raise RemoteError(f"This command needs one node: {', '.join(found.names)}.")
-    if name not in found.names:
-        listed = f" Its nodes are {', '.join(found.names)}." if found.names else ""
+        raise RemoteError(f"This command needs one node: {', '.join(members.names)}.")
+    if name not in members.names:
+        listed = f" Its nodes are {', '.join(members.names)}." if members.names else ""
         raise RemoteError(f"The region has no node {name}.{listed}")
     _refuse_where_names_are_ignored(name)
     _use(name)
 
 
 def _use(name: str) -> None:
-    options, found = invocation.options(), region()
+    options, members = invocation.options(), region()
     options["node"] = name
-    if found.has_relay:
-        options[invocation.AT_NODE] = lambda api: AtNode(api, name, found.has_peers, api.url)
-        options["advises_node"] = found.has_peers
+    if members.has_relay:
+        options[invocation.AT_NODE] = lambda api: AtNode(api, name, members.has_peers, api.url)
+        options["advises_node"] = members.has_peers
 
 
 @fallback_for(Level.V0_5_0)
@@ -191,15 +191,15 @@ def _is_upgraded_in_part() -> bool:
 @fallback_for(Level.V0_5_0)
 def _refuse_where_names_are_ignored(name: str) -> None:
     """Refuse a request that an older node could get, and would carry out for itself."""
-    found = region()
-    if found.older and found.is_balanced:
+    members = region()
+    if members.older and members.is_balanced:
         raise RemoteError(
-            f"{invocation.api().url} may lead to {', '.join(found.older)}, whose release cannot "
+            f"{invocation.api().url} may lead to {', '.join(members.older)}, whose release cannot "
             f"pass a request on to {name}. Until all nodes are upgraded, give --url the address of "
             f"{name} itself. Nothing was changed."
         )
-    if not found.has_relay and name != found.answering:
-        raise _too_old(found.answering)
+    if not members.has_relay and name != members.answering:
+        raise _too_old(members.answering)
 
 
 def _too_old(answering: str) -> RemoteError:

@@ -56,18 +56,18 @@ def _nodes_with_path(path: str) -> list[str]:
 
 def possible_owners(answers: Sequence[Answer], has_it: Callable[[Any], object]) -> list[str]:
     """Return the nodes that have the item that a command names, and the nodes that may have it."""
-    return [one.node for one in answers if one.unknown or has_it(one.answer)]
+    return [reply.node for reply in answers if reply.unknown or has_it(reply.answer)]
 
 
 def find_disk(name: str) -> Any:
     """Return the chosen node's disk with this ID or path, or in `.rs3gw` on that drive."""
-    found = _disks_named(name, invocation.api().send("GET", DISKS))
-    if not found:
+    disks = _disks_named(name, invocation.api().send("GET", DISKS))
+    if not disks:
         node = invocation.options().get("node", "The node")
         raise RemoteError(f"{node} has no disk {name}. `rs3gw disks` lists them.")
-    return found[0]
+    return disks[0]
 
 
 def _disks_named(name: str, response: Mapping[str, Any]) -> list[Any]:
     paths, disks = minio_drives.disk_paths_for(name), response["results"]
-    return [one for path in paths for one in disks if name == one["id"] or path == one["path"]]
+    return [disk for path in paths for disk in disks if name == disk["id"] or path == disk["path"]]

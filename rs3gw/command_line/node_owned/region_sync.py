@@ -28,7 +28,8 @@ def read() -> Any:
     answers = [_ask_again(one, region.older) for one in node_answers.ask(PATH)]
     links = judge(answers, first=region.answering)
     if invocation.reader() is not Reader.PERSON:
-        # Scripts know no line for the node that answers, so they get one only if it matters.
+        # Scripts expect no link to the node that answers, so they get that link only if it is not
+        # in sync.
         own = ("member", region.answering, True)
         links = [
             one for one in links if (one["kind"], one["destination"], one["is_in_sync"]) != own
@@ -36,18 +37,18 @@ def read() -> Any:
     return {"links": links}
 
 
-def _ask_again(one: Answer, older: Sequence[str]) -> Answer:
+def _ask_again(reply: Answer, older: Sequence[str]) -> Answer:
     """Ask one node by itself, with more time than a request for all nodes allows.
 
     The node waits some seconds for its newest changes to arrive.
     """
-    if not one.unknown or older:
-        return one
+    if not reply.unknown or older:
+        return reply
     try:
         api = invocation.api(seconds=SLOW_NODE_SECONDS)
-        return Answer(one.node, api.send("GET", PATH, query={"node": one.node}), "")
+        return Answer(reply.node, api.send("GET", PATH, query={"node": reply.node}), "")
     except RemoteError:
-        return one
+        return reply
 
 
 def judge(answers: Sequence[Answer], *, first: str) -> list[Link]:
@@ -57,22 +58,22 @@ def judge(answers: Sequence[Answer], *, first: str) -> list[Link]:
     """
     seen: dict[tuple[str, str], dict[str, Link]] = defaultdict(dict)
     reported = _links_of_older_nodes(answers)
-    for one in sorted(answers, key=lambda one: one.node != first):
-        if not one.unknown:
-            links = one.answer["links"]
-        elif one.node in reported:
-            note = f"{one.unknown} Its links are judged by its last report."
-            links = [*reported[one.node], _about(one.node, notes=[note])]
+    for reply in sorted(answers, key=lambda reply: reply.node != first):
+        if not reply.unknown:
+            links = reply.answer["links"]
+        elif reply.node in reported:
+            note = f"{reply.unknown} Its links are judged by its last report."
+            links = [*reported[reply.node], _about(reply.node, notes=[note])]
         else:
-            links = [_about(one.node, reasons=[f"{one.unknown} Its own links are unknown."])]
+            links = [_about(reply.node, reasons=[f"{reply.unknown} Its own links are unknown."])]
         for link in links:
-            seen[link["kind"], link["destination"]][one.node] = link
+            seen[link["kind"], link["destination"]][reply.node] = link
     return [_joined(by_node) for _, by_node in sorted(seen.items())]
 
 
 @fallback_for(Level.V0_5_0)
 def _links_of_older_nodes(answers: Sequence[Answer]) -> dict[str, Sequence[Link]]:
-    known = (one.answer for one in answers if not one.unknown)
+    known = (reply.answer for reply in answers if not reply.unknown)
     return {old["node"]: old["links"] for answer in known for old in answer["older_nodes"]}
 
 
@@ -88,18 +89,20 @@ def _joined(by_node: Mapping[str, Link]) -> Link:
         "is_in_sync": all(link["is_in_sync"] for link in links),
         "reasons": list(_texts(by_node, "reasons")),
         "notes": list(_texts(by_node, "notes")),
-        "conditions": list(dict.fromkeys(one for link in links for one in link["conditions"])),
+        "conditions": list(
+            dict.fromkeys(condition for link in links for condition in link["conditions"])
+        ),
     }
 
 
 def _texts(by_node: Mapping[str, Link], field: str) -> Iterator[str]:
     """Yield each distinct sentence once, with the names of its nodes unless all have sent it."""
     senders = {node for node, link in by_node.items() if node != link["destination"]}
-    said_by: dict[str, list[str]] = defaultdict(list)
+    nodes_by_text: dict[str, list[str]] = defaultdict(list)
     for node, link in by_node.items():
         for text in link[field]:
-            said_by[text].append(node)
-    for text, nodes in said_by.items():
+            nodes_by_text[text].append(node)
+    for text, nodes in nodes_by_text.items():
         named = senders.intersection(nodes)
         is_general = not named or (named == senders and len(senders) > 1)
         yield text if is_general else f"From {', '.join(sorted(named))}: {text}"

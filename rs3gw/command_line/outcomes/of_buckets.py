@@ -84,8 +84,8 @@ def _resolved_conflicts(result: Facts) -> Outcome:
 def _backups(lead: str) -> Callable[[Facts], Outcome]:
     def outcome(backups: Facts) -> Outcome:
         nodes = backups["nodes"]
-        is_whole = all(one["state"] == "done" and not one["problem"] for one in nodes)
-        files = [one["last_file"] for one in nodes]
+        is_whole = all(node["state"] == "done" and not node["problem"] for node in nodes)
+        files = [node["last_file"] for node in nodes]
         if backups["no_wait"]:
             state = "backup is made in the background"
         elif nodes and is_whole:
@@ -96,9 +96,9 @@ def _backups(lead: str) -> Callable[[Facts], Outcome]:
             f"{lead} {state}.",
             _BACKUP_STATUS,
             warnings=[
-                f"{one['node_id']}: {text}"
-                for one in nodes
-                for text in (one["problem"], *one["notes"])
+                f"{node['node_id']}: {text}"
+                for node in nodes
+                for text in (node["problem"], *node["notes"])
                 if text
             ],
             more_facts={"files": files},

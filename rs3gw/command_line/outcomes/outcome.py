@@ -51,9 +51,9 @@ Outcomes = Mapping[str, Outcome | Callable[[Facts], Outcome | None]]
 def _filled(template: str, facts: Facts) -> str:
     """Put the facts into a text. Inside a command between backticks, they are quoted for shells."""
 
-    def value_of(found: re.Match[str]) -> str:
-        text = cell(found[1], facts[found[1]])
-        is_in_command = template.count("`", 0, found.start()) % 2 == 1
+    def value_of(placeholder: re.Match[str]) -> str:
+        text = cell(placeholder[1], facts[placeholder[1]])
+        is_in_command = template.count("`", 0, placeholder.start()) % 2 == 1
         return shlex.quote(text) if is_in_command else text
 
     return _FIELD.sub(value_of, template)

@@ -160,7 +160,7 @@ def list_conflicts(
             invocation.api().send("GET", f"/api/buckets/{quote(bucket, safe='')}/")
     given = {"bucket__name": bucket, "key__startswith": prefix, "state": state, "limit": limit}
     found = invocation.all_pages("/api/conflicts/", {k: v for k, v in given.items() if v})
-    more = ["There may be more: rs3gw conflicts list --limit NUMBER"] * (len(found) == limit)
+    more = ["There may be more: rs3gw conflicts list --limit NUMBER"] if len(found) == limit else []
     invocation.show(
         found,
         lambda rows: printing.table(rows, ("identity", "bucket", "key", "state", "strategy")),

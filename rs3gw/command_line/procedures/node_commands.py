@@ -110,7 +110,8 @@ def _follow_leave(path: str) -> Any:
         amounts = f"{run['done']} of {run['total']}, {run['rate_per_second']:.0f}/s"
         text = f"{'Waiting for the worker' if is_waiting else 'Running'}: {run['step']}, {amounts}"
         if run["step"] and text != shown:
-            invocation.progress([shown := text])
+            invocation.progress([text])
+            shown = text
         if is_waiting and node_choice.is_this_machine() and clock.monotonic() >= deadline:
             invocation.progress(["No worker is running, so this command removes the node itself."])
             invocation.local_node().work("leave")
@@ -236,8 +237,9 @@ def list_audit_entries(limit: int) -> None:
 @procedure("audit check", NODE)
 def check_audit_log() -> None:
     """Check the log; the exit status is 1 if entries were changed or are missing."""
-    # A script that reads JSON knows the form of one node's finding.
-    if node_answers.shows_each() if invocation.is_json() else node_choice.lists_region():
+    # A script that reads JSON expects the result of a single node, unless it says `--node all`.
+    checks_all = node_answers.shows_each() if invocation.is_json() else node_choice.lists_region()
+    if checks_all:
         _check_audit_logs()
         return
     finding = invocation.api().send("GET", f"{AUDIT}check/")

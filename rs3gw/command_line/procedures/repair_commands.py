@@ -55,7 +55,8 @@ def compare(peer: str, region: str, bucket: str, *, repair: bool, **_: bool) -> 
 
 def _finish_comparison(job_id: int) -> Any:
     if node_choice.is_this_machine():
-        # So it needs no worker. One that is faster keeps the job.
+        # The command runs the comparison itself, so that no worker is needed. If a worker has
+        # claimed the job first, that worker keeps it.
         invocation.local_node().work("compare", job_id)
     return invocation.wait(f"{COMPARISONS}{job_id}/", _has_stopped)
 

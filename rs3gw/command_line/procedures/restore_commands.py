@@ -107,7 +107,8 @@ def _line(one: Answer, state: str, name: str) -> str:
 
 
 def _count(one: Answer) -> str:
-    return f"{one['object_count']:,} object{'s' * (one['object_count'] != 1)}"
+    count = one["object_count"]
+    return "1 object" if count == 1 else f"{count:,} objects"
 
 
 def _found_lines(found: Answer) -> Iterator[str]:

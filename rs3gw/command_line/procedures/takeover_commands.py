@@ -36,7 +36,8 @@ def remove_files(*, dry_run: bool, yes: bool) -> None:
     invocation.tell(takeover_views.removal_plan(plan))
     if not yes:
         invocation.ask("Remove these files for good?")
-    path = f"{HEALING_JOBS}{api.send('POST', REMOVAL, body={})['id']}/"
+    started = api.send("POST", REMOVAL, body={})
+    path = f"{HEALING_JOBS}{started['id']}/"
     try:
         job = _follow(path)
     except KeyboardInterrupt:
@@ -57,8 +58,10 @@ def _follow(path: str) -> Mapping[str, Any]:
     """
     shown, job = "", {}
     for job in invocation.follow(path):
-        if (line := takeover_views.removal_progress(job)) != shown:
-            invocation.progress([shown := line])
+        line = takeover_views.removal_progress(job)
+        if line != shown:
+            invocation.progress([line])
+            shown = line
         if job["state"] != "running":
             break
         if node_choice.is_this_machine():
