@@ -1,4 +1,10 @@
-"""What the commands say about failed disks: what is still safe, and the next steps."""
+"""Formats the advice about failed disks for the terminal: which data is safe, and what to do.
+
+The node writes the advice itself, and sends it as the field `guide` of the response to `GET
+/api/disks/`. A guide has a headline, a detail, the number of unreadable objects, and a list of
+steps for the operator, such as replacing a disk. The commands `rs3gw disks` and `rs3gw protection`
+print it with the functions here. A `Report` is a decoded JSON object from the node.
+"""
 
 from collections.abc import Iterator
 
@@ -8,7 +14,12 @@ from rs3gw.common.units import format_duration
 
 
 def row_for_people(disk: Report) -> Report:
-    """Return a disk with its further facts worked into the columns of a table."""
+    """Return a disk of the REST response as a row of the table that a person sees.
+
+    Fields that have no column of their own are merged into related columns: the former path,
+    whether the disk is only assumed to be a separate drive, whether it is being read, and the
+    drive's warning.
+    """
     is_assumed = disk.get("is_assumed_separate") and not disk["same_file_system_as"]
     return {
         **disk,
@@ -24,7 +35,7 @@ def row_for_people(disk: Report) -> Report:
 
 
 def summary(response: Report) -> Iterator[str]:
-    """Yield the lines of the guide on the disks: which data is still safe, and the next steps."""
+    """Yield the whole guide: which data is still safe, the free space, and the next steps."""
     guide = response["guide"]
     yield f"{guide['headline']}. {guide['detail']}".strip()
     yield from shared_reports.room_left(response)
@@ -32,13 +43,14 @@ def summary(response: Report) -> Iterator[str]:
 
 
 def warnings(response: Report) -> Iterator[str]:
-    """Yield the guide only if a disk or an object needs attention."""
+    """Yield the lines of `summary` if a disk or an object needs attention, or else nothing."""
     guide = response["guide"]
     if guide["steps"] or guide["unreadable_objects"]:
         yield from summary(response)
 
 
 def steps(guide: Report) -> Iterator[str]:
+    """Yield each step of the guide with its numbered instructions, command and rebuild progress."""
     if guide["unreadable_objects"]:
         yield "`rs3gw disks lost` names the objects that cannot be read."
     for step in guide["steps"]:

@@ -1,4 +1,7 @@
-"""What `rs3gw --help` prints, and the advice for a command that does not exist."""
+"""Renders the pages of `rs3gw --help` and `rs3gw help --all`, and the error for an unknown command.
+
+The names of the commands, their sections and their one-line summaries come from `catalog.py`.
+"""
 
 from collections.abc import Iterable, Mapping
 from difflib import get_close_matches
@@ -36,6 +39,10 @@ def render_all() -> str:
 
 
 def _page(sections: Mapping[str, Iterable[str]]) -> str:
+    """Return a help page that lists the commands of each section under the section's title.
+
+    A star marks the commands that run only on the node's own machine.
+    """
     lines = [HEAD]
     for title, names in sections.items():
         lines.append(title)
@@ -47,6 +54,7 @@ def _page(sections: Mapping[str, Iterable[str]]) -> str:
 
 
 def no_such_command(name: str) -> str:
+    """Return the error message for an unknown command, with the most similar command as a hint."""
     near = get_close_matches(name, [*SUMMARIES, *FORMER_NAMES], n=1)
     guess = f" Did you mean {FORMER_NAMES.get(near[0], near[0])}?" if near else ""
     return f"Unknown command: {name!r}.{guess} `rs3gw help --all` lists the commands."

@@ -1,4 +1,13 @@
-"""What a running command needs: its common options, the node's API, input and output."""
+"""Gives the running command its common options, a client of the REST API, and input and output.
+
+A command either talks to a node over HTTP (`--url`), or is "local": it runs on a node's machine and
+calls that node's API inside its own process, without a login. `api` hides the difference. The state
+of the running command lives in the dictionary of click's root context, which `options` returns.
+
+The format of the output depends on the `Reader`. A person at a terminal gets readable text. Scripts
+get the formats of earlier releases, in which some local commands were Django management commands
+with their own output.
+"""
 
 import json
 import os
@@ -23,21 +32,34 @@ from rs3gw.common import clock, terminal
 from rs3gw.common.environment import env
 from rs3gw.common.text_files import UnreadableFile, decode_text, read_text
 
+# How many rows are requested for each page of a list.
 ROWS = 1000
+# The pause between two requests for the state of a job.
 POLL_SECONDS = 0.5
+# How long a command waits for a job that makes no progress, before the command gives up.
 STALL_SECONDS = 600
+# How long `poll` retries failing requests, so that it survives the restart of a web process.
 SILENCE_SECONDS = 30
 SPECIFY_NODE = f"Specify the node: --url https://node:9000, or set {URL}."
-# In `options()`: the function that opens the API of this machine's node for a named command.
+# A key of `options()`. Its value is a function that takes the command's name and opens the API of
+# this machine's node. The key is absent if the command cannot use a local node.
 OPEN_LOCAL = "open_local"
-# In `options()`: wraps an API so that it names the node which the command is about.
+# A key of `options()`. Its value is a function that wraps an API client, so that the client's
+# requests name the node which `node_choice` has chosen.
 AT_NODE = "at_node"
+# A function that formats a REST response as lines of text.
 Lines = Callable[[Any], Iterable[str]]
+# A job has made progress if one of these fields has changed.
 _PROGRESS = ("step", "steps", "phase", "done", "done_objects", "done_bytes")
 
 
 class Reader(Enum):
-    """Who reads the output. Some commands were released with one format for each kind of script."""
+    """The kind of reader of a command's output, which decides the output's format.
+
+    Some commands were released with one format for scripts on a node, and another format for
+    scripts that use `--url`. Both formats must stay. `SCRIPT_WITH_URL` also stands for local
+    scripts if the command has only one format.
+    """
 
     PERSON = auto()
     SCRIPT_ON_NODE = auto()
@@ -45,7 +67,7 @@ class Reader(Enum):
 
 
 def options() -> dict[str, Any]:
-    """Return the options that all commands have, wherever they are on the line."""
+    """Return the mutable state of the running command, including common options such as `--url`."""
     return click.get_current_context().find_root().ensure_object(dict)
 
 
@@ -54,11 +76,12 @@ def is_json() -> bool:
 
 
 def command_name() -> str:
+    """Return the running command as it was typed, without `rs3gw`; for example "disks add"."""
     return click.get_current_context().command_path.partition(" ")[2]
 
 
 def is_local() -> bool:
-    """Return whether the command acts on this machine's node."""
+    """Return whether the command calls this machine's node in its own process, not over HTTP."""
     given = options()
     # Decided once: the node's settings, which are loaded later, may have a URL.
     if "is_local" not in given:
@@ -69,40 +92,54 @@ def is_local() -> bool:
 
 
 def _url_of_environment() -> str | None:
+    """Return the URL in `RS3GW_URL`, or None if the variable is unset or does not apply.
+
+    On a node's machine, the commands in `catalog.PREFER_OWN_NODE` ignore the variable.
+    """
     is_pinned = command_name().partition(" ")[0] in catalog.PREFER_OWN_NODE
     has_own = options().get(OPEN_LOCAL) and is_on_node(os.environ)
     return None if is_pinned and has_own else env.raw_value(URL)
 
 
 def is_management_line() -> bool:
-    """Return whether a management command was released for this command line."""
+    """Return whether this command line ran a Django management command in earlier releases.
+
+    Such a command line keeps that management command's output format and exit status.
+    """
     return catalog.has_management_name(command_name()) and (is_local() or _has_former_name())
 
 
 def _has_former_name() -> bool:
+    """Return whether the command was called by the old name of a management command."""
     name = command_name().partition(" ")[0]
     return name in catalog.FORMER_NAMES and name in catalog.MANAGEMENT_NAMES
 
 
 def reader() -> Reader:
+    """Return who reads the output. `--json` or a command's old name always means a script."""
     if terminal.is_terminal() and not is_json() and not _has_former_name():
         return Reader.PERSON
     return Reader.SCRIPT_ON_NODE if is_management_line() else Reader.SCRIPT_WITH_URL
 
 
 def api(*, seconds: float = 60) -> Api:
-    """Return the API, which names the command's node once `node_choice` has chosen one."""
+    """Return the API client for the command's requests, with a timeout of `seconds` over HTTP.
+
+    Once `node_choice` has chosen a node, the client names that node in each request for a resource
+    that belongs to a single node.
+    """
     unnamed = unnamed_api(seconds=seconds)
     at_node: Callable[[Api], Api] | None = options().get(AT_NODE)
     return at_node(unnamed) if at_node else unnamed
 
 
 def unnamed_api(*, seconds: float = 60) -> Api:
-    """Return the API at the address that the options give, or else of this machine's node."""
+    """Return the local or HTTP API client, without the wrapper that names the chosen node."""
     return local_node() if is_local() else client(seconds=seconds)
 
 
 def local_node() -> LocalNode:
+    """Return the in-process API of this machine's node, which is opened at the first call."""
     given = options()
     if "local" not in given:
         given["local"] = given[OPEN_LOCAL](command_name())
@@ -125,6 +162,7 @@ def client(*, needs_token: bool = True, seconds: float = 60) -> Client:
 
 
 def _token_in_file() -> str:
+    """Return the API token in the file of `--token-file`, or "" if no file was given."""
     file = options().get("token_file")
     try:
         return decode_text(Path(file).read_bytes()).strip() if file else ""
@@ -133,7 +171,7 @@ def _token_in_file() -> str:
 
 
 def all_pages(path: str, filters: Mapping[str, Any], *, seconds: float = 60) -> Any:
-    """Return the rows of a list; with a `limit`, only that many."""
+    """Request a list page by page, and return its rows, up to `filters["limit"]` if set."""
     first = api(seconds=seconds).send("GET", path, query={"limit": ROWS, **filters})
     return rest_of_list(first, path, filters, seconds=seconds)
 
@@ -141,7 +179,10 @@ def all_pages(path: str, filters: Mapping[str, Any], *, seconds: float = 60) -> 
 def rest_of_list(
     response: Any, path: str, filters: Mapping[str, Any], *, seconds: float = 60
 ) -> Any:
-    """Return the rows of a list whose first page is `response`."""
+    """Request the pages that follow the first page `response`, and return the rows of all pages.
+
+    A response that is not paginated is returned unchanged.
+    """
     if not isinstance(response, Mapping) or "next" not in response:
         return response
     rows, limit = response["results"], filters.get("limit")
@@ -154,7 +195,7 @@ def rest_of_list(
 
 @contextmanager
 def looking_for(name: str, *, listed_by: str) -> Iterator[None]:
-    """Say what was not found, and which command lists what there is."""
+    """Replace a "not found" error in the block by one that names `name` and the listing command."""
     try:
         yield
     except RemoteError as error:
@@ -170,7 +211,17 @@ def follow(
     seconds: float = STALL_SECONDS,
     start_seconds: float | None = None,
 ) -> Iterator[Any]:
-    """Yield a job again and again; give up if it does not start, or stands still for `seconds`."""
+    """Poll the job at `path`, and yield its state after each request, until the caller stops.
+
+    Args:
+        path: The REST path of the job.
+        query: The query of each request.
+        seconds: How long the job may go without progress.
+        start_seconds: How long the job may take until its first progress, if not `seconds`.
+
+    Raises:
+        RemoteError: The job has made no progress in time, or the node does not answer.
+    """
     job, deadline = poll(path, query), clock.monotonic() + (start_seconds or seconds)
     while clock.monotonic() <= deadline:
         yield job
@@ -183,7 +234,11 @@ def follow(
 
 
 def poll(path: str, query: Mapping[str, Any] | None) -> Any:
-    """Try again for a while: the work goes on when a web process restarts."""
+    """Send a GET and return the response, retrying failures for up to `SILENCE_SECONDS`.
+
+    A job goes on while a web process restarts, so a failed request need not end the command. There
+    is no retry if the named node does not exist. A local command retries only the status 503.
+    """
     deadline = clock.monotonic() + SILENCE_SECONDS
     while True:
         try:
@@ -200,14 +255,21 @@ def poll(path: str, query: Mapping[str, Any] | None) -> Any:
 
 
 def wait(path: str, has_ended: Callable[[Any], bool]) -> Any:
-    """Ask for a job until it has ended, and return it."""
+    """Poll the job at `path` until `has_ended` is true for its state, and return that state."""
     return next(filter(has_ended, follow(path)))
 
 
 def show(response: Any, lines: Lines, for_people: Lines | None = None) -> None:
-    """Print a response: as JSON, for a pipe, or for a person at a terminal.
+    """Print a REST response in the format that the reader expects.
 
-    If the command has changed something, a person gets its outcome in place of `for_people`.
+    A person who has changed something gets the command's "outcome": a sentence about the change,
+    and the next step. A script on a node gets the format in `node_formats`, if the command has one
+    there.
+
+    Args:
+        response: The decoded response. With `--json`, it is printed as JSON.
+        lines: Formats the response as text for scripts, and by default for people too.
+        for_people: Formats the response for a person, if the command has no outcome.
     """
     who = reader()
     if who is Reader.SCRIPT_ON_NODE and (own := node_formats.FORMATS.get(command_name())):
@@ -234,7 +296,7 @@ def show_plain(response: Any, lines: Lines) -> None:
 
 
 def warn(lines: Iterable[str]) -> None:
-    """Print lines to standard error, also beside JSON."""
+    """Print lines to standard error, even if the output is JSON."""
     for line in lines:
         click.echo(line, err=True)
 
@@ -250,13 +312,13 @@ def tell(lines: Iterable[str], *, is_warning: bool = False) -> None:
 
 
 def progress(lines: Iterable[str]) -> None:
-    """Say how far the work is. Scripts with `--url` get only the result."""
+    """Print lines about the progress of a job, except for scripts that expect only the result."""
     if reader() is not Reader.SCRIPT_WITH_URL:
         tell(lines)
 
 
 def ask(question: str) -> None:
-    """End the command unless a person answers yes."""
+    """Ask for confirmation, and raise `RemoteError` if the answer is no or stdin is no terminal."""
     if not sys.stdin.isatty():
         raise RemoteError("Nothing was changed. Add --yes.")
     if not click.confirm(question, err=True):
@@ -264,25 +326,32 @@ def ask(question: str) -> None:
 
 
 def wrong_line(message: str) -> Exception:
-    """Return the error for options that do not fit together; a management command's status is 1."""
+    """Return the exception for options that do not fit together.
+
+    This is a usage error with exit status 2, except that former management commands keep their
+    status 1.
+    """
     return RemoteError(message) if is_management_line() else click.UsageError(message)
 
 
 def refuse_both(
     first: str, second: str, error: Callable[[str], Exception] = click.UsageError
 ) -> None:
+    """Raise `error` if the options with the parameter names `first` and `second` are both set."""
     given = click.get_current_context().params
     if given[first] and given[second]:
         raise error(f"Give --{first} or --{second}, not both.".replace("_", "-"))
 
 
 def refuse_elsewhere(command: str) -> NoReturn:
+    """Raise the usage error for a command that was given `--url` but works only locally."""
     raise click.UsageError(
         f"`rs3gw {command}` works only on the node's own machine. Run it there, without --url."
     )
 
 
 def read_file(file: BinaryIO) -> str:
+    """Return the text of an open file. Raise `RemoteError` if it cannot be read as text."""
     try:
         return read_text(file)
     except UnreadableFile as error:

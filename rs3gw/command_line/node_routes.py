@@ -1,4 +1,11 @@
-"""Knows which requests and commands are about one node, and names that node in them."""
+"""Recognises the REST requests and commands that concern a single node, and adds that node's name.
+
+Most resources, such as buckets, are the same on all nodes of a region (a cluster). Others, such as
+disks and the audit log, are "node-owned": each node has its own. A request for a node-owned
+resource takes `?node=NAME`, and whichever node receives the request forwards it to the named node.
+The matching option of the command line is `--node`. `node_owned.node_choice` chooses the node, and
+this module writes the name into requests and into printed advice.
+"""
 
 import re
 import shlex
@@ -8,7 +15,7 @@ from typing import Any
 
 from rs3gw.command_line.client import Api, RemoteError
 
-# A test compares these with the OpenAPI description.
+# The paths of the node-owned resources. A test compares them with the OpenAPI description.
 _NODE_OWNED = re.compile(
     r"/api/(audit|comparisons|confirmation|deliveries|disks|events|evictions|failures|lanes"
     r"|notification-targets|quarantine|refusals|settings|tasks|unknown-files|work"
@@ -16,13 +23,16 @@ _NODE_OWNED = re.compile(
     r"|/api/storage-classes/[^/]+/confirm-restore/?$"
     r"|/api/takeover(/check|/remove-files)?/?$"
 )
-# Every node does the same for these, because targets belong to the region.
+# Notification targets belong to the region, so changing or testing a target has the same effect on
+# every node. These requests are exceptions from `_NODE_OWNED`.
 _CHANGE_OF_TARGET = re.compile(r"/api/notification-targets/[^/]+(/test)?/?$")
+# The commands that act on a single node, as alternatives of a regular expression.
 _COMMANDS = (
     r"disks (?:add|drain|replace|remove)|unknown-files(?! paths| export)|takeover(?! \S*keys)"
     r"|jobs \w+ \w+:\d+|targets skip|scrub|confirm|leave|compare|rebalance"
 )
-# A command in a text stands between backticks, or at the end of its line after a colon.
+# Finds one of these commands in a message: between backticks, or after a colon at the end of a
+# line.
 _ADVISED = re.compile(
     rf"(?<=`)rs3gw (?:{_COMMANDS})\b[^`\n]*(?=`)|(?<=: )rs3gw (?:{_COMMANDS})\b[^`\n]*?(?=\.?$)",
     re.MULTILINE,
@@ -37,7 +47,11 @@ def is_node_owned(method: str, path: str) -> bool:
 
 
 def naming_node(text: str, node_id: str) -> str:
-    """Add `--node` to the commands that a text about one node advises."""
+    """Return `text` with `--node NODE_ID` appended to each single-node command that it advises.
+
+    A node's messages advise commands such as `rs3gw scrub`. With the option, the user can copy such
+    a command and run it against any node. A command that already has `--node` is left alone.
+    """
 
     def with_option(command: re.Match[str]) -> str:
         is_named = "--node" in command[0].split()
@@ -48,10 +62,13 @@ def naming_node(text: str, node_id: str) -> str:
 
 @dataclass(slots=True)
 class AtNode:
-    """An API that names one node in each request for something that belongs to a node.
+    """A wrapper of an API client that adds `?node=` to each request for a node-owned resource.
 
     Attributes:
-        has_peers: Whether the region has other nodes, so that errors must name this one.
+        api: The wrapped client.
+        node_id: The node that shall carry out these requests.
+        has_peers: Whether the region has other nodes. If so, error messages name `node_id`.
+        url: The address of the wrapped client, for messages.
     """
 
     api: Api
@@ -68,6 +85,12 @@ class AtNode:
         body: Any = None,
         allows_bytes: bool = False,
     ) -> Any:
+        """Send a request through the wrapped client, and return the decoded response.
+
+        Raises:
+            RemoteError: The request has failed. In a region with several nodes, an HTTP error for a
+                node-owned resource starts with the node's name, and its advice includes `--node`.
+        """
         if not is_node_owned(method, path):
             return self.api.send(method, path, query=query, body=body, allows_bytes=allows_bytes)
         named = {**(query or {}), "node": self.node_id}

@@ -1,4 +1,12 @@
-"""Turns an operation into a command, which sends its request and prints the response."""
+"""Builds and runs the commands that consist of a single REST request.
+
+Such a command is declared as an `Operation` in `operations.py`: a name, an HTTP method, a path and
+the request's fields. `commands.py` turns each operation into a click command, with `params_of` for
+its arguments and `run` as its callback.
+
+Some resources, such as disks, are "node-owned": each node of the region (the cluster) has its own.
+For those, `run` first chooses one node, or collects the answers of all nodes.
+"""
 
 import base64
 import sys
@@ -29,13 +37,15 @@ from rs3gw.common.json_text import read_json
 from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.text_files import BOM
 
-# With `--check`, these commands exit with status 1 unless all is well.
+# The commands that have `--check`, each with a function that returns whether a response is healthy.
+# With that option, the command exits with status 1 if the response is not.
 CHECKS: Mapping[str, Callable[[Any], bool]] = {
     "sync": lambda response: all(link["is_in_sync"] for link in response["links"]),
     "regions test": lambda test: test["verdict"] != "failed",
 }
 _NEW_DISK_COMMANDS = frozenset({"disks add", "disks replace"})
 _CHECK = flag("--check", "Exit with status 1 unless all is well.")
+# For these commands, a function yields the warnings that a script gets on standard error.
 _WARNINGS: dict[str, terminal_views.View] = {
     "rules": terminal_views.rule_warnings,
     "disks": disk_guides.warnings,
@@ -43,6 +53,8 @@ _WARNINGS: dict[str, terminal_views.View] = {
 
 
 def params_of(operation: Operation) -> list[click.Parameter]:
+    """Return the click arguments and options of an operation's command."""
+
     def described(kind: type[click.Option], name: str, **more: Any) -> click.Option:
         return kind([_flag(name)], help=option_help.of(operation.command, name), **more)
 
@@ -63,6 +75,7 @@ def params_of(operation: Operation) -> list[click.Parameter]:
 
 
 def run(operation: Operation, /, **params: Any) -> None:
+    """Send an operation's request with the parsed arguments `params`, and print the response."""
     ctx = click.get_current_context()
     given = {name.rstrip("_"): value for name, value in params.items()}
     is_confirmed, is_checked = given.pop("yes", False), given.pop("check", False)
@@ -92,7 +105,10 @@ def run(operation: Operation, /, **params: Any) -> None:
 
 
 def _choose_nodes(operation: Operation, fields: dict[str, Any]) -> bool:
-    """Choose the node of a request that needs one; return whether it is for all nodes instead."""
+    """Choose the node for a node-owned request, and return whether to ask all nodes instead.
+
+    For `rs3gw tasks` against a node of release 0.5.0, the node's name is added to `fields`.
+    """
     if not is_node_owned(operation.method, operation.path):
         return False
     if operation.command == "tasks" and _asks_older_node_for_another():
@@ -108,12 +124,21 @@ def _choose_nodes(operation: Operation, fields: dict[str, Any]) -> bool:
 
 @fallback_for(Level.V0_5_0)
 def _asks_older_node_for_another() -> bool:
-    """Return whether `--node` goes to a release that passes on only a request for tasks."""
+    """Return whether `--node` names a node while the answering node cannot forward requests.
+
+    A node of release 0.5.0 forwards nothing in general, but does accept `?node=` for the list of
+    tasks.
+    """
     is_named = node_choice.given_node() not in ("", node_choice.ALL)
     return is_named and not node_choice.region().has_relay
 
 
 def _show_region(operation: Operation, fields: dict[str, Any]) -> None:
+    """Send a GET for all nodes of the region, and print their answers.
+
+    Lists are merged into one table with the further column `node`. Other responses are printed in
+    one section for each node.
+    """
     path, _ = _fill_path(operation, fields)
     if not operation.columns:
         answers = node_answers.ask(path, fields)
@@ -131,14 +156,21 @@ def _show_region(operation: Operation, fields: dict[str, Any]) -> None:
 
 
 def _warn_scripts(operation: Operation, response: Any) -> None:
-    """Programs read the columns of some tables, so their warnings go to standard error."""
+    """Print a response's warnings to standard error, if a script reads the output as text.
+
+    Scripts parse the columns of these tables, so the warnings must not appear on standard output.
+    """
     is_text_for_script = invocation.reader() is not invocation.Reader.PERSON
     if operation.command in _WARNINGS and is_text_for_script and not invocation.is_json():
         invocation.warn(_WARNINGS[operation.command](response))
 
 
 def _send_new_disk(operation: Operation, fields: dict[str, Any], *, is_confirmed: bool) -> Any:
-    """Ask before the node uses a folder at which no disk seems to be mounted."""
+    """Send the request that adds or replaces a disk, and return the response.
+
+    If the node reports that no disk seems to be mounted at the folder, the user is asked, unless
+    `--yes` was given (`is_confirmed`). The request is then repeated with `allow_shared`.
+    """
     is_person = sys.stdin.isatty() and invocation.reader() is invocation.Reader.PERSON
     # A node at another address may be of a release that refuses the field.
     strict = {"allow_shared": False} if is_person and invocation.is_local() else {}
@@ -157,6 +189,11 @@ def _send_new_disk(operation: Operation, fields: dict[str, Any], *, is_confirmed
 
 
 def _send(operation: Operation, fields: dict[str, Any]) -> Any:
+    """Send an operation's request to one node, and return the response; for a list, all its rows.
+
+    A disk may be given by its path, which is first translated into its ID. If the named resource
+    does not exist, the error names the command that lists such resources.
+    """
     api = invocation.api(seconds=operation.seconds)
     if operation.path.startswith("/api/disks/{id}") and "/" in fields["id"]:
         fields["id"] = owners.find_disk(fields["id"])["id"]
@@ -171,7 +208,10 @@ def _send(operation: Operation, fields: dict[str, Any]) -> Any:
 
 
 def _fill_path(operation: Operation, fields: dict[str, Any]) -> tuple[str, list[str]]:
-    """Move the fields that are part of the path there; return the path and their values."""
+    """Return the operation's path with its placeholders filled in, and the values that were used.
+
+    These values are removed from `fields`, so that the rest can be sent as the query or the body.
+    """
     path, names = operation.path, []
     for field in operation.in_path():
         names.append(fields.pop(field))
@@ -180,20 +220,25 @@ def _fill_path(operation: Operation, fields: dict[str, Any]) -> tuple[str, list[
 
 
 def _listing_of(operation: Operation) -> str:
-    """Return the command that lists what an operation's path names; "" if there is none."""
+    """Return the command that lists the collection in an operation's path, or "" if none does."""
     folder = operation.path.partition("{")[0].rstrip("/")
     listings = (one for one in OPERATIONS if one.method == "GET" and one.path.rstrip("/") == folder)
     return next((one.command for one in listings), "")
 
 
 def _piped_view(operation: Operation) -> invocation.Lines:
+    """Return the function that formats an operation's response as text for scripts."""
     if columns := operation.columns.split():
         return lambda response: printing.table(printing.rows_in(response, operation.rows), columns)
     return printing.BY_COMMAND.get(operation.command, printing.field_lines)
 
 
 def _request_fields(operation: Operation, given: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the fields of a request. The node reads text such as `7d` or `yes` in them."""
+    """Translate the command's arguments and options into the fields of the request.
+
+    Options are renamed to their fields, files and standard input are read, and options that were
+    not given are left out. Values such as `7d` or `yes` stay text, because the node parses them.
+    """
     names = operation.options()
     if "filter" in names:
         given = {**given, "prefix": None, "filter": read_filter(given["filter"], given["prefix"])}
@@ -225,7 +270,7 @@ def read_filter(text: str | None, prefix: str | None) -> Any:
 
 
 def _read_policy(given: str) -> str:
-    """Return a policy that is given as JSON, as the name of a file, or as `-` for stdin."""
+    """Return the text of a policy that is given as JSON, as a file name, or as `-` for stdin."""
     text = given.removeprefix(BOM)
     name = text.removeprefix("file://")
     if not text.strip() or "{" in text:
@@ -242,6 +287,7 @@ def _flag(field: str) -> str:
 
 
 def _argument(field: str) -> click.Argument:
+    """Return the positional click argument for a request's field."""
     # An argument and an option of the same name, such as --token, would share their value.
     name = f"{field}_" if _flag(field) in OPTIONS else field
     return click.Argument([name], metavar=field.upper())

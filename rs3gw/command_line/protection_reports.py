@@ -1,4 +1,11 @@
-"""What the commands say about the protection that is wanted, and about a change of it."""
+"""Formats the output of `rs3gw protection` and `rs3gw protection set`.
+
+The "protection" of a region (a cluster) is the number of disks or nodes that may fail without the
+loss of an object. The nodes achieve it with copies or with erasure coding. An object is in its
+"final form" once it has exactly the copies or coded pieces that the setting asks for. A `Report` is
+a decoded REST response, and `wanted` is its part that describes one setting and the space that this
+setting needs.
+"""
 
 from collections.abc import Iterator
 
@@ -8,6 +15,7 @@ from rs3gw.common.units import format_bytes, format_duration
 
 
 def status(report: Report) -> Iterator[str]:
+    """Yield the wanted and the actual protection, the space in use, and advice on failed disks."""
     wanted = report["wanted"]
     guide = report.get("guide")
     if "may_fail" in report:
@@ -30,6 +38,7 @@ def status(report: Report) -> Iterator[str]:
 
 
 def change(report: Report) -> Iterator[str]:
+    """Yield the preview of a new setting: the old and new protection, space and duration."""
     yield f"Wanted:   {_summary(report['before'])}"
     if not report["is_change"]:
         yield "That is set already."
@@ -51,6 +60,7 @@ def change(report: Report) -> Iterator[str]:
 
 
 def progress(report: Report) -> str:
+    """Return one line that says how much data is not in its final form yet."""
     if not report["is_counted"]:
         return "Counting what is stored."
     return (
@@ -63,6 +73,7 @@ def _summary(wanted: Report) -> str:
 
 
 def _space(wanted: Report) -> Iterator[str]:
+    """Yield how much disk space the objects take now, and will take in their final form."""
     stored = format_bytes(wanted["small_bytes"] + wanted["large_bytes"])
     used, final = format_bytes(wanted["used_bytes"]), format_bytes(wanted["final_bytes"])
     later = "" if used == final else f" now, and {final} in their final form"
@@ -72,11 +83,13 @@ def _space(wanted: Report) -> Iterator[str]:
 
 
 def _held_back(wanted: Report) -> Iterator[str]:
+    """Yield the reason why the setting is not being applied yet, if the node gives one."""
     if text := wanted.get("held_back"):
         yield f"Waiting:  {text}"
 
 
 def _not_covered(wanted: Report) -> Iterator[str]:
+    """Yield the list of what the setting does not protect, if there is anything."""
     if wanted["not_covered"]:
         yield "Not covered:"
         yield from (f"- {text}" for text in wanted["not_covered"])

@@ -32,7 +32,7 @@ def in_usual_order(args: Sequence[str], *, moves_help: bool) -> list[str]:
 
 
 def asks_for_all_commands(args: Sequence[str]) -> bool:
-    """Return whether a line is `help --all` or `--help --all`."""
+    """Return whether the command line is `help --all` or `--help --all`."""
     return len(args) == 2 and args[0] in {"help", *HELP} and args[1] == "--all"
 
 

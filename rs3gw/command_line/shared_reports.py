@@ -102,25 +102,29 @@ def region_checks(checks: Iterable[Mapping[str, str]]) -> Iterator[str]:
 
 
 def may_fail(response: Report) -> Iterator[str]:
-    """Yield what may fail, in the server's words. Releases before 0.6.0 do not send them."""
+    """Yield the node's sentences on how many disks or nodes may fail without a loss of data.
+
+    Nodes before release 0.6.0 do not send these sentences, and nothing is yielded then.
+    """
     if answer := response.get("may_fail"):
         yield _sentences(answer)
         yield from filter(None, [answer["writes"]])
 
 
 def room_left(response: Report) -> Iterator[str]:
-    """Yield how much room is left, in the server's words, if it sends them."""
+    """Yield the node's sentences on the free space, if the response has them."""
     if answer := response.get("room_left"):
         yield _sentences(answer)
 
 
 def answers(response: Report) -> Iterator[str]:
-    """Yield what may fail, and how much room is left."""
+    """Return the lines of `may_fail` and `room_left`, or a note that the node is too old."""
     lines = [*may_fail(response), *room_left(response)]
     return map(format_cell, lines or [NO_ANSWERS])
 
 
 def _sentences(answer: Report) -> str:
+    """Join the headline, the detail and the note on unknown nodes of an answer into one line."""
     return " ".join(filter(None, [f"{answer['headline']}.", answer["detail"], answer["unknown"]]))
 
 
@@ -234,6 +238,7 @@ def scrub(job: Report) -> Iterator[str]:
 
 
 def audit_entries(entries: Sequence[Report], *, has_nodes: bool = False) -> Iterator[str]:
+    """Return the table of audit log entries, with a column for the node if `has_nodes` is set."""
     rows = (
         (
             str(e["number"]),

@@ -1,4 +1,10 @@
-"""Formats the output of `rs3gw takeover keys`."""
+"""Formats the output of `rs3gw takeover keys` for a person at a terminal.
+
+When a node takes over the drives of a MinIO server, it imports MinIO's access keys. Nobody may get
+more rights than MinIO gave, so doubtful cases wait for an administrator's decision. A key is "held"
+if it was imported turned off because MinIO may have refused it. A key or a public bucket is "to
+review" if it works here although MinIO may have refused it.
+"""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -7,7 +13,12 @@ from rs3gw.command_line.for_people import table
 
 
 def lines(review: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the table of reviewed keys and buckets, and the commands for the open decisions."""
+    """Yield the table of these keys and buckets, and the commands for the open decisions.
+
+    `review` is the response of `GET /api/takeover/keys/`. Its field `unknown` says why MinIO's
+    settings could not be checked, if so, and `unknown_accepted_by` names the person who has
+    accepted that.
+    """
     items = review["items"]
     if items:
         yield from table(items, ("name", "kind", "owner", "state", "last_used_at", "reason"))

@@ -1,4 +1,9 @@
-"""Formats the terminal output of `rs3gw takeover`, and of the removal of MinIO's files."""
+"""Formats the terminal output of `rs3gw takeover` and `rs3gw takeover remove-files`.
+
+In a "takeover", a node starts on the drives of a stopped MinIO server, copies each object version
+into its own format, and verifies the copy. MinIO's files can be removed afterwards. Each function
+here takes a decoded REST response about the takeover, and returns or yields the text to print.
+"""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -9,7 +14,11 @@ from rs3gw.common.units import format_bytes
 
 
 def report(takeover: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the takeover's state, its counts, its notable versions and the files that are left."""
+    """Yield the takeover's state, the number of versions in each state, and the leftover files.
+
+    A table lists the versions that are "unsettled" (such as missing or unverified) or were
+    repaired.
+    """
     yield f"{takeover['headline']}. {takeover['advice']}".strip()
     for count in takeover["counts"]:
         yield f"  Versions that {count['meaning']}: {count['count']:,}"
@@ -40,6 +49,11 @@ def removal_plan(plan: Mapping[str, Any]) -> Iterator[str]:
 
 
 def removal_progress(job: Mapping[str, Any]) -> str:
+    """Return one line with the progress of the removal job, and its last error if it has one.
+
+    The removal uses the counters of the node's repair jobs: `done_bodies` and `total_bodies` count
+    versions here, and `dropped_bytes` is the freed space.
+    """
     freed = format_bytes(job["dropped_bytes"])
     counts = f"{job['done_bodies']:,} of {job['total_bodies']:,} versions"
     return f"Removed the files of {counts}, and freed {freed}. {job['last_error']}".strip()

@@ -1,4 +1,12 @@
-"""What each command shows at a terminal, where all fields or the columns of a pipe would not do."""
+"""Formats the REST responses of commands for a person at a terminal.
+
+A "view" is a function that takes a decoded response and yields the lines to print. `VIEWS` has a
+view for each command whose default output, all fields or the columns for scripts, would be hard to
+read. The output for scripts is in `printing.py`.
+
+Lists of fields are written as words in a string. `title=field` shows a field under another title,
+and `a.b` is a nested field. `format_cell` escapes control characters in text from the node.
+"""
 
 import json
 import shlex
@@ -25,12 +33,15 @@ Response = Mapping[str, Any]
 
 
 def of(operation: Operation) -> View:
+    """Return the view of an operation's command, or a table of its columns or all its fields."""
     if view := VIEWS.get(operation.command) or printing.BY_COMMAND.get(operation.command):
         return view
     return _list(operation.columns, rows=operation.rows) if operation.columns else details
 
 
 def _list(fields: str, none: str = "There are none.", *, rows: str = "results") -> View:
+    """Return a view that shows the rows of a list as a table, or the text `none` if it is empty."""
+
     def view(response: Any) -> Iterable[str]:
         found = rows_in(response, rows)
         return table(found, fields.split()) if found else [none]
@@ -39,10 +50,15 @@ def _list(fields: str, none: str = "There are none.", *, rows: str = "results") 
 
 
 def _one(fields: str) -> View:
+    """Return a view that shows these fields of a single object, one on each line."""
     return lambda response: details(response, fields.split())
 
 
 def _disks(response: Response) -> Iterator[str]:
+    """Yield the table of disks, and the advice about failed disks.
+
+    Only a response that was merged from all nodes has the field `unknown_nodes`.
+    """
     fields = (
         "id node path drive use state free_bytes size=total_bytes at_risk=objects_at_risk "
         "job_percent problem job_problem"
@@ -55,6 +71,7 @@ def _disks(response: Response) -> Iterator[str]:
 
 
 def _status(status: Response) -> Iterator[str]:
+    """Yield the state of the node and its region, what may fail, and how much space is left."""
     health = status["health"]
     release = format_release(status["version"], status["commit"])
     can = "can" if status["quorum_available"] else "cannot"
@@ -72,18 +89,20 @@ def _status(status: Response) -> Iterator[str]:
 
 
 def _overview(overview: Response) -> Iterator[str]:
+    """Yield the region's problems ("findings"), what may fail, and how much space is left."""
     findings = list(map(_with_named_advice, overview["findings"]))
     yield from printing.overview({**_with_named_advice(overview), "findings": findings})
     yield from shared_reports.answers(overview)
 
 
 def _with_named_advice(finding: Response) -> Response:
-    """Return a finding whose advised commands are for the node that has found it."""
+    """Return a finding whose advised commands have `--node` for the node that reported it."""
     node = finding.get("node")
     return {**finding, "detail": naming_node(finding["detail"], node)} if node else finding
 
 
 def _nodes(response: Response) -> Iterator[str]:
+    """Yield the table of nodes, and a note on each node that is down or not yet a member."""
     fields = ("node_id", "state", "liveness", "address", "version", "unused=disk_free_bytes")
     yield from table(response["nodes"], fields)
     yield "Nodes may share their disks. `rs3gw status` says what may fail, and the room left."
@@ -96,6 +115,7 @@ def _nodes(response: Response) -> Iterator[str]:
 
 
 def _rules(response: Response) -> Iterator[str]:
+    """Yield the table of replication rules, and the warnings about them."""
     rows = [
         {**rule, "state": _rule_state(rule), "to": _destination(rule), "limit": _limit(rule)}
         for rule in rows_in(response, "results")
@@ -106,6 +126,7 @@ def _rules(response: Response) -> Iterator[str]:
 
 
 def _rule_state(rule: Response) -> str:
+    """Return the word for a rule's state: "off", "no effect", "paused" or "on"."""
     if not rule["is_enabled"]:
         return "off"
     if rule.get("effect") == "none":
@@ -114,10 +135,12 @@ def _rule_state(rule: Response) -> str:
 
 
 def _destination(rule: Response) -> str:
+    """Return a rule's destination as `region/bucket`, or as `region` if it names no bucket."""
     return f"{rule['region']}/{rule['destination_bucket']}".rstrip("/")
 
 
 def _limit(rule: Response) -> str:
+    """Return a rule's bandwidth limit as text, or "" if the rule has no limit."""
     rate = rule["bandwidth_bytes_per_second"]
     if not rate:
         return ""
@@ -139,13 +162,14 @@ def _rule_progress(progress: Response) -> str:
 
 
 def rule_warnings(response: Response) -> Iterator[str]:
-    """Yield why rules of a list that are on do less than they say."""
+    """Yield the warnings of each enabled rule in a list that does not have its full effect."""
     for rule in rows_in(response, "results"):
         if rule.get("effect", "full") != "full" and rule["is_enabled"]:
             yield from (format_cell(f"Warning: {rule['name']}: {one}") for one in rule["warnings"])
 
 
 def _rule(rule: Response) -> Iterator[str]:
+    """Yield the fields, the progress and the warnings of one replication rule."""
     fields = (
         "name bucket region destination_bucket is_enabled is_paused effect waiting refusal "
         "priority delete_markers version_deletes read_through storage_class limit progress "
@@ -157,6 +181,7 @@ def _rule(rule: Response) -> Iterator[str]:
 
 
 def _alerts(response: Response) -> Iterator[str]:
+    """Yield the alerts that fire, and the table of all alert rules with their current values."""
     for one in response["firing"]:
         yield format_cell(f"{one['severity']}: {one['text']}, since {cell('at', one['since'])}")
     yield from ([""] if response["firing"] else ["No alert fires.", ""])
@@ -165,10 +190,12 @@ def _alerts(response: Response) -> Iterator[str]:
 
 
 def _measured(unit: str, value: float) -> str:
+    """Format the current value of an alert rule. The unit `state` is shown as a boolean."""
     return cell(unit, bool(value) if unit == "state" else value)
 
 
 def _policy(policy: Response) -> Iterator[str]:
+    """Yield a policy as indented JSON, and the node's warnings about it."""
     document = policy["policy"]
     parsed = json.loads(document) if isinstance(document, str) else document
     yield from json.dumps(parsed, indent=2).splitlines()
@@ -176,12 +203,14 @@ def _policy(policy: Response) -> Iterator[str]:
 
 
 def _conflict(conflict: Response) -> Iterator[str]:
+    """Yield the details of a conflict, and the table of the concurrent writes to its key."""
     yield from details(conflict, ("bucket", "key", "state", "reason", "error", "settled_by"))
     fields = ("write", "is_shown", "is_delete", "written_at", "region", "size_bytes", "etag")
     yield from table(conflict["writes"], fields)
 
 
 def _sessions(response: Response) -> Iterator[str]:
+    """Yield the table of temporary credentials, and say if the list is incomplete."""
     yield from table(
         response["sessions"], ("access_key_id", "user", "name", "expires_at", "is_ended")
     )
@@ -192,6 +221,7 @@ def _sessions(response: Response) -> Iterator[str]:
 
 
 def _unreturned(page: Response) -> Iterator[str]:
+    """Yield one page of `rs3gw buckets unreturned-writes`, and the option for the next page."""
     fields = ("key", "version_count", "deletes=delete_marker_count", "size_bytes", "written_at")
     yield from table(page["keys"], fields)
     if page["next_start"]:
@@ -200,6 +230,7 @@ def _unreturned(page: Response) -> Iterator[str]:
 
 
 def _instances(found: Response) -> Iterator[str]:
+    """Yield the known instances (restored copies) of each region, and how to choose among them."""
     yield from table(found["instances"], ("region", "instance", "state", "address", "restored_at"))
     for problem in found["problems"]:
         yield format_cell(f"{problem['headline']}. {problem['advice']}")
@@ -210,6 +241,7 @@ def _instances(found: Response) -> Iterator[str]:
 
 
 def _unknown_files(found: Response) -> Iterator[str]:
+    """Yield a summary of the files on a node's disks that its index does not refer to."""
     if found["files"]:
         yield from table(found["stores"], ("store", "files", "size_bytes", "oldest", "newest"))
         yield "The index does not know these files. They may be the only copies of lost objects."
@@ -221,7 +253,10 @@ def _unknown_files(found: Response) -> Iterator[str]:
 
 
 def _with_outcome(job: Response) -> Response:
-    """Replace the state `done` if the job has not achieved what it was started for."""
+    """Return a job whose state and error say how it has ended, if it has missed its aim.
+
+    Such a job has the state `done`, which would mislead. Any other job is returned unchanged.
+    """
     if job.get("outcome", "") in ("", "complete"):
         return job
     return {**job, "state": job["outcome"].replace("_", " "), "last_error": job.get("explanation")}
@@ -241,6 +276,7 @@ def _jobs(response: Any) -> Iterable[str]:
 
 
 def _work(response: Any) -> Iterable[str]:
+    """Return the table of running work. A job of the region appears once, without a node."""
     jobs: dict[object, Response] = {}
     for position, job in enumerate(rows_in(response, "results")):
         # Each node lists the copies, which belong to the region.
@@ -253,18 +289,21 @@ def _work(response: Any) -> Iterable[str]:
 
 
 def _progress(job: Response) -> str:
+    """Return a job's progress as text, such as "3 of 10 objects"."""
     unit = job["unit"]
     amounts = f"{cell(unit, job['done'])} of {cell(unit, job['total'])}"
     return amounts if unit == "bytes" else f"{amounts} {unit}"
 
 
 def _failures(response: Response) -> Iterable[str]:
+    """Return the table of the failures to reach other nodes and regions."""
     is_whole = not response.get("unknown_nodes")
     none = "Nothing has failed." if is_whole else "Nothing has failed on the nodes that answer."
     return _list("destination from=node count since title fix", none, rows="failures")(response)
 
 
 def _minio(report: Response) -> Iterator[str]:
+    """Yield the result of a dry run of an import from MinIO."""
     yield from table(report["items"], ("name", "kind", "result", "notes"))
     yield "Nothing was changed."
 

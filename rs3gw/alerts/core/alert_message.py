@@ -1,4 +1,9 @@
-"""The JSON document that a channel receives, its id and its signature."""
+"""Builds the JSON message about an alert, with its id, its signature and its retry delays.
+
+An alert rule watches one measure. When an alert fires, still fires or is resolved (a `Transition`),
+the node sends a message to each "channel", such as a webhook or a mail address. The functions here
+are pure, and `alert_delivery` queues and sends their results.
+"""
 
 import hashlib
 import hmac
@@ -12,8 +17,10 @@ from rs3gw.alerts.core.decisions import AlertState, Notification, Transition
 
 # A message that could not be delivered for this long expires.
 RETRY_PERIOD_SECONDS = 86_400.0
+# The delay before the first retry. It doubles with each failure, up to `RETRY_SECONDS_MAX`.
 RETRY_SECONDS = 15.0
 RETRY_SECONDS_MAX = 900.0
+# The length of a message's id in hexadecimal digits, which makes 128 bits.
 ID_DIGITS = 32
 _PREFIXES = {
     Notification.FIRES: "",
@@ -23,6 +30,11 @@ _PREFIXES = {
 
 
 def alert_text(rule: Rule, state: AlertState, cause: str = "", drive: str = "") -> str:
+    """Return the sentence that describes an alert.
+
+    A known `cause` of a connection failure replaces the measure's general description. Otherwise
+    `drive`, the name of a failed drive, is appended if it is given.
+    """
     if cause in PROBLEMS:
         return f"{state.about} {PROBLEMS[cause]}"
     text = rule.measure_spec.describe(node=state.node, about=state.about, value=state.value)
@@ -63,11 +75,12 @@ def build_message(
 
 
 def headline(document: Mapping[str, Any]) -> str:
+    """Return a message's text with its region in front, as for the subject of a mail."""
     return f"[{document['region']}] {document['text']}"
 
 
 def detail_lines(document: Mapping[str, Any]) -> list[str]:
-    """Return what people are told below the text of a message."""
+    """Return the lines that a person reads below the headline of a message."""
     alert, lines = document["alert"], []
     if alert is not None:
         lines += [f"{alert['title']} ({alert['severity']}), since {alert['since']}."]

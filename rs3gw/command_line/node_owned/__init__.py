@@ -1,1 +1,5 @@
-"""What commands need for things that belong to one node, such as disks and the audit log."""
+"""Lets commands address the resources that belong to a single node, such as disks or the audit log.
+
+Most resources, such as buckets and users, are the same on all nodes of a region (a cluster). For
+the others, a command must choose one node, or collect the answers of all nodes.
+"""

@@ -1,30 +1,42 @@
-"""Judges whether an address is one node's own, or that of a load balancer."""
+"""Decides whether a URL is the address of a single node, or the address of a load balancer.
+
+A command that acts on one node, such as `rs3gw leave`, must not go to whichever node a balancer
+happens to pick. So `node_choice` compares the command's `--url` with the addresses that the nodes
+of the region (the cluster) announce in `GET /api/cluster/nodes`. Nothing here sends a request.
+"""
 
 from collections.abc import Mapping, Sequence
 from enum import Enum, auto
 from typing import Any
 from urllib.parse import urlsplit
 
+# A node from that list. `s3_url` is the URL that it announces for S3 and REST, `address` is the
+# address at which the other nodes reach it, and `is_self` marks the node that sent the list.
 Node = Mapping[str, Any]
 _DEFAULT_PORTS = {"http": 80, "https": 443}
 _LOOPBACK = "localhost"
 
 
 class Address(Enum):
+    """The kind of a URL: the answering node's own address, a shared address, or unknown."""
+
     OWN = auto()
     SHARED = auto()
-    # Such as a container's published port. Only the nodes that answer there can tell.
+    # The announced addresses do not settle the question, as with a container's published port. The
+    # caller then sends several requests, and looks whether different nodes answer.
     UNKNOWN = auto()
 
 
 def kind_of(url: str, nodes: Sequence[Node], *, is_proxied: bool) -> Address:
-    """Judge an address by what the nodes say of themselves.
+    """Return whether `url` leads only to the node that has answered there, or to several nodes.
 
-    A balancer may keep a client at one node, so equal answers alone do not show a node's address.
+    The announced addresses are consulted first, because a balancer with sticky sessions keeps a
+    client at one node. Repeated answers from the same node therefore prove nothing.
 
     Args:
+        url: The URL that the user has given to the command.
         nodes: The region's nodes, of which the one with `is_self` has answered at `url`.
-        is_proxied: Whether that request has passed an HTTP proxy.
+        is_proxied: Whether the request for the list of nodes has passed an HTTP proxy.
     """
     host, port = _place(url)
     by_url = [node for node in nodes if _place(node["s3_url"]) == (host, port)]
@@ -43,7 +55,10 @@ def kind_of(url: str, nodes: Sequence[Node], *, is_proxied: bool) -> Address:
 
 
 def _place(url: str) -> tuple[str, int | None]:
-    """Return the host and port of a URL; all names of the loopback address count as one."""
+    """Return the host and port of a URL, or ("", None) if the URL is malformed.
+
+    `127.0.0.1` and `::1` are returned as `localhost`, so that they compare as equal.
+    """
     try:
         parts = urlsplit(url)
         host, port = parts.hostname or "", parts.port or _DEFAULT_PORTS.get(parts.scheme)

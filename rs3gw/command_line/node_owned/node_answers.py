@@ -1,4 +1,10 @@
-"""Asks all nodes of the region for their own things, and shows the answers with each node named."""
+"""Collects a resource from all nodes of the region, and prints the answers with their nodes' names.
+
+Some resources, such as disks and the audit log, differ from node to node. For a GET with
+`?node=all`, the node that receives the request forwards it to all nodes of its region (its cluster)
+and returns their answers together. Commands such as `rs3gw disks` use this module to send that
+request, to merge the answers into one table, and to report the nodes that did not answer.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -14,7 +20,13 @@ from rs3gw.common.releases import Level, fallback_for
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What one node has answered; without an answer, `unknown` says why in a sentence."""
+    """The result of a request for one node.
+
+    Attributes:
+        node: The node's name.
+        answer: The node's decoded JSON response. Use it only if `unknown` is empty.
+        unknown: A sentence that says why the node gave no answer, or "" if the node has answered.
+    """
 
     node: str
     answer: Any
@@ -22,7 +34,11 @@ class Answer:
 
 
 def ask(path: str, query: Mapping[str, Any] | None = None) -> list[Answer]:
-    """Return each node's answer to a GET. If no node has one, the command ends."""
+    """Send a GET for all nodes, and return one `Answer` for each node.
+
+    Raises:
+        RemoteError: No node has answered.
+    """
     response = _ask_upgraded_node(path, {**(query or {}), "node": node_choice.ALL})
     answers = [
         Answer(reply["node"], reply["answer"], reply["unknown"]) for reply in response["nodes"]
@@ -34,7 +50,15 @@ def ask(path: str, query: Mapping[str, Any] | None = None) -> list[Answer]:
 
 @fallback_for(Level.V0_5_0)
 def _ask_upgraded_node(path: str, query: Mapping[str, Any]) -> Any:
-    """Repeat a request that a balancer gave to an older node, which answers only for itself."""
+    """Send a GET with `?node=all`, and retry until a node that supports this parameter responds.
+
+    During a rolling upgrade, a load balancer may give the request to a node of release 0.5.0. Such
+    a node returns an error or only its own data, which lacks the field `nodes`.
+
+    Raises:
+        RemoteError: None of the attempts reached an upgraded node, or the request failed for
+            another reason.
+    """
     older = node_choice.region().older
     for _ in range(node_choice.PROBES):
         try:
@@ -52,7 +76,10 @@ def _ask_upgraded_node(path: str, query: Mapping[str, Any]) -> Any:
 
 
 def all_pages(path: str, filters: Mapping[str, Any]) -> list[Answer]:
-    """Return each node's list, as `invocation.all_pages` does for one."""
+    """Return each node's complete list, by following the pagination of each node's answer.
+
+    This is `invocation.all_pages` for all nodes instead of one.
+    """
     complete = []
     for reply in ask(path, {"limit": invocation.ROWS, **filters}):
         # The link to a further page names its node.
@@ -62,7 +89,10 @@ def all_pages(path: str, filters: Mapping[str, Any]) -> list[Answer]:
 
 
 def rows_of(answers: Sequence[Answer], field: str = "results") -> list[dict[str, Any]]:
-    """Return the rows of all lists, each with its `node`."""
+    """Return the rows of all nodes that have answered as one list, and add `node` to each row.
+
+    `field` names the field that holds the rows if an answer is an object and not a plain list.
+    """
     known = (reply for reply in answers if not reply.unknown)
     return [
         {**row, "node": reply.node}
@@ -72,7 +102,12 @@ def rows_of(answers: Sequence[Answer], field: str = "results") -> list[dict[str,
 
 
 def merged(answers: Sequence[Answer], field: str = "results") -> Any:
-    """Return the rows of all nodes in the form of one node's response."""
+    """Return the rows of all nodes in the shape of a single node's response.
+
+    The code that prints one node's response can then print the result too. If the responses are
+    objects, the other fields come from the first node that has answered, and the added field
+    `unknown_nodes` names the nodes that have not.
+    """
     first = next(reply.answer for reply in answers if not reply.unknown)
     rows = rows_of(answers, field)
     unknown = [reply.node for reply in answers if reply.unknown]
@@ -94,7 +129,17 @@ def tell_unknown(answers: Sequence[Answer]) -> None:
 
 
 def show_each(answers: Sequence[Answer], lines: Lines, for_people: Lines | None = None) -> None:
-    """Print each node's REST response under the node's name; for responses that are no lists."""
+    """Print each node's response as an indented section under the node's name.
+
+    This is for responses that are not lists, and so cannot be merged into one table. Commands that
+    a section advises get `--node` with that section's node. With `--json`, all answers are printed
+    as one document.
+
+    Args:
+        answers: The result of `ask`.
+        lines: Formats one node's response as lines of text.
+        for_people: Replaces `lines` if a person reads the output at a terminal.
+    """
     is_person = invocation.reader() is Reader.PERSON
     view = for_people if is_person and for_people else lines
 
@@ -114,9 +159,11 @@ def show_each(answers: Sequence[Answer], lines: Lines, for_people: Lines | None 
 
 
 def shows_each() -> bool:
-    """Return whether a response that is no list is shown for all nodes; if not, choose its node.
+    """Return whether a command whose response is not a list should show all nodes.
 
-    Its JSON has another form then, so a script must ask for that with `--node all`.
+    If the result is False, the command's single node has been chosen as a side effect. The output
+    for all nodes has another JSON shape than the output for one node, so a script gets all nodes
+    only if it asks for them with `--node all`.
     """
     if invocation.reader() is Reader.PERSON or node_choice.given_node():
         return node_choice.lists_region()

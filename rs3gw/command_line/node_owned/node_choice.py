@@ -1,4 +1,16 @@
-"""Chooses the node that a command is about, so that no action goes to one that merely answered."""
+"""Chooses the node that a command acts on or reads from.
+
+Some resources, such as disks and the audit log, belong to a single node of a region (a cluster). If
+the command's `--url` is a load balancer, any node may receive a request, and an action such as
+`rs3gw leave` must not hit a node by chance. So a command first calls `choose` (for an action) or
+`lists_region` (for reading). The choice is stored in `invocation.options()`. From then on
+`invocation.api()` adds `?node=NAME` to the requests for such resources, and the receiving node
+relays (forwards) each of them to the named node.
+
+The "answering node" is the node that responded to the command's first request for the list of
+nodes. Nodes of release 0.5.0 ignore `?node=` and cannot relay, which needs care during a rolling
+upgrade.
+"""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -15,12 +27,15 @@ from rs3gw.command_line.node_routes import AtNode
 from rs3gw.common.releases import Level, fallback_for
 
 NODES = "/api/cluster/nodes"
+# The value of `--node` that means all nodes of the region.
 ALL = "all"
-# A balancer that picks one of two nodes by chance passes for a node once in 256 times.
+# How many requests are sent to find out whether an address leads to several nodes. With 8 requests,
+# a balancer that picks one of two nodes at random is mistaken for a single node once in 256 times.
 PROBES = 8
 
 
 def _store_node(ctx: click.Context, _param: click.Parameter, name: str | None) -> None:
+    """Store the value of `--node` in the command's shared options. This is a click callback."""
     # `--node "$UNSET"` must not mean the default node.
     if name == "":
         raise click.BadParameter("Give the name of a node; `rs3gw nodes` lists them.")
@@ -39,7 +54,12 @@ NODE = click.Option(
 
 @dataclass(frozen=True)
 class Region:
-    """The nodes of the region, as the first node that has answered knows them."""
+    """The nodes of the region, as the answering node has listed them.
+
+    Attributes:
+        nodes: The entries of `GET /api/cluster/nodes`. Empty if the user may not list the nodes.
+        is_proxied: Whether that request has passed an HTTP proxy.
+    """
 
     nodes: Sequence[Node]
     is_proxied: bool = False
@@ -50,16 +70,20 @@ class Region:
 
     @property
     def answering(self) -> str:
-        """The node that has answered; "" if it is no member any more, or does not tell."""
+        """The name of the answering node, or "" if the list marks no node as the sender.
+
+        That happens if the node has left the region, or if the user may not list the nodes.
+        """
         return next((node["node_id"] for node in self.nodes if node["is_self"]), "")
 
     @property
     def older(self) -> list[str]:
-        """The nodes whose release ignores the node that a request names."""
+        """The names of the nodes that run a release before 0.6.0, and so ignore `?node=`."""
         return sorted(node["node_id"] for node in self.nodes if node.get("level", 0) < Level.V0_6_0)
 
     @property
     def has_relay(self) -> bool:
+        """Whether the answering node can forward a request to the node that `?node=` names."""
         return bool(self.answering) and self.answering not in self.older
 
     @property
@@ -68,7 +92,11 @@ class Region:
 
     @cached_property
     def is_balanced(self) -> bool:
-        """Whether the command's `--url` is a load balancer, and so may lead to any node."""
+        """Whether the command's `--url` is a load balancer, and so may lead to any node.
+
+        If the nodes' announced addresses do not settle this, up to `PROBES` further requests show
+        whether different nodes answer.
+        """
         if invocation.is_local() or not self.has_peers:
             return False
         kind = address_kinds.kind_of(invocation.api().url, self.nodes, is_proxied=self.is_proxied)
@@ -78,6 +106,7 @@ class Region:
 
 
 def region() -> Region:
+    """Return the region's nodes. They are requested once for each command, and then cached."""
     options = invocation.options()
     if "region" not in options:
         options["region"] = _read_region()
@@ -86,6 +115,7 @@ def region() -> Region:
 
 
 def _read_region() -> Region:
+    """Request the list of nodes. Return an empty region if the user may not read the list."""
     try:
         response = invocation.api().send("GET", NODES)
     except RemoteError as error:
@@ -97,11 +127,12 @@ def _read_region() -> Region:
 
 
 def given_node() -> str:
+    """Return the value of `--node`, or "" if the option was not given."""
     return str(invocation.options().get("given_node", ""))
 
 
 def is_this_machine() -> bool:
-    """Return whether the chosen node is this machine's, whose work the command can do itself."""
+    """Return whether the command runs on the chosen node, and so can run that node's jobs."""
     name = invocation.options().get("node")
     return invocation.is_local() and (name is None or name == region().answering)
 
@@ -113,10 +144,15 @@ def chosen_name() -> str:
 
 
 def lists_region() -> bool:
-    """Return whether a command that only reads shows all nodes; if not, choose its one node.
+    """Return whether a read-only command should show all nodes of the region.
 
-    A person gets the region. A script gets the node that it has always got, unless its address is
-    a balancer's, where that was a matter of chance.
+    If the result is False, the command's single node has been chosen as a side effect. Without
+    `--node`, a person at a terminal sees all nodes. A script sees only the answering node, as in
+    earlier releases. Behind a load balancer that node would be random, so there a script sees all
+    nodes too.
+
+    Raises:
+        RemoteError: `--node` names an unknown node, or needs a relay that the answering node lacks.
     """
     name, is_person = given_node(), invocation.reader() is invocation.Reader.PERSON
     if name == ALL:
@@ -131,16 +167,27 @@ def lists_region() -> bool:
 
 
 def _may_ask() -> bool:
-    """Return whether the nodes matter. For a script on a node, they do only with `--node`."""
+    """Return whether the command should request the list of nodes in order to choose a node.
+
+    Only a script that runs on a node without `--node` skips this request. It always means that
+    node.
+    """
     is_person = invocation.reader() is invocation.Reader.PERSON
     return is_person or bool(given_node()) or not invocation.is_local()
 
 
 def choose(find_owners: Callable[[], Sequence[str]] | None = None) -> None:
-    """Choose the node of an action: that of `--node`, or the one whose own address was given.
+    """Choose the node on which an action is carried out.
+
+    This is the node of `--node`, or else the answering node. Behind a load balancer the answering
+    node is random, so without `--node` the action goes ahead only if exactly one node can be meant.
 
     Args:
-        find_owners: At a balancer, it returns the nodes that the action's argument may mean.
+        find_owners: Returns the nodes that may have the disk or job which the command names. It is
+            called only behind a load balancer. Without it, any node may be meant.
+
+    Raises:
+        RemoteError: The user must say which node is meant, or the named node cannot be reached.
     """
     if not given_node() and _may_ask() and _is_upgraded_in_part() and region().is_balanced:
         choices = find_owners() if find_owners and region().has_relay else region().names
@@ -155,7 +202,7 @@ def choose(find_owners: Callable[[], Sequence[str]] | None = None) -> None:
 
 
 def choose_answering() -> None:
-    """Choose the node of `--node`, or else stay with the node that has answered first."""
+    """Choose the node of `--node`, or else pin all further requests to the answering node."""
     if name := given_node():
         name_node(name)
     elif _may_ask() and region().answering:
@@ -163,7 +210,12 @@ def choose_answering() -> None:
 
 
 def name_node(name: str) -> None:
-    """Send all further requests for a node's things to this node, or refuse if that cannot be."""
+    """Choose the node `name`, after checking that it exists and that requests can reach it.
+
+    Raises:
+        RemoteError: `name` is `all` or unknown, or a node of an older release could receive the
+            requests and carry them out on itself.
+    """
     members = region()
     if name == ALL:
         raise RemoteError(f"This command needs one node: {', '.join(members.names)}.")
@@ -175,6 +227,11 @@ def name_node(name: str) -> None:
 
 
 def _use(name: str) -> None:
+    """Record `name` as the command's node, and make `invocation.api()` name it in requests.
+
+    In a region with several nodes, `advises_node` also makes `invocation.show` add `--node` to the
+    commands that the output advises.
+    """
     options, members = invocation.options(), region()
     options["node"] = name
     if members.has_relay:
@@ -184,13 +241,19 @@ def _use(name: str) -> None:
 
 @fallback_for(Level.V0_5_0)
 def _is_upgraded_in_part() -> bool:
-    """Return whether any node knows `?node=`. In a region of 0.5.0, commands work as they did."""
+    """Return whether at least one node supports `?node=`.
+
+    If all nodes run release 0.5.0, commands behave as they did in that release.
+    """
     return len(region().older) < len(region().nodes)
 
 
 @fallback_for(Level.V0_5_0)
 def _refuse_where_names_are_ignored(name: str) -> None:
-    """Refuse a request that an older node could get, and would carry out for itself."""
+    """Raise `RemoteError` if a request for the node `name` could reach a node of an older release.
+
+    The older node would ignore `?node=`, and carry out the request on itself.
+    """
     members = region()
     if members.older and members.is_balanced:
         raise RemoteError(
@@ -203,6 +266,7 @@ def _refuse_where_names_are_ignored(name: str) -> None:
 
 
 def _too_old(answering: str) -> RemoteError:
+    """Return the error that says that the answering node cannot forward requests."""
     return RemoteError(
         f"{answering or 'This node'} cannot pass a request on to other nodes. Upgrade it, or give "
         "--url the address of the node that you mean."

@@ -1,4 +1,9 @@
-"""Finds the node that has a disk or a job, and makes it the node of the command."""
+"""Finds the node that has a given disk or job, and chooses that node for the running command.
+
+Disks and repair jobs belong to a single node of a region (a cluster). With this module, a command
+such as `rs3gw disks drain ID` works without `--node`: it asks all nodes who has the disk, and has
+`node_choice` send the command's further requests to that node.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
@@ -10,12 +15,20 @@ from rs3gw.command_line.node_owned.node_answers import Answer
 from rs3gw.common.environment import minio_drives
 
 DISKS = "/api/disks/"
-# The ID of every node's data directory.
+# The disk ID of a node's data directory. Unlike other disk IDs, it is the same on all nodes.
 DATA_DIRECTORY = "data"
 
 
 def choose_for_disk(name: str) -> None:
-    """Choose the node of a disk. An ID means one disk in the region, but a path may not."""
+    """Choose the node that has the disk `name`, which is a disk ID or a path.
+
+    A disk ID is unique in the region, so its node can be looked up. Several nodes may have a disk
+    at the same path, so the nodes are searched for a path only if the command's address is a load
+    balancer. `--node` always takes precedence.
+
+    Raises:
+        RemoteError: Behind a load balancer, no node or several nodes may have the disk.
+    """
     if name == DATA_DIRECTORY:
         node_choice.choose()
     elif "/" in name:
@@ -27,7 +40,11 @@ def choose_for_disk(name: str) -> None:
 
 
 def _may_be_elsewhere(disk_id: str) -> bool:
-    """Return whether to ask all nodes for a disk. A node's own disk needs no other node."""
+    """Return whether all nodes must be asked for the disk with this ID.
+
+    They need not be asked if the command talks directly to a node that has the disk. They cannot be
+    asked if the region has one node, or if the answering node cannot forward requests.
+    """
     region = node_choice.region()
     if not (region.has_relay and region.has_peers):
         return False
@@ -35,6 +52,11 @@ def _may_be_elsewhere(disk_id: str) -> bool:
 
 
 def _choose_for_disk_id(disk_id: str) -> None:
+    """Ask all nodes for their disks, and choose the node that has the disk with this ID.
+
+    If not exactly one node has the disk, `node_choice.choose` decides as for any other action.
+    Behind a load balancer, a disk that no node has is an error.
+    """
     answers = node_answers.ask(DISKS)
     nodes = [one["node"] for one in node_answers.rows_of(answers) if one["id"] == disk_id]
     if len(nodes) == 1:
@@ -48,6 +70,7 @@ def _choose_for_disk_id(disk_id: str) -> None:
 
 
 def _nodes_with_path(path: str) -> list[str]:
+    """Return the nodes that may have a disk at `path`. Raise `RemoteError` if there are none."""
     nodes = possible_owners(node_answers.ask(DISKS), lambda found: _disks_named(path, found))
     if not nodes:
         raise RemoteError(f"No node has the disk {path}. `rs3gw disks` lists them.")
@@ -55,12 +78,19 @@ def _nodes_with_path(path: str) -> list[str]:
 
 
 def possible_owners(answers: Sequence[Answer], has_it: Callable[[Any], object]) -> list[str]:
-    """Return the nodes that have the item that a command names, and the nodes that may have it."""
+    """Return the nodes whose answer satisfies `has_it`, and the nodes that did not answer.
+
+    A node that did not answer may have the disk or job too, so it cannot be ruled out.
+    """
     return [reply.node for reply in answers if reply.unknown or has_it(reply.answer)]
 
 
 def find_disk(name: str) -> Any:
-    """Return the chosen node's disk with this ID or path, or in `.rs3gw` on that drive."""
+    """Return the chosen node's disk with the ID or path `name`, as the REST API describes it.
+
+    Raises:
+        RemoteError: The node has no such disk.
+    """
     disks = _disks_named(name, invocation.api().send("GET", DISKS))
     if not disks:
         node = invocation.options().get("node", "The node")
@@ -69,5 +99,10 @@ def find_disk(name: str) -> Any:
 
 
 def _disks_named(name: str, response: Mapping[str, Any]) -> list[Any]:
+    """Return the disks in a node's list whose ID or path is `name`.
+
+    On a drive that was taken over from MinIO, the disk is the folder `.rs3gw`. The path of the
+    drive itself matches that disk too.
+    """
     paths, disks = minio_drives.disk_paths_for(name), response["results"]
     return [disk for path in paths for disk in disks if name == disk["id"] or path == disk["path"]]

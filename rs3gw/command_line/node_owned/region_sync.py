@@ -1,4 +1,10 @@
-"""Judges for each destination whether all nodes of the region are in sync with it."""
+"""Builds the answer of `rs3gw sync`: whether each destination has the changes of all nodes.
+
+Each node of a region (a cluster) sends its own changes to each destination, which is another node
+of the region (the kind `member`) or a remote region. A "link" is one node's report about one
+destination, from `GET /api/cluster/sync`. This module collects the links of all nodes, and merges
+them into one link for each destination.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
@@ -12,12 +18,19 @@ from rs3gw.command_line.node_owned.node_answers import Answer
 from rs3gw.common.releases import Level, fallback_for
 
 PATH = "/api/cluster/sync"
+# The timeout of the second request to a node that did not answer the request for all nodes in time.
 SLOW_NODE_SECONDS = 10
+# A link has `kind`, `destination`, `is_in_sync`, the sentences in `reasons` (why it is not in sync)
+# and `notes`, the ids of its problems in `conditions`, and the measurements in `evidence`, or None.
 Link = Mapping[str, Any]
 
 
 def read() -> Any:
-    """Return the links of the region, or with `--node` those of one node."""
+    """Return the merged links of all nodes, in the shape of one node's REST response.
+
+    A single node's links are returned unchanged if `--node` names a node, if the region has only
+    one node, or if no node that the command can reach is able to forward requests.
+    """
     region = node_choice.region()
     is_one_node = node_choice.given_node() not in ("", node_choice.ALL)
     is_upgraded = region.has_relay or (len(region.older) < len(region.nodes) and region.is_balanced)
@@ -38,9 +51,12 @@ def read() -> Any:
 
 
 def _ask_again(reply: Answer, older: Sequence[str]) -> Answer:
-    """Ask one node by itself, with more time than a request for all nodes allows.
+    """Repeat the request for a node that gave no answer, with a longer timeout.
 
-    The node waits some seconds for its newest changes to arrive.
+    A node waits some seconds for its newest changes to arrive before it answers, which can exceed
+    the timeout of the request for all nodes. `reply` is returned unchanged if the node has
+    answered, if the retry fails too, or if the region has `older` nodes, which would ignore
+    `?node=`.
     """
     if not reply.unknown or older:
         return reply
@@ -52,9 +68,15 @@ def _ask_again(reply: Answer, older: Sequence[str]) -> Answer:
 
 
 def judge(answers: Sequence[Answer], *, first: str) -> list[Link]:
-    """Return one link for each destination; it is in sync if it is so from every node.
+    """Merge the links of all nodes into one link for each destination.
 
-    A node without an answer is not in sync. The evidence is that of `first`, where it has any.
+    A destination is in sync only if every node says so. A node that gave no answer is itself listed
+    as a destination that is not in sync. The exception is a node of release 0.5.0, whose links are
+    taken from its last report to the other nodes.
+
+    Args:
+        answers: Each node's response to `GET /api/cluster/sync`.
+        first: The node whose `evidence` is preferred for the merged links.
     """
     seen: dict[tuple[str, str], dict[str, Link]] = defaultdict(dict)
     reported = _links_of_older_nodes(answers)
@@ -73,16 +95,22 @@ def judge(answers: Sequence[Answer], *, first: str) -> list[Link]:
 
 @fallback_for(Level.V0_5_0)
 def _links_of_older_nodes(answers: Sequence[Answer]) -> dict[str, Sequence[Link]]:
+    """Return the links of each node of release 0.5.0 by name, as upgraded nodes report them."""
     known = (reply.answer for reply in answers if not reply.unknown)
     return {old["node"]: old["links"] for answer in known for old in answer["older_nodes"]}
 
 
 def _about(node: str, *, reasons: Sequence[str] = (), notes: Sequence[str] = ()) -> Link:
+    """Return a link for a node that gave no answer. It is in sync unless it has reasons."""
     link = {"kind": "member", "destination": node, "is_in_sync": not reasons}
     return {**link, "reasons": reasons, "notes": notes, "conditions": (), "evidence": None}
 
 
 def _joined(by_node: Mapping[str, Link]) -> Link:
+    """Merge several nodes' links to the same destination into one link.
+
+    The fields that are not merged come from the first link that has evidence.
+    """
     links = sorted(by_node.values(), key=lambda link: link["evidence"] is None)
     return {
         **links[0],
@@ -96,7 +124,12 @@ def _joined(by_node: Mapping[str, Link]) -> Link:
 
 
 def _texts(by_node: Mapping[str, Link], field: str) -> Iterator[str]:
-    """Yield each distinct sentence once, with the names of its nodes unless all have sent it."""
+    """Yield each distinct sentence in the links' `field` once.
+
+    A sentence gets the prefix "From NODE, NODE:" with the nodes that reported it. The prefix is
+    left out if there are several senders and all of them reported the sentence, or if the sentence
+    comes from the destination's own entry.
+    """
     senders = {node for node, link in by_node.items() if node != link["destination"]}
     nodes_by_text: dict[str, list[str]] = defaultdict(list)
     for node, link in by_node.items():

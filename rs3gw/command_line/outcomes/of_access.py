@@ -1,4 +1,13 @@
-"""The outcomes of the commands for users, keys and policies, and for who is notified."""
+"""Declares the messages of the commands that change users, keys, policies, targets and alerts.
+
+After a change, a command tells a person at a terminal what is true now and what to do next. That
+message is an `Outcome`. `OUTCOMES` maps each command to its outcome, or to a function that builds
+the outcome from the "facts": the command's arguments together with the fields of its REST response.
+A `{name}` in the first two texts of an outcome is later replaced by the fact of that name, so
+f-strings write it as `{{name}}`.
+
+A "target" receives the notifications of buckets, and a "channel" receives alerts.
+"""
 
 from collections.abc import Callable
 
@@ -15,6 +24,7 @@ _FOLLOW_TARGET = "follow the deliveries with `rs3gw targets show {name}`."
 
 
 def _new_user(user: Facts) -> Outcome:
+    """Return the outcome of `users create`, with the new key. An account is its own first user."""
     is_account = user["account_id"] == user["user_id"]
     who = "the account {user_id}" if is_account else "the user {user_id} of {account_id}"
     return Outcome(
@@ -25,6 +35,7 @@ def _new_user(user: Facts) -> Outcome:
 
 
 def _new_key(sentence: str, next_step: str) -> Callable[[Facts], Outcome]:
+    """Return a function that builds the outcome for a new access key, and shows its secret."""
     return lambda key: Outcome(
         sentence,
         next_step,
@@ -34,6 +45,7 @@ def _new_key(sentence: str, next_step: str) -> Callable[[Facts], Outcome]:
 
 
 def _policy_holder(sentence: str) -> Callable[[Facts], Outcome]:
+    """Return a function whose outcome ends `sentence` with the user or group that was given."""
     return lambda given: Outcome(
         f"{sentence} the user {{user}}." if given["user"] else f"{sentence} the group {{group}}.",
         _EXPLAIN,
@@ -41,6 +53,7 @@ def _policy_holder(sentence: str) -> Callable[[Facts], Outcome]:
 
 
 def _saved_group(group: Facts) -> Outcome:
+    """Return the outcome of `groups put`, which points out a group that is turned off."""
     if not group["is_enabled"]:
         return Outcome(
             "Saved the group {name}, which is turned off.",
@@ -50,11 +63,13 @@ def _saved_group(group: Facts) -> Outcome:
 
 
 def _ended_sessions(given: Facts) -> Outcome:
+    """Return the outcome of `sessions end`, for one temporary credential or for all of a user."""
     which = "the session {access_key_id}" if given["access_key_id"] else "the sessions of {user}"
     return Outcome(f"Ended {which}.", "see the others with `rs3gw sessions`.")
 
 
 def _saved_target(target: Facts) -> Outcome:
+    """Return the outcome of `targets set`, with the target's secret if the response has one."""
     state = "" if target["is_enabled"] else ", which is turned off"
     return Outcome(
         f"Saved the target {{name}} as {{arn}}{state}.",
@@ -64,6 +79,7 @@ def _saved_target(target: Facts) -> Outcome:
 
 
 def _muted_rule(rule: Facts) -> Outcome:
+    """Return the outcome of `alerts mute` and `alerts unmute`: whether the rule is muted now."""
     if not rule["muted_until"]:
         return Outcome("{name} is not muted.", "see what fires with `rs3gw alerts`.")
     return Outcome(
@@ -72,6 +88,11 @@ def _muted_rule(rule: Facts) -> Outcome:
 
 
 def _new_channel(channel: Facts) -> Outcome:
+    """Return the outcome of `alerts add`.
+
+    The signing secret is shown only for a channel in the format `json`. A warning names each region
+    whose alerts may still have no recipient.
+    """
     lines = []
     if channel["secret"] and channel.get("format", "json") == "json":
         lines.append(f"Its messages are signed with this secret, shown once: {channel['secret']}")

@@ -1,4 +1,11 @@
-"""The outcomes of the commands for buckets, imports, jobs, backups and the configuration."""
+"""Declares the messages of the commands for buckets, imports, jobs, backups and the configuration.
+
+After a change, a command tells a person at a terminal what is true now and what to do next. That
+message is an `Outcome`. `OUTCOMES` maps each command to its outcome, or to a function that builds
+the outcome from the "facts": the command's arguments together with the fields of its REST response.
+A `{name}` in the first two texts of an outcome is later replaced by the fact of that name, or by
+the value in the outcome's `more_facts`.
+"""
 
 from collections.abc import Callable
 
@@ -14,6 +21,7 @@ _BACKUP_STATUS = "see the backups with `rs3gw backup status`."
 
 
 def _history(history: Facts) -> Outcome:
+    """Return the outcome of `buckets keep-history`: for how many days old versions are kept."""
     return Outcome(
         "The bucket {name} keeps its old versions for {days} days."
         if history["days"]
@@ -23,6 +31,7 @@ def _history(history: Facts) -> Outcome:
 
 
 def _storage_class(changed: Facts) -> Outcome:
+    """Return the outcome of `storage-classes change`: whether objects stay at the S3 endpoint."""
     return Outcome(
         "The objects of the storage class {name} now return to the nodes."
         if changed["brings_back"]
@@ -32,12 +41,17 @@ def _storage_class(changed: Facts) -> Outcome:
 
 
 def _state_of(job: Facts) -> Facts:
-    """Return a job's state, which is not `done` if the job has missed its aim."""
+    """Return the value for the placeholder `{state}` of a job.
+
+    A job can end in the state `done` without having achieved its aim. Its field `outcome` then says
+    how it has ended, and is shown in place of the state.
+    """
     outcome = job.get("outcome") or "complete"
     return {"state": job["state"] if outcome == "complete" else outcome.replace("_", " ")}
 
 
 def _job(job: Facts) -> Outcome:
+    """Return the outcome of starting, pausing, resuming or cancelling a job."""
     is_paused = job["state"] == "paused"
     return Outcome(
         "The job {name} is {state}.",
@@ -48,6 +62,7 @@ def _job(job: Facts) -> Outcome:
 
 
 def _import(job: Facts) -> Outcome:
+    """Return the outcome of starting, pausing, resuming, cancelling or finishing an import."""
     is_paused = job["state"] == "paused"
     return Outcome(
         "The import of {bucket} from {region} is {state}.",
@@ -59,6 +74,10 @@ def _import(job: Facts) -> Outcome:
 
 
 def _minio_import(report: Facts) -> Outcome:
+    """Return the outcome of `imports start-minio`.
+
+    It counts the imported items by result, and lists the items that were skipped or have notes.
+    """
     results = [item["result"] for item in report["items"]]
     noted = [item for item in report["items"] if item["notes"] or item["result"] == "skipped"]
     return Outcome(
@@ -70,6 +89,10 @@ def _minio_import(report: Facts) -> Outcome:
 
 
 def _resolved_conflicts(result: Facts) -> Outcome:
+    """Return the outcome of `conflicts resolve`, for one named conflict or for a whole bucket.
+
+    A conflict is a pair of concurrent writes to the same key.
+    """
     if result["conflict"]:
         return Outcome("{bucket}/{key} is the write {kept_write} now.", _LIST_CONFLICTS)
     return Outcome(
@@ -82,6 +105,12 @@ def _resolved_conflicts(result: Facts) -> Outcome:
 
 
 def _backups(lead: str) -> Callable[[Facts], Outcome]:
+    """Return a function that builds the outcome of a command that starts a backup on each node.
+
+    `lead` is the beginning of the sentence, such as "The". The function completes the sentence with
+    the state of the new backup, and turns each node's problem and notes into warnings.
+    """
+
     def outcome(backups: Facts) -> Outcome:
         nodes = backups["nodes"]
         is_whole = all(node["state"] == "done" and not node["problem"] for node in nodes)
@@ -108,6 +137,7 @@ def _backups(lead: str) -> Callable[[Facts], Outcome]:
 
 
 def _restored_objects(job: Facts) -> Outcome:
+    """Return the outcome of `backup restore-objects`, with a warning for each reported key."""
     if job["no_wait"]:
         return Outcome("The restore into {bucket} has started.", _FOLLOW_JOB)
     return Outcome(
@@ -119,6 +149,7 @@ def _restored_objects(job: Facts) -> Outcome:
 
 
 def _applied_configuration(applied: Facts) -> Outcome:
+    """Return the outcome of `config apply`, with the number of changes."""
     return Outcome(
         "Changes that were applied: {count}.",
         "check the region with `rs3gw overview`.",

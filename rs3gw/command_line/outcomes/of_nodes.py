@@ -1,4 +1,12 @@
-"""The outcomes of the commands for nodes, their disks, and the repair of their data."""
+"""Declares the messages of the commands that change nodes and disks, or repair their data.
+
+After a change, a command tells a person at a terminal what is true now and what to do next. That
+message is an `Outcome`. `OUTCOMES` maps each command to its outcome, or to a function that builds
+the outcome from the "facts": the command's arguments together with the fields of its REST response.
+A `{name}` in the first two texts of an outcome is later replaced by the fact of that name, and
+`{node}` by the node that the command has acted on. A function returns None if the command has
+changed nothing, and the command then prints its ordinary output.
+"""
 
 from collections.abc import Callable
 
@@ -17,6 +25,7 @@ _CONFIRMED = Outcome("{node_id} is confirmed.", _OVERVIEW)
 
 
 def _new_join_token(made: Facts) -> Outcome:
+    """Return the outcome of `join-token create`, with the commands by which a new node joins."""
     lines = [
         f"rs3gw setup {made['token']} --systemd",
         "Or, on a node that has its settings:",
@@ -33,6 +42,7 @@ def _new_join_token(made: Facts) -> Outcome:
 
 
 def _leave(run: Facts) -> Outcome:
+    """Return the outcome of `leave`: the node's departure is cancelled, under way, or finished."""
     if run["cancel"]:
         return Outcome("{node} stays in its region.", _LIST_NODES)
     if run["no_wait"]:
@@ -41,6 +51,11 @@ def _leave(run: Facts) -> Outcome:
 
 
 def _scrub(job: Facts) -> Outcome:
+    """Return the outcome of `scrub`, which reads all of a node's files to find damage.
+
+    With `--give-up-entries`, the command removes damaged index entries instead, and the outcome
+    counts them.
+    """
     if job["give_up_entries"]:
         return Outcome(
             "Damaged index entries that {node} has given up: {removed_entries}.",
@@ -55,6 +70,11 @@ def _scrub(job: Facts) -> Outcome:
 
 
 def _rebalance(status: Facts) -> Outcome | None:
+    """Return the outcome of `rebalance`.
+
+    With `--by-size`, the command switches the region to placing objects by the sizes of the nodes.
+    The result is None if the response says that the region has not switched.
+    """
     if not status["by_size"]:
         return Outcome("The worker of {node} now checks where each object belongs.", _FOLLOW_WORK)
     if not status["is_by_size"]:
@@ -67,6 +87,11 @@ def _rebalance(status: Facts) -> Outcome | None:
 
 
 def _repair(result: Facts) -> Outcome | None:
+    """Return the outcome of `compare --repair`, or None for a comparison without `--repair`.
+
+    The response is one job if the command has compared with a remote region, and otherwise one run
+    for each other node. The full report is added only if differences remain.
+    """
     if not result["repair"]:
         return None
     if result["region"]:
@@ -88,6 +113,11 @@ def _repair(result: Facts) -> Outcome | None:
 
 
 def _protection(change: Facts) -> Outcome:
+    """Return the outcome of `protection set`, which sets how many disks or nodes may fail.
+
+    With `--wait`, the command has waited until all objects have the copies or erasure-coded pieces
+    that the new setting asks for, which the message calls their "final form".
+    """
     if change["wait"]:
         return Outcome("All that was stored is in its final form.", _OVERVIEW)
     return Outcome(
@@ -99,6 +129,10 @@ def _protection(change: Facts) -> Outcome:
 
 
 def _reviewed_keys(sentence: str) -> Callable[[Facts], Outcome]:
+    """Return a function that builds the outcome of a decision about access keys from MinIO.
+
+    The outcome says `sentence`. Its next step depends on whether other keys still await a decision.
+    """
     return lambda review: Outcome(
         sentence,
         "decide about the other keys with `rs3gw takeover keys`."

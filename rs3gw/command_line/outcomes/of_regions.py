@@ -1,4 +1,16 @@
-"""The outcomes of the commands for other regions: pairing, rules, mirrors and fail-overs."""
+"""Declares the messages of the commands for replication to other regions, and for fail-overs.
+
+After a change, a command tells a person at a terminal what is true now and what to do next. That
+message is an `Outcome`. `OUTCOMES` maps each command to its outcome, or to a function that builds
+the outcome from the "facts": the command's arguments together with the fields of its REST response.
+A `{name}` in the first two texts of an outcome is later replaced by the fact of that name, so
+f-strings write it as `{{name}}`.
+
+A region is a cluster of nodes at one site. A "rule" replicates one bucket to another region. A
+"mirror" is an agreement that a second region keeps a copy of everything; one region offers its
+terms, and the other accepts them. A "grant" lets an account make its own rules, and a "drill" is a
+test of a fail-over.
+"""
 
 from collections.abc import Callable, Iterator
 
@@ -13,12 +25,16 @@ _SHOW_FAILOVER = "see the main regions with `rs3gw failover`."
 _LIST_HOLDS = "follow it with `rs3gw held-deletes`."
 _LIST_CHANGES = "see what else waits with `rs3gw held-changes`."
 _ADD_RULE = "add a rule with `rs3gw rules create NAME BUCKET {region}`."
-# The node's warning about a bucket that has left its mirror lists all costs between these words.
+# Two phrases by which `_rule_warnings` recognises the node's long warning about a bucket that has
+# left its mirror. The node lists all the consequences between these phrases.
 _MIRROR_COSTS = ("is no longer part of the mirror with", "get no more changes or deletes.")
 
 
 def _rule(rule: Facts) -> Outcome:
-    """Say what a rule does now, which is not always what its options say."""
+    """Return the outcome of creating, pausing or resuming a rule: what the rule does now.
+
+    That can differ from the rule's options, because a rule may be paused or have no effect.
+    """
     next_step, rate = _FOLLOW_RULE, rule["bandwidth_bytes_per_second"]
     prefix = rule["filter"].get("prefix")
     if rule.get("effect") == "none":
@@ -45,6 +61,11 @@ def _rule(rule: Facts) -> Outcome:
 
 
 def _rule_warnings(rule: Facts) -> Iterator[str]:
+    """Yield the node's warnings about a rule, and then the rule's `refusal`, which may be empty.
+
+    The long warning about a bucket that has left its mirror is replaced by a summary. Any text that
+    follows that warning's last phrase is kept.
+    """
     first_words, last_words = _MIRROR_COSTS
     for text in rule.get("warnings", ()):
         if first_words in text and last_words in text:
@@ -58,6 +79,7 @@ def _rule_warnings(rule: Facts) -> Iterator[str]:
 
 
 def _paused_region(region: Facts) -> Outcome:
+    """Return the outcome of `regions pause`, with the node's description of a timed pause."""
     return Outcome(
         "Replication to {name} is paused, and its changes wait.",
         "to send them, run `rs3gw regions resume {name}`.",
@@ -66,6 +88,7 @@ def _paused_region(region: Facts) -> Outcome:
 
 
 def _mirror_invitation(invitation: Facts) -> Outcome:
+    """Return the outcome of `mirror invite`, with the commands to run at the other site."""
     return Outcome(
         "The token for a mirror works once.",
         "on an empty machine of the other site, run as root:",
@@ -80,7 +103,11 @@ def _mirror_invitation(invitation: Facts) -> Outcome:
 
 
 def _mirror(sentence: str) -> Callable[[Facts], Outcome]:
-    """Return `sentence` if the terms apply, or else say that an offer waits."""
+    """Return a function that builds the outcome of a command that sets the terms of a mirror.
+
+    The outcome says `sentence` if the terms are in force, and otherwise that they still have to be
+    accepted. It warns of each bucket that the mirror does not copy.
+    """
 
     def outcome(mirror: Facts) -> Outcome:
         step, reasons = mirror["next_step"], mirror["buckets"]["reasons"]
@@ -100,10 +127,12 @@ def _mirror(sentence: str) -> Callable[[Facts], Outcome]:
 
 
 def _with_problem(sentence: str, next_step: str) -> Callable[[Facts], Outcome]:
+    """Return a function that builds this outcome, with the response's `problem` as a warning."""
     return lambda result: Outcome(sentence, next_step, warnings=[result["problem"]])
 
 
 def _revoked_grant(revoked: Facts) -> Outcome:
+    """Return the outcome of `grants revoke`, which names the rules that were turned off with it."""
     rules = "; these rules are turned off: {turned_off}" if revoked["turned_off"] else ""
     return Outcome(
         f"{{account}} may no longer make rules to {{region}}{rules}.",
@@ -112,12 +141,14 @@ def _revoked_grant(revoked: Facts) -> Outcome:
 
 
 def _promoted_region(plan: Facts) -> Outcome:
+    """Return the outcome of `failover promote`: ordered with `--no-wait`, and otherwise done."""
     if plan["no_wait"]:
         return Outcome("The fail-over to {region} is ordered.", _FOLLOW_FAILOVER)
     return Outcome("The fail-over to {region} is done.", "point the clients at {region}.")
 
 
 def _drill_schedule(schedule: Facts) -> Outcome:
+    """Return the outcome of `drill schedule`: the interval of the drills, or that none is set."""
     return Outcome(
         "A drill with {other_region} runs every {interval_seconds}."
         if schedule["interval_seconds"]

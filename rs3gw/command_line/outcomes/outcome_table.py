@@ -1,4 +1,9 @@
-"""Finds the outcome of a command."""
+"""Looks up and renders the message that a command prints for a person after a change.
+
+This message, the command's "outcome", says what is true now and what to do next. The modules
+`of_*.py` declare the outcomes by subject. `invocation.show` calls `lines` when the output goes to a
+terminal.
+"""
 
 from collections.abc import Mapping
 from typing import Any
@@ -15,7 +20,17 @@ OUTCOMES: Outcomes = {
 
 
 def lines(command: str, given: Facts, response: Any) -> list[str]:
-    """Return what a command tells a person about its change; nothing if it has made none."""
+    """Return the lines of a command's outcome, with all placeholders filled in.
+
+    The list is empty if the command has no outcome, was a dry run, or has changed nothing. The
+    caller then prints the command's ordinary output.
+
+    Args:
+        command: The command's name without `rs3gw`, such as "buckets create".
+        given: The command's arguments and options. A field of the response hides an argument of
+            the same name, so templates can also use each argument as `{given_NAME}`.
+        response: The decoded REST response. Anything but a JSON object becomes the fact `results`.
+    """
     declared = OUTCOMES.get(command)
     if declared is None or given.get("dry_run"):
         return []

@@ -89,7 +89,11 @@ def api(method: str, path: str, fields: tuple[str, ...], data: BinaryIO | None) 
 
 
 def _choose_node(method: str, path: str) -> dict[str, str]:
-    """Choose the node of a request for a node's things; return the query that asks all nodes."""
+    """Choose the node for `rs3gw api`, if the path is a resource that belongs to a single node.
+
+    Return the parameters to add to the query: `node=all` for a GET with `--node all`, and otherwise
+    none.
+    """
     name = node_choice.given_node()
     if not is_node_owned(method, path):
         if name:

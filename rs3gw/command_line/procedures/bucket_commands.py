@@ -104,6 +104,8 @@ def _save_s3_region(name: str, given: Mapping[str, Any]) -> None:
 
 
 def _import_step(step: str, text: str, *options: click.Option) -> Procedure:
+    """Return the command `rs3gw imports STEP BUCKET`, with `text` as its help."""
+
     def run(bucket: str, *, wait: bool, **given: str | None) -> None:
         path = f"/api/imports/{quote(bucket, safe='')}/"
         body = {name: value for name, value in given.items() if value}

@@ -1,4 +1,11 @@
-"""Commands that show and control jobs: those of the region, and the open ones of the node."""
+"""Implements `rs3gw jobs`, and its steps `show`, `pause`, `resume` and `cancel`.
+
+There are two kinds of background jobs. Jobs that copy to or compare with other regions belong to
+the whole region (the cluster), and any node can act on them. Repairs and comparisons between nodes
+belong to a single node, and have names of the form `KIND:ID`, such as `scrub:3`. These commands
+show both kinds in one list, and send each action to the right path and node. The docstring of a
+function with `@procedure` is the command's help text.
+"""
 
 from collections.abc import Iterator
 from http import HTTPStatus
@@ -39,7 +46,10 @@ def list_jobs() -> None:
 
 
 def _jobs_of_each_node() -> list[Answer]:
-    """Return the open repairs and comparisons of each node."""
+    """Return one `Answer` for each node, with the node's unfinished repairs and comparisons.
+
+    The list is empty if the user may not see these jobs.
+    """
     try:
         lists = [node_answers.all_pages(path, {}) for path in (HEALING_JOBS, COMPARISONS)]
     except RemoteError as error:
@@ -60,6 +70,7 @@ def _is_open(job: dict[str, Any]) -> bool:
 
 
 def _nodes_with_job(name: str) -> list[str]:
+    """Return the nodes that may have the job `name`, or else the node that has answered."""
     answers = _jobs_of_each_node()
     nodes = owners.possible_owners(answers, lambda jobs: any(j["name"] == name for j in jobs))
     # A job of the region may have such a name too, and any node can act on that.
@@ -67,7 +78,7 @@ def _nodes_with_job(name: str) -> list[str]:
 
 
 def _jobs_of_node() -> Iterator[tuple[str, dict[str, Any]]]:
-    """Yield the path of each open repair and comparison, and the job."""
+    """Yield the REST path and the fields of each unfinished repair and comparison of one node."""
     try:
         for path in (HEALING_JOBS, COMPARISONS):
             for job in invocation.all_pages(path, {}):
@@ -80,11 +91,17 @@ def _jobs_of_node() -> Iterator[tuple[str, dict[str, Any]]]:
 
 
 def _named(job: dict[str, Any]) -> dict[str, Any]:
+    """Return a node's job with the fields `name`, `kind` and `last_error` that the table needs.
+
+    A comparison has no `kind` of its own, and calls its last error `error`.
+    """
     job = {"kind": "compare", "last_error": job.get("error"), **job}
     return {"name": f"{job['kind']}:{job['id']}", **job}
 
 
 def _step(step: str, text: str) -> Procedure:
+    """Return the command `rs3gw jobs STEP NAME`, with `text` as its help."""
+
     def run(name: str) -> None:
         is_of_node = name.partition(":")[2].isdigit()
         if is_of_node:

@@ -1,4 +1,10 @@
-"""Commands that admit, confirm and remove nodes, and read their audit log."""
+"""Implements the commands that admit, confirm and remove nodes, and that read their audit logs.
+
+Each command sends requests to the REST API through `invocation`. Most of them concern a single node
+of the region (the cluster), which `node_choice` chooses. Their text differs by `Reader`, because
+scripts on a node and scripts with `--url` rely on the formats of earlier releases. The docstring of
+a function with `@procedure` is the command's help text.
+"""
 
 import json
 from collections.abc import Iterator, Mapping
@@ -19,7 +25,8 @@ from rs3gw.command_line.node_owned.node_choice import NODE
 from rs3gw.command_line.printing import format_cell
 from rs3gw.common import clock, typed_fields
 
-# A leave that no worker has begun by then is carried out by a command on the node.
+# How long `rs3gw leave` waits for the node's background worker to begin. After that, a command that
+# runs on the node's machine carries out the leave itself.
 WORKER_SECONDS = 10.0
 AUDIT = "/api/audit/"
 UNCONFIRMED = (
@@ -83,6 +90,11 @@ def leave(*, no_wait: bool, cancel: bool) -> None:
 
 
 def _effect_lines(node_id: str, step: str) -> Iterator[str]:
+    """Yield the warnings shown before a node leaves or is removed (`step` is "leave" or "remove").
+
+    A removal gets its harmful effects. Both steps get the node's sentence about the remaining
+    space, if the data fits on the other nodes.
+    """
     path = f"/api/cluster/nodes/{quote(node_id, safe='')}/effects"
     found = invocation.api().send("GET", path, query={"step": step})
     if step == "remove":
@@ -93,6 +105,11 @@ def _effect_lines(node_id: str, step: str) -> Iterator[str]:
 
 
 def _wait_for_leave(path: str, started: Mapping[str, Any]) -> Any:
+    """Wait until the node's leave has ended, and return its final state.
+
+    If the region no longer knows the node, the leave has succeeded. The final state is then built
+    from `started`, the response that began the leave.
+    """
     try:
         return _follow_leave(path)
     except RemoteError as error:
@@ -104,6 +121,7 @@ def _wait_for_leave(path: str, started: Mapping[str, Any]) -> Any:
 
 
 def _follow_leave(path: str) -> Any:
+    """Poll a leave and print its progress until it has finished, and return its final state."""
     runs, shown, deadline = invocation.follow(path), "", clock.monotonic() + WORKER_SECONDS
     while not (run := next(runs))["finished_at"]:
         is_waiting = run["state"] == "waiting"
@@ -179,7 +197,10 @@ def confirm(*, dry_run: bool, force: bool, yes: bool) -> None:
 
 
 def _lists_confirmations() -> bool:
-    """Return whether to show all nodes. A node's own address gets the preview of that node."""
+    """Return whether `confirm --dry-run` shows all nodes. If not, choose its single node.
+
+    At a node's own address and without `--node`, the command shows only that node.
+    """
     if node_choice.given_node() or node_choice.region().is_balanced:
         return node_answers.shows_each()
     node_choice.choose_answering()
@@ -187,6 +208,7 @@ def _lists_confirmations() -> bool:
 
 
 def _confirmation_lines(status: Mapping[str, Any]) -> Iterator[str]:
+    """Return the lines that say whether a restored node is confirmed, and what that means."""
     is_short = invocation.reader() is Reader.SCRIPT_WITH_URL
     return shared_reports.confirmation(status, effect="" if is_short else UNCONFIRMED)
 
@@ -250,6 +272,7 @@ def check_audit_log() -> None:
 
 
 def _check_audit_logs() -> None:
+    """Check the audit log of each node. Raise `RemoteError` if a log is broken or unreachable."""
     answers = node_answers.ask(f"{AUDIT}check/")
     node_answers.show_each(answers, _audit_finding)
     if bad := [one.node for one in answers if one.unknown or one.answer["broken_at"] is not None]:
@@ -257,6 +280,7 @@ def _check_audit_logs() -> None:
 
 
 def _audit_finding(finding: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the result of the check of one audit log: intact, or broken at which entry."""
     if finding["broken_at"] is None:
         yield f"All {finding['entries']} entries are unchanged."
     else:

@@ -1,4 +1,9 @@
-"""Commands that compare, check and move the data of a node."""
+"""Implements the commands that compare, scrub and rebalance a node's data, and give up its disks.
+
+Most of them start a background job through the REST API, on the node that `node_choice` chooses. A
+command that runs on that node's machine can also do the job in its own process, so that no worker
+is needed. The docstring of a function with `@procedure` is the command's help text.
+"""
 
 from collections.abc import Mapping
 from datetime import datetime
@@ -54,6 +59,7 @@ def compare(peer: str, region: str, bucket: str, *, repair: bool, **_: bool) -> 
 
 
 def _finish_comparison(job_id: int) -> Any:
+    """Wait until a comparison with another node has stopped, and return its final state."""
     if node_choice.is_this_machine():
         # The command runs the comparison itself, so that no worker is needed. If a worker has
         # claimed the job first, that worker keeps it.
@@ -66,7 +72,10 @@ def _has_stopped(job: Mapping[str, Any]) -> bool:
 
 
 def _with_outcome(run: Mapping[str, Any]) -> dict[str, Any]:
-    """Add what the comparison has found in a word, and how long it took."""
+    """Return a comparison with the added fields `outcome`, `buckets` and `seconds`.
+
+    The outcome is "equal", "repaired" or "different", or the state and error of an unfinished run.
+    """
     is_repaired = run["is_control_equal"] and run["keys_repaired"] == run["keys_differing"]
     outcome = "equal" if run["is_equal"] else "repaired" if is_repaired else "different"
     started = datetime.fromisoformat(run["started_at"] or run["created_at"])
@@ -179,6 +188,7 @@ def list_lost_objects(after: str) -> None:
 
 
 def _read_further_losses(lost: dict[str, Any], query: Mapping[str, str]) -> None:
+    """Request the remaining pages of a node's lost objects, and append their rows to `lost`."""
     while lost["next_after"] is not None:
         page = invocation.api().send(
             "GET", LOST_OBJECTS, query={**query, "after": lost["next_after"]}

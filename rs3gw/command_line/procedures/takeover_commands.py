@@ -1,4 +1,10 @@
-"""The command that removes MinIO's files after a takeover of its drives."""
+"""Implements `rs3gw takeover remove-files`, which deletes MinIO's files from a node's drives.
+
+In a "takeover", a node starts on the drives of a stopped MinIO server and copies its objects into
+the node's own format, beside MinIO's files. This command frees the space afterwards. It shows the
+node's plan, asks for confirmation, starts the removal as a background job of the node through the
+REST API, and follows that job. The docstring of `remove_files` is the command's help text.
+"""
 
 from collections.abc import Mapping
 from typing import Any
