@@ -1,9 +1,13 @@
 """Fetches a key that an import has not copied yet, when a client asks for it.
 
-Small objects are stored and then read like any other. A large one is streamed from its source, and
-the import stores it later. HEAD requests get the source's response.
+While a bucket is imported from another S3 server or from MinIO's drives (the "source"), clients may
+already use the bucket here. Small objects are stored and then read like any other. A large object
+is streamed from the source, and the import job stores it later. HEAD requests get the source's
+response. An `Entry` is the metadata of one object version, and is `is_at_source` if its bytes are
+not stored here yet.
 
-An exact import also checks its copies with the source, where clients may still write.
+An "exact" import keeps version ids and dates. It also compares its copies with the source,
+because clients may still write there.
 """
 
 import threading
@@ -54,6 +58,8 @@ from rs3gw.storage.models import Bucket
 
 # A process sees a new import within this time, so that not every 404 queries the database.
 CACHE_SECONDS = 1.0
+# How many requests of one process may ask source servers at once, and how many seconds a further
+# request waits for its turn.
 FETCHES_MAX = 8
 WAIT_SECONDS_MAX = 5.0
 
@@ -87,6 +93,7 @@ forget = _imports.forget
 
 
 def open_import(bucket: Bucket) -> CopyJob | None:
+    """Return the bucket's open import if that import serves missing keys, or else None."""
     return _imports.get().get(bucket.incarnation)
 
 
@@ -224,6 +231,7 @@ def _source_connection(job: CopyJob) -> Iterator[Source]:
 
 @contextmanager
 def _server_connection(job: CopyJob) -> Iterator[Source]:
+    """Connect to an import's S3 server, and report the outcome to the link's circuit breaker."""
     link = link_breakers.region_key(job.region)
     region = ReplicationRegion.objects.filter(name=job.region).first()
     if region is None or link_breakers.send_permission(link) is Permission.WAIT:
@@ -248,6 +256,7 @@ def _server_connection(job: CopyJob) -> Iterator[Source]:
 
 
 def _entry_at_source(bucket: Bucket, source_object: SourceObject, *, is_exact: bool) -> Entry:
+    """Return an entry that describes an object whose bytes are still only at the source."""
     parts = enumerate(source_object.part_sizes, start=1)
     return Entry(
         bucket_id=bucket.pk,

@@ -1,4 +1,14 @@
-"""Starts and finishes the jobs that import buckets, and says what they wait for."""
+"""Starts and finishes the jobs that import buckets, and advises the operator about them.
+
+An import is a `CopyJob` that copies one bucket into this region (this cluster). Its source is
+either another S3 server, which is registered as an "S3 region", or the drives of a stopped MinIO.
+After the first copy, an import from a server waits in the phase `READY` until the operator has
+switched the clients over and calls `finish`. `import_runs` does the copying itself.
+
+An "exact" import keeps version ids and dates, and also deletes the copies that the source has
+deleted. If those are suspiciously many, the "delete guard" holds the deletes back until the
+operator decides.
+"""
 
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -34,7 +44,7 @@ from rs3gw.storage.models import Bucket
 if TYPE_CHECKING:
     from rs3gw.importing.drives.drive_source import DriveSource
 
-# In a job's tally: how many copies the source has deleted, if that is too many to follow.
+# A key of `CopyJob.tally`, the job's counters: the number of deletes that the delete guard holds.
 HELD = "held_deletes"
 
 
@@ -81,15 +91,21 @@ def find(bucket: str) -> CopyJob:
 
 
 def is_exact_import_open(bucket: str) -> bool:
+    """Return whether an unfinished exact import fills the bucket for its present owner."""
     jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=bucket, state__in=OPEN_STATES)
     exact = (job for job in jobs if Options.from_json(job.options).is_exact)
     return not all(map(job_owners.has_bucket_owner_changed, exact))
 
 
 def finish(job: CopyJob, *, author: str, deletes: Deletes | None = None) -> None:
-    """Copy the source's last changes, then end the import and its read-through.
+    """Tell an import to copy the source's last changes and then to end.
 
-    Clients must write here by now: later writes to the source are not copied.
+    Clients must write here by now, because later writes to the source are not copied. Afterwards,
+    reads of missing keys are no longer passed on to the source.
+
+    Args:
+        deletes: Whether to delete or to keep the copies that the source has deleted. With None,
+            the delete guard decides.
 
     Raises:
         ControlError: The job has ended already, is no import, or needs a decision on deletes.
@@ -105,11 +121,12 @@ def finish(job: CopyJob, *, author: str, deletes: Deletes | None = None) -> None
 
 
 def has_held_deletes(job: CopyJob) -> bool:
+    """Return whether the delete guard has stopped an import, and nobody has decided yet."""
     return HELD in job.tally and Options.from_json(job.options).deletes == Deletes.GUARDED
 
 
 def keeps_deleted(job: CopyJob) -> bool:
-    """Return whether clients get the copies that the source has deleted."""
+    """Return whether clients can still read the copies of objects that the source has deleted."""
     return has_held_deletes(job) or job.options.get("deletes") == Deletes.KEEP
 
 
@@ -121,7 +138,7 @@ def is_due(job: CopyJob) -> bool:
 
 
 def operator_advice(job: CopyJob) -> str:
-    """Return the operator's next step for an import; "" if it is to wait."""
+    """Return the operator's next step for an import, or "" if the operator need not act."""
     if job.is_open and (loss := job_owners.bucket_gone_message(job)):
         return f"{loss} Cancel the import."
     if job.state != JobState.RUNNING or is_due(job):
@@ -150,7 +167,10 @@ def operator_advice(job: CopyJob) -> str:
 
 
 def check_deletion(bucket: Bucket) -> None:
-    """Refuse to empty or delete a bucket whose listing has objects that are not here yet."""
+    """Raise `BucketNotEmpty` while a bucket is being imported from MinIO's drives.
+
+    Such a bucket lists objects that have not been copied yet, so it must not be emptied or deleted.
+    """
     jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=bucket.name, state__in=OPEN_STATES)
     if any(job.options.get("is_from_drives") for job in jobs):
         raise BucketNotEmpty(
@@ -159,6 +179,7 @@ def check_deletion(bucket: Bucket) -> None:
 
 
 def open_drives(options: Options) -> "DriveSource":
+    """Return the source that reads an import's bucket from MinIO's drives."""
     # Few nodes need this code.
     from rs3gw.importing.drives.drive_source import DriveSource
 

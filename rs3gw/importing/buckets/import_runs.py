@@ -1,4 +1,18 @@
-"""The turns of an import: each walks on in the source's listing, and fetches what is missing."""
+"""Runs the job that imports a bucket: it walks the source's listing and fetches what is missing.
+
+The source is another S3 server, or the drives of a stopped MinIO; "here" is this region. A worker
+runs the job in "turns", which are time slices, and the job's cursor lets the next turn resume. The
+job goes through these phases:
+
+- `COUNT` lists the source to get the totals for the progress bar.
+- `COPY` fetches the objects.
+- `READY` waits until the operator has switched the clients over and finishes the import.
+- `LAST` is a further pass that fetches what has changed at the source since.
+- `PROTECT` waits until the objects have their redundant copies or erasure-coded pieces.
+
+A key that was not copied is noted in the job as a "difference" with a cause, and `job.left` counts
+the differences that need an operator. An "exact" import also keeps version ids, dates and locks.
+"""
 
 import threading
 from collections.abc import Collection, Iterator, Sequence
@@ -65,7 +79,9 @@ from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
 
 # The position is saved after so many keys, or after more if they take only seconds.
 KEYS_PER_CHECKPOINT = 50
+# The count gives up beyond this many keys, so that an endless listing cannot keep the job running.
 OBJECTS_MAX = 2_000_000_000
+# The causes of differences, as the operator reads them.
 NOT_READ = "cannot be read there"
 NOT_STORED = "cannot be stored here"
 DELETED_AT_SOURCE = "deleted at the source"
@@ -76,8 +92,9 @@ NOT_VERIFIED = "copied, but not verified"
 # need an operator.
 UNVERIFIED_NAMED_MAX = 5
 CHANGED_ON_BOTH = "changed here, and later in MinIO"
-# In a job's tally: the copies that the source has deleted, whether they may follow, and how far the
-# wait for protection has come.
+# Keys of `CopyJob.tally`. `KEPT` counts the copies that the source has deleted but that are still
+# here. `MAY_DELETE` is present if this pass may delete those copies. `MARK` is the position of the
+# wait for protection, as `goal_progress` returns it.
 KEPT, MAY_DELETE, MARK = "kept", "may_delete", "mark"
 
 
@@ -122,7 +139,10 @@ def run_import(turn: Turn[CopyJob]) -> None:
 
 
 def _finish_when_protected(turn: Turn[CopyJob]) -> None:
-    """Whoever sees 100 % switches the source off, so that must wait for copies and pieces."""
+    """Finish the job if its objects have their redundancy, or else wait in the phase `PROTECT`.
+
+    An operator who sees 100 % switches the source off, so the job must not end earlier.
+    """
     if protection_goal.current() is None:
         turn.finish("")
         return
@@ -136,6 +156,7 @@ def _finish_when_protected(turn: Turn[CopyJob]) -> None:
 
 
 def _run_from_server(turn: Turn[CopyJob], region: ReplicationRegion, bucket: Bucket) -> None:
+    """Run a turn of an import from an S3 server, unless the link's circuit breaker is open."""
     job, link = turn.job, link_breakers.region_key(region.name)
     if link_breakers.send_permission(link) is Permission.WAIT:
         retry_at = link_breakers.next_try_at(link)
@@ -157,7 +178,7 @@ def _run_from_server(turn: Turn[CopyJob], region: ReplicationRegion, bucket: Buc
 
 
 class _ImportRun:
-    """One turn of an import."""
+    """One turn of an ordinary import, which stores each object as a new write."""
 
     def __init__(self, turn: Turn[CopyJob], source: Source, bucket: Bucket) -> None:
         self._turn = turn
@@ -190,6 +211,7 @@ class _ImportRun:
         return self._job.phase == Phase.LAST
 
     def _begin(self, phase: Phase) -> None:
+        """Enter a phase, and reset the job's cursor and counters for a new pass over the source."""
         job = self._job
         job.phase, job.cursor_key = phase.value, ""
         job.done_objects = job.done_bytes = 0
@@ -215,7 +237,7 @@ class _ImportRun:
         return False
 
     def _end_last_pass(self) -> bool:
-        """Return whether another pass follows."""
+        """End the phase `LAST`, and return whether another pass follows."""
         _finish_when_protected(self._turn)
         return False
 
@@ -289,6 +311,7 @@ class _ImportRun:
         return planned
 
     def _marks_of(self, key: str) -> list[dict[str, str]]:
+        """Return the marks that say which versions of the source the copies of a key came from."""
         rows = ObjectVersion.objects.filter(bucket=self._bucket, key=key)
         found = rows.values_list("headers", flat=True)
         return [source_mark(headers.get("imported", {})) for headers in found]
@@ -331,7 +354,10 @@ class _ImportRun:
                 job.sample = sample
 
     def _import_hidden(self, keys: Sequence[Sequence[ListedVersion]]) -> bool:
-        """Fetch the keys that the source hides behind these; return False if the job was halted."""
+        """Fetch the keys that the source's listing omits below these keys; return False if halted.
+
+        Only an exact import looks for such keys.
+        """
         return True
 
     def _is_source_whole(self) -> bool:
@@ -342,6 +368,7 @@ class _ImportRun:
         return True
 
     def _note_difference(self, cause: str, key: str) -> None:
+        """Record in the job that a key differs from its source, and why."""
         if cause == DELETED_AT_SOURCE and not self._is_source_whole():
             return
         # Count only keys that need an operator, not those that were changed here on purpose.
@@ -376,6 +403,7 @@ class _ImportRun:
             return 0, cause
 
     def _fetch(self, key: _KeyPlan) -> tuple[int, str]:
+        """Fetch a key's wanted versions; return their size, and a difference's cause if any."""
         # Fetch what a client has just written on another node, so that the import does not
         # replace it.
         read_repair.prepare_read(self._bucket, key.newest.key, is_behind=True)
@@ -425,6 +453,7 @@ class _ExactImportRun(_ImportRun):
         return True
 
     def _sync(self, key: str, versions: Sequence[ListedVersion]) -> KeyHistory:
+        """Make a key's versions here match `versions`, and count the deletes not applied."""
         is_allowed = MAY_DELETE in self._job.tally or self._options.deletes == Deletes.APPLY
         deletes = Deletes.APPLY if is_allowed else Deletes.KEEP
         history = KeyHistory(self._source, self._bucket, key, self._transfer, deletes)
@@ -532,6 +561,7 @@ class _DriveImportRun(_ExactImportRun):
         return open_drives.volume().is_whole
 
     def _end_last_pass(self) -> bool:
+        """Finish the job, or wait for the operator if keys could not be copied; return False."""
         from rs3gw.importing.drives import taken_versions
 
         taken_versions.forget_unlisted(self._options.source)

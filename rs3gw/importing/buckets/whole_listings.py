@@ -1,7 +1,11 @@
-"""Lists a bucket as it will be once it is imported from MinIO's drives.
+"""Answers S3 listings of a bucket that is still being imported from MinIO's drives.
 
-Each key is decided once, from its rows here and its versions in the catalog, which does not change.
-So a key that is copied meanwhile is neither missed nor listed twice.
+The listings show the bucket as it will be after the import. They merge two sources in key order:
+the entries (stored versions) in this region's database, called "here", and the catalog, which lists
+all versions on MinIO's drives and does not change. Each key is decided once from both sources, so a
+key that is copied meanwhile is neither missed nor listed twice.
+
+No key contains a NUL character, so a key with a NUL appended is the first position after a key.
 """
 
 from collections import defaultdict
@@ -23,7 +27,8 @@ from rs3gw.storage.models import Bucket, ObjectVersion
 if TYPE_CHECKING:
     from rs3gw.importing.drives.drive_source import DriveSource
 
-# After a group, one key may be enough again. A run of keys doubles it.
+# How many keys a walk reads first. The batch is small because the walk jumps past each common
+# prefix, and discards the rest of the batch. Each further batch without a jump is twice as large.
 FIRST_BATCH_KEYS = 2
 
 
@@ -36,7 +41,7 @@ def list_keys(
     max_keys: int,
     is_visible: Visible | None,
 ) -> Page[Entry]:
-    """Like `listing.list_keys`."""
+    """Return a page of current objects like `listing.list_keys`, with those not yet copied."""
     page: Page[Entry] = Page(keys_max=max_keys)
     if max_keys:
         walk = _Walk(bucket, _source_of(bucket), prefix, is_visible, has_versions=False)
@@ -54,7 +59,7 @@ def list_versions(  # noqa: PLR0913  (the parameters of a listing)
     max_keys: int,
     is_visible: Visible | None,
 ) -> VersionPage:
-    """Like `listing.list_versions`."""
+    """Return a page of versions like `listing.list_versions`, with those not yet copied."""
     page = VersionPage(keys_max=max_keys)
     if not max_keys:
         return page
@@ -66,12 +71,20 @@ def list_versions(  # noqa: PLR0913  (the parameters of a listing)
 
 
 def _source_of(bucket: Bucket) -> "DriveSource | None":
+    """Return the source of the bucket's open import, or None if the import has ended."""
     job = fetch_on_read.open_import(bucket)
     return import_jobs.open_drives(Options.from_json(job.options)) if job else None
 
 
 @dataclass(frozen=True, slots=True)
 class _Walk:
+    """Walks through the merged keys of one listing request.
+
+    Attributes:
+        is_visible: An optional filter for the entries.
+        has_versions: Whether all versions are listed, or only the current objects.
+    """
+
     bucket: Bucket
     # None if the import has just ended.
     source: "DriveSource | None"
@@ -80,6 +93,7 @@ class _Walk:
     has_versions: bool
 
     def fill(self, page: Page[Entry], delimiter: str, start_after: str) -> None:
+        """Add the entries and common prefixes after `start_after` to a page, until it is full."""
         first, is_inclusive = listing.first_position(self.prefix, delimiter, start_after)
         position: str | None = first if is_inclusive else first + "\0"
         while position is not None:
@@ -92,7 +106,11 @@ class _Walk:
                     return
 
     def older_than(self, key: str, version_id: str) -> list[Entry]:
-        """Return the versions that follow a marker, also if a client has just deleted that one."""
+        """Return the versions of a key that a listing shows after the marker `version_id`.
+
+        This also works if a client has just deleted that version, provided that the catalog lists
+        it.
+        """
         if not key.startswith(self.prefix):
             return []
         here = self._entries([key])[key]
@@ -106,6 +124,7 @@ class _Walk:
         return shown if any(one.version_id == version_id for one in here) else []
 
     def _keys_from(self, first: str) -> Iterator[tuple[str, list[Entry]]]:
+        """Yield each key with the prefix from `first` on, with the entries to list for that key."""
         count = FIRST_BATCH_KEYS
         while True:
             at_source = self.source.keys_from(first, count) if self.source else []
@@ -119,19 +138,24 @@ class _Walk:
             first, count = keys[-1] + "\0", min(2 * count, selectors.KEYS_PER_BATCH)
 
     def _names_here(self, first: str, count: int) -> list[str]:
+        """Return up to `count` keys in this region's database, from the position `first` on."""
         # PostgreSQL takes no NUL, and no key has one.
         bound = {"key__gt": first[:-1]} if first.endswith("\0") else {"key__gte": first}
         names = ObjectVersion.objects.filter(bucket=self.bucket, **bound).order_by("key")
         return list(names.values_list("key", flat=True).distinct()[:count])
 
     def _entries(self, keys: Sequence[str]) -> dict[str, list[Entry]]:
+        """Return the stored entries of these keys, grouped by key."""
         by_key = defaultdict(list)
         for entry in rows.read_entries_of_keys(self.bucket.pk, keys):
             by_key[entry.key].append(entry)
         return by_key
 
     def _shown(self, listed: Sequence[ListedVersion], here: Sequence[Entry]) -> list[Entry]:
-        """Return the versions of one key that the listing has, the newest first."""
+        """Merge one key's versions from the catalog and from here into entries, the newest first.
+
+        A version that cannot be read from the drives has no id in the catalog, and is left out.
+        """
         readable = [one for one in listed if one.version_id]
         merged = merged_versions(readable, here, keeps_deleted=True)[::-1]
         entries = [

@@ -43,7 +43,7 @@ def decrypt_with_password(data: bytes, password: str) -> bytes:
 
 
 def decrypt_stream(cipher: AESGCM | ChaCha20Poly1305, nonce: bytes, data: bytes) -> bytes:
-    """Return the plain text of the format in which MinIO encrypts responses and its own files."""
+    """Decrypt the stream format that MinIO uses for admin responses and for its own files."""
     tag, plain = cipher.encrypt(nonce + bytes(4), b"", None), bytearray()
     for number, start in enumerate(range(0, max(len(data), 1), _FRAGMENT_BYTES), start=1):
         end = start + _FRAGMENT_BYTES

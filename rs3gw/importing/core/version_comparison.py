@@ -1,7 +1,9 @@
 """Compares the versions of a key here with those at the source of an exact import.
 
-Imported versions are ordered by their dates at the source. What clients wrote here stays above
-them, whenever they arrive.
+An exact import copies all versions from another store with their ids and dates. A `ListedVersion`
+is a version at the source. An `Entry` is a version stored here, or the tombstone of a deleted
+version, and its `hlc` is the logical time of its write. Imported versions are ordered by their
+dates at the source. What clients wrote here stays above them, whenever they arrive.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -12,6 +14,7 @@ from rs3gw.storage.core.objects import MODIFIED_MS, NULL_VERSION, Entry
 
 
 def is_imported(entry: Entry) -> bool:
+    """Return whether an import wrote the entry, rather than a client of this region."""
     return "etag" in entry.headers.imported
 
 
@@ -89,7 +92,11 @@ def merged_versions(
 
 
 def has_newer_unversioned(listed: Iterable[ListedVersion], entries: Iterable[Entry]) -> bool:
-    """Return whether a client's write here hides a later one at the source for good."""
+    """Return whether a client's `null` version here hides a later `null` version at the source.
+
+    Both have the same version id, and a client's write always wins, so the later write at the
+    source can never be imported.
+    """
     ours = entries_by_version_id(entries).get(NULL_VERSION)
     if ours is None or is_imported(ours):
         return False

@@ -1,4 +1,19 @@
-"""Parses `xl.meta`, the file in which one drive has the versions of one key."""
+"""Parses `xl.meta`, the file in which a MinIO drive describes all versions of one object key.
+
+MinIO spreads each object over an "erasure set" of drives: it cuts the bytes into blocks, and
+encodes each block into data and parity "shards", one shard for each drive. Every drive of the set
+has a folder `BUCKET/KEY` with its own `xl.meta`. This module reads format 1.3 of that file, which
+is made of MessagePack values:
+
+- the signature `XL2 ` and four bytes for the format;
+- the "index", a byte string with two format numbers, the number of versions, and then a header
+  and the details of each version;
+- the lower 32 bits of the index's xxHash64, as a checksum;
+- optionally one format byte and a map with the "inline" shards of small objects. The shards of
+  larger objects are in separate files.
+
+The names in `field(name=...)` are MinIO's own names for the fields. Nothing here does any I/O.
+"""
 
 from contextlib import suppress
 from dataclasses import dataclass
@@ -11,19 +26,24 @@ from rs3gw.storage.core.checksums import crt
 from rs3gw.storage.core.objects import NULL_VERSION
 
 FILE_NAME = "xl.meta"
-# The key `a` is in the folder `a`, and the key `a/` in `a__XLDIR__`.
+# The object `a` is in the folder `a`, and the object `a/` is in the folder `a__XLDIR__`.
 FOLDER_SUFFIX = "__XLDIR__"
-# The signature, and the length of the index.
+# The bytes before the index: the signature (4), the format (4), and the index's length (5).
 START_BYTES = 13
+# The format is a major and a minor number of 16 bits each, here 1.3.
 _SIGNATURE, _FORMAT = b"XL2 ", b"\1\0\3\0"
 _OLDER_FORMATS = (b"1   ", b"\1\0\0\0", b"\1\0\1\0", b"\1\0\2\0")
+# A longer index counts as damage, so that a wrong length cannot cause a huge read.
 _INDEX_BYTES_MAX = 64 * 2**20
+# The checksum is a MessagePack number: the type byte 0xCE, and four bytes.
 _CHECKSUM_BYTES = 5
+# The newest known format of the versions' headers and details, which the index names first.
 _FORMAT_NUMBER_MAX = 3
 # MessagePack: how many bytes follow these first bytes of a number.
 _NUMBER_WIDTHS = {0xCC: 1, 0xCD: 2, 0xCE: 4, 0xCF: 8, 0xD0: 1, 0xD1: 2, 0xD2: 4, 0xD3: 8}
 # MessagePack: how many bytes of length follow these first bytes of a map or a string.
 _LENGTH_WIDTHS = {0xDE: 2, 0xDF: 4, 0xD9: 1, 0xDA: 2, 0xDB: 4}
+# MessagePack: the first byte of an array with a 32-bit length, and the value nil.
 _ARRAY_32, _NIL = b"\xdd", b"\xc0"
 
 _Id = Annotated[bytes, Meta(min_length=16, max_length=16)]
@@ -32,20 +52,27 @@ _Shards = Annotated[int, Meta(ge=0, le=32)]
 
 
 class BadFormat(ValueError):
-    """A file is damaged, or has a format that is not known."""
+    """An `xl.meta` is damaged, or has a format that this module does not know."""
 
 
 class OlderFormat(BadFormat):
-    """A release before 2022 has written it."""
+    """An `xl.meta`, or a version in it, has the format of a MinIO release before 2022."""
 
 
 class StoredObject(Struct, frozen=True):
-    """One drive's record of an object.
+    """One drive's description of how an object version is stored.
 
     Attributes:
+        data_dir: The UUID that names the subfolder with the shard files `part.N`.
+        data_shards: How many shards of a block are needed to rebuild the block.
+        parity_shards: How many further shards each block has.
+        block_bytes: The size of the blocks that are encoded one by one.
         shard_numbers: Which shard each drive of the set has, counted from 1. The record's own
             `EcIndex` is not read, because a copy onto the same key changes `EcIndex` without moving
             any shard.
+        stored_bytes: The size of all parts together, including the overhead of encryption.
+        internal: MinIO's private attributes, such as encrypted keys.
+        raw_headers: The HTTP headers, which stay undecoded until `headers` is called.
     """
 
     data_dir: _Id = field(name="DDir")
@@ -80,23 +107,29 @@ class StoredObject(Struct, frozen=True):
 
 
 class _Marker(Struct, frozen=True):
+    """The details of a delete marker."""
+
     internal: dict[str, bytes] | None = field(name="MetaSys", default=None)
 
 
 class _Details(Struct, frozen=True):
+    """The details of a version: an object, a delete marker, or an object in an older format."""
+
     stored: StoredObject | None = field(name="V2Obj", default=None)
     marker: _Marker | None = field(name="DelObj", default=None)
     older: msgspec.Raw = field(name="V1Obj", default=msgspec.Raw())
 
 
 class _Header(Struct, array_like=True, frozen=True):
+    """The leading fields of a version's header: the version id, and the time of the write."""
+
     id: _Id
     # Dates up to the year 2262.
     modified_ns: Annotated[int, Meta(ge=0)]
 
 
 class Record(NamedTuple):
-    """A version whose details are not decoded yet. Drives that agree have the same `header`."""
+    """One version in an `xl.meta`, not decoded yet. Drives that agree have the same `header`."""
 
     header: bytes
     details: bytes
@@ -118,7 +151,11 @@ class Version:
 
     @property
     def is_deleted(self) -> bool:
-        """Whether it is kept only until its replica, or its data in a tier, is deleted too."""
+        """Whether the version is deleted and hidden from clients.
+
+        MinIO keeps the record of such a version until the version's replica, or its data in a
+        remote storage tier, is deleted too.
+        """
         return "free-version" in self.internal or bool(self.internal.get("purgestatus"))
 
 
@@ -148,21 +185,27 @@ def _as_text(string: msgspec.Raw) -> str:
 
 
 def key_of(folder: str) -> str:
+    """Return the object key that belongs to a folder's path within a bucket."""
     return folder.removesuffix(FOLDER_SUFFIX) + "/" if folder.endswith(FOLDER_SUFFIX) else folder
 
 
 def folder_of(key: str) -> str:
+    """Return the path within a bucket of the folder that has an object key's `xl.meta`."""
     return key[:-1] + FOLDER_SUFFIX if key.endswith("/") else key
 
 
 def id_text(raw: bytes) -> str:
-    """Like `str(UUID(bytes=raw))`, but faster."""
+    """Format 16 bytes as a UUID, like `str(UUID(bytes=raw))` but faster."""
     digits = raw.hex()
     return f"{digits[:8]}-{digits[8:12]}-{digits[12:16]}-{digits[16:20]}-{digits[20:]}"
 
 
 def index_end(start: bytes) -> int:
-    """Return how much of a file `parse_records` needs, given its first `START_BYTES`."""
+    """Return the offset at which the index and its checksum end, given the file's start.
+
+    `start` must have at least `START_BYTES`. The result is how much of the file `parse_records`
+    needs. An unknown format raises `BadFormat`.
+    """
     if start[:4] == _SIGNATURE and start[4:8] in _OLDER_FORMATS:
         raise OlderFormat
     length = int.from_bytes(start[9:START_BYTES])
@@ -172,7 +215,11 @@ def index_end(start: bytes) -> int:
 
 
 def parse_records(data: bytes) -> list[Record]:
-    """Return the versions in a file, the newest first, or raise `BadFormat`."""
+    """Return the version records in an `xl.meta`, the newest first, or raise `BadFormat`.
+
+    The headers and details follow each other without an enclosing array. An array header is put
+    before them, so that a single call of the decoder splits them all.
+    """
     end = index_end(data)
     index = data[START_BYTES : end - _CHECKSUM_BYTES]
     if data[end - _CHECKSUM_BYTES : end] != b"\xce" + crt().XXHash.compute_xxhash64(index)[4:]:
@@ -191,7 +238,10 @@ def parse_records(data: bytes) -> list[Record]:
 
 
 def identify(header: bytes) -> tuple[str, int]:
-    """Return the version id and the date of a record, or raise `BadFormat`."""
+    """Return the version id and the time in nanoseconds from a record's header.
+
+    An id of zeros is S3's version `null`. A damaged header raises `BadFormat`.
+    """
     try:
         found = _decode_header(header)
     except msgspec.DecodeError as error:
@@ -200,7 +250,7 @@ def identify(header: bytes) -> tuple[str, int]:
 
 
 def parse_version(record: Record) -> Version:
-    """Decode a record, or raise `BadFormat`."""
+    """Decode a record and check that its parts and shards are consistent, or raise `BadFormat`."""
     try:
         details = _decode_details(record.details)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

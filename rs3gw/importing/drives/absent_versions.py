@@ -1,4 +1,12 @@
-"""Explains why a version on MinIO's drives has neither an entry nor a tombstone here."""
+"""Explains why a version on MinIO's drives has neither a copy nor a tombstone in this region.
+
+When a node takes over the drives of a stopped MinIO, it copies each object version while clients
+already use the buckets. An absent version has either never arrived, and must be fetched, or a
+client has deleted it here and its tombstone has expired, so it must not come back.
+
+A `TakenVersion` record of the version settles the question. Release 0.5.0 kept no such records, so
+for its imports this module gathers the evidence that `explain_absence` weighs.
+"""
 
 from functools import cached_property
 
@@ -11,6 +19,8 @@ from rs3gw.importing.drives.core.earlier_imports import (
     explain_absence,
 )
 
+# The reason that follows from a record's state. Any other state means that the copy had arrived, so
+# a client must have deleted it.
 _BY_STATE: dict[str, Absence] = {
     TakenState.MISSING: Absence.NEVER_ARRIVED,
     TakenState.UNEXPLAINED: Absence.UNKNOWN,
@@ -43,7 +53,10 @@ class AbsentVersions:
         return EarlierImport(**taken.earlier_import) if taken and taken.earlier_import else None
 
     def _is_on_write_quorum(self, version: ListedVersion) -> bool:
-        """Read the drives, and return whether a write quorum of them may have a version."""
+        """Read the drives, and return whether a write quorum of them may have a version.
+
+        A write quorum is the number of drives that MinIO needs to acknowledge a write.
+        """
         try:
             found = open_drives.volume().versions(self._bucket, version.key)[version.version_id]
         except (KeyError, ValueError):

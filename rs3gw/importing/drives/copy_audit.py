@@ -1,4 +1,10 @@
-"""Records the state of each of MinIO's versions in a batch of keys, and repairs wrong copies.
+"""Checks the copies of a batch of MinIO's keys, repairs wrong copies, and records the results.
+
+A takeover copies the object versions on the drives of a stopped MinIO into this region ("here").
+The catalog lists MinIO's versions, each as a `ListedVersion`. An `Entry` is a version stored here,
+or the tombstone of a deleted one. The audit gives each of MinIO's versions a `TakenVersion` record
+with a state. A state is "settled" (verified, repaired, or replaced by a client) if MinIO's files of
+the version are no longer needed.
 
 An import runs the audit after it has copied a batch of keys. The check of an earlier takeover runs
 the audit for all keys. The audit reads a stored copy only if the copy was not just fetched and has
@@ -111,6 +117,7 @@ class CopyAudit:
         return found
 
     def _read_copies(self, copies: Sequence[tuple[ListedVersion, Entry]]) -> list[TakenVersion]:
+        """Read, verify and if necessary repair the copies of one key; return their new records."""
         assert self.bucket is not None
         found = []
         for version, entry in copies:

@@ -1,5 +1,8 @@
 """Reads from MinIO's drives with a time limit, so that a drive that hangs counts as missing.
 
+A node reads these drives when it takes over the objects of a stopped MinIO. A drive is named by the
+path of its folder.
+
 A call into a file system cannot be interrupted. So a separate thread makes the calls, and the
 caller abandons that thread if a call exceeds the disk timeout. The drive then gets no further reads
 until the stuck call returns.
@@ -46,6 +49,7 @@ def note_progress() -> None:
 
 
 def is_hanging(drive: str) -> bool:
+    """Return whether a drive was given up, or has a timed-out read that has not returned yet."""
     return drive in _stuck_calls and not _stuck_calls[drive].is_set()
 
 

@@ -1,4 +1,14 @@
-"""A bucket on MinIO's drives as the source of an import."""
+"""Offers a bucket on the drives of a stopped MinIO as the source of an import.
+
+Listings come from the catalog (`minio_catalog`), a list of all versions that a scan of the drives
+has written. Headers and bytes come from the drives, where `VersionReader` rebuilds each object from
+MinIO's erasure-coded shards. Both the import job and clients that ask for an object before it is
+copied read through this class. "Here" means in this region, where the copies are stored.
+
+A version "can be refuted" if MinIO recorded something that would reveal wrong bytes: an MD5 as its
+entity tag, an additional checksum, or a cipher's authentication tags. Other versions are read with
+`is_strict`, which verifies each block by a spare shard or by the shards' slow checksums.
+"""
 
 import threading
 from collections.abc import Iterator, Sequence
@@ -29,16 +39,18 @@ from rs3gw.storage.models import ObjectVersion
 
 # A client that asks for a range waits until its whole object is verified, up to this size.
 VERIFIED_FIRST_BYTES_MAX = 2**30
+# How many versions `_verified` may hold before it is emptied, to limit its memory.
 VERIFIED_KEPT_MAX = 10_000
 # The versions whose bytes this process has read whole without a mismatch, each with the CRC32 of
 # its blocks. Those take four bytes for each MiB.
 _verified: dict[tuple[str, ListedVersion], Sequence[int]] = process_state.resettable({})
-# Clients fetch the ranges of an object at the same time; one of their threads verifies it.
+# Locks, chosen by the hash of a version. Clients fetch the ranges of an object at the same time,
+# and the lock lets only one of their threads verify the object.
 _verifying = tuple(threading.Lock() for _ in range(64))
 
 
 class DriveSource:
-    """Lists from the catalog, and reads from the drives. See `import_source.Source`."""
+    """One bucket on MinIO's drives. `import_source.Source` describes the common methods."""
 
     def __init__(self, bucket: str) -> None:
         self._name, self._absent = bucket, AbsentVersions(bucket)
@@ -47,7 +59,10 @@ class DriveSource:
         self.window = window_of("", is_upload=False)
 
     def keys_from(self, first: str, count: int) -> list[list[ListedVersion]]:
-        """Return the versions of `count` keys from `first` on; of fewer only at the end."""
+        """Return the versions of `count` keys from `first` on, as one list for each key.
+
+        The result has fewer keys only at the end of the bucket.
+        """
         found: list[list[ListedVersion]] = []
         while (wanted := count - len(found)) and (
             keys := minio_catalog.keys_from(self._name, first, wanted)
@@ -91,7 +106,7 @@ class DriveSource:
         return bool(self.versions_of(key))
 
     def keys_below(self, key: str) -> list[list[ListedVersion]]:
-        """The catalog hides none."""
+        """Return no keys, because unlike MinIO's S3 listing, the catalog hides none."""
         return []
 
     def head(self, key: str, version_id: str = "") -> SourceObject | None:
@@ -134,6 +149,13 @@ class DriveSource:
             return self._unchanged(listed).verify(pace)
 
     def read_for_client(self, listed: ListedVersion, start: int, length: int) -> Iterator[bytes]:
+        """Yield a range of an object for a client, with the best check that is affordable.
+
+        An encrypted object is verified by its cipher. A whole object of one block, or of more than
+        `WHOLE_BYTES_MAX`, is verified while it streams. For other requests the whole object is
+        verified first. If it is too large for that, or cannot be refuted, only each block's shards
+        are checked.
+        """
         with _reading(listed.key):
             reader = self._unchanged(listed)
             is_one_block = listed.size_bytes <= reader.opened.stored.block_bytes
@@ -169,12 +191,14 @@ class DriveSource:
             return self._reader(key, version_id).opened.describe()
 
     def _unchanged(self, listed: ListedVersion) -> VersionReader:
+        """Return the reader of a version; raise `ValueError` if it differs from the catalog's."""
         reader = self._reader(listed.key, listed.version_id)
         if reader.opened.listed != listed:
             raise ValueError("MinIO has changed it")
         return reader
 
     def _reader(self, key: str, version_id: str) -> VersionReader:
+        """Return a reader for a version. Each thread caches the metadata of its last key."""
         volume = open_drives.volume()
         if getattr(self._last_key, "name", None) != key:
             self._last_key.versions = volume.versions(self._name, key)
@@ -190,6 +214,7 @@ class DriveSource:
 
 @contextmanager
 def _reading(key: str) -> Iterator[None]:
+    """Translate errors of reading a key from the drives into the errors that `Source` promises."""
     try:
         yield
     except Mismatch as error:

@@ -1,7 +1,14 @@
-"""The list of all versions on MinIO's drives: an SQLite file in the data directory.
+"""Stores and queries the catalog: the list of all object versions on a stopped MinIO's drives.
 
-With it, listings are whole before the objects are copied. It is only a cache: if it is lost, the
-next start scans the drives again.
+A node that takes over these drives copies the objects in the background. The catalog lets S3
+listings be complete before that. It is an SQLite file in the data directory, which `scan` writes.
+It is only a cache: if it is lost, the next start scans the drives again. Its tables are:
+
+- `versions`: a row for each version. `tag` is the entity tag, and `place` orders versions with the
+  same date. A version that cannot be read has an empty id, and the name of an `Obstacle`.
+- `remarks`: keys and files that the operator is told about.
+- `unread_folders`: the queue of a scan that has not finished.
+- `state`: one `State`, as JSON.
 """
 
 import os
@@ -36,12 +43,16 @@ CREATE TABLE remarks (kind TEXT, bucket TEXT, key TEXT, PRIMARY KEY (kind, bucke
 CREATE TABLE unread_folders (drive_set INTEGER, bucket TEXT, folder BLOB);
 CREATE TABLE state (json BLOB);
 """  # noqa: E501
-# Kinds of remarks.
+# The kinds of remarks: a key with a version on too few drives to be read, a file that is no part of
+# a MinIO object, and a path that the removal of MinIO's files has left.
 LEFTOVER, OTHER_FILE, NOT_REMOVED = "leftover", "other file", "not removed"
 ADD_REMARK = "INSERT OR IGNORE INTO remarks VALUES (?, ?, ?)"
+# How many keys a message names before it only counts the rest.
 NAMED_MAX = 10
-# What a file takes at least.
+# The size of a file system's block. `sizes` adds it to each small object, for the room that the
+# object's file wastes.
 BLOCK_BYTES = 4096
+# Selects all versions of the first ?3 keys from the key ?2 on, in the bucket ?1.
 _OF_KEYS = (
     "SELECT key, tag, size_bytes, version_id, is_delete, modified_ns FROM versions "
     "WHERE bucket = ?1 AND key >= ?2 AND key <= (SELECT MAX(key) FROM "
@@ -61,6 +72,8 @@ _TOTALS = (
 
 
 class NoCatalog(Rs3gwError):
+    """The catalog is missing, or SQLite cannot read it."""
+
     code = "ServiceUnavailable"
     retryable = True
     default_message = (
@@ -71,17 +84,21 @@ class NoCatalog(Rs3gwError):
 
 @dataclass(slots=True, kw_only=True)
 class State:
-    """What a catalog knows besides the versions.
+    """The facts about a scan and its import that the catalog keeps besides the versions.
 
     Attributes:
-        traces: MinIO's, when the scan began.
-        buckets: The folders that are buckets to MinIO; with a report, those that are to be here.
+        traces: When MinIO had last used each drive as the scan began, in nanoseconds. A later
+            change shows that MinIO has run again.
+        scanned_ms: When the scan began.
+        buckets: The folders that are buckets to MinIO. Once `report` is set, only those that should
+            exist in this region.
         outdated_buckets: The buckets that got versions in MinIO after their import had begun, and
             whose import could not be started again, for example because they were deleted here.
-        report: Of the import of buckets and users, as JSON; "" until that is complete.
+        report: The report on the import of buckets and users, as JSON; "" until that is complete.
         parity: How many drives could fail under MinIO.
         hiding_drives: The missing drives, if they may have objects that the scan could not see.
-        total_keys, total_bytes: Of all buckets. An import knows its own only when it has begun.
+        total_keys, total_bytes: The totals of all buckets. They are kept here because an import job
+            knows its own totals only once it has begun.
         are_files_removed: Whether a removal has deleted all removable files since this scan.
     """
 
@@ -100,7 +117,7 @@ class State:
 
 @dataclass(frozen=True, slots=True)
 class Named:
-    """How many keys there are of a kind, and the first of them."""
+    """A number of keys and the names of the first few, which `str` formats for a message."""
 
     count: int
     names: list[str]
@@ -133,12 +150,14 @@ def keep_as_earlier() -> None:
 
 
 def delete() -> None:
+    """Delete the catalog, and the kept catalog of release 0.5.0."""
     path().unlink(missing_ok=True)
     earlier_path().unlink(missing_ok=True)
 
 
 @contextmanager
 def _opened(mode: str = "ro", file: Path | None = None) -> Iterator[sqlite3.Connection]:
+    """Open a catalog in an SQLite mode ("ro" or "rw"); turn SQLite's errors into `NoCatalog`."""
     address = f"{(file or path()).as_uri()}?mode={mode}"
     try:
         with closing(sqlite3.connect(address, uri=True)) as database:
@@ -158,7 +177,7 @@ def write_state(database: sqlite3.Connection, state: State) -> None:
 
 
 def state() -> State | None:
-    """Return None if there is no catalog, or it is damaged."""
+    """Return the catalog's `State`, or None if the catalog is missing or damaged."""
     try:
         with _opened() as database:
             return read_state(database)
@@ -172,7 +191,7 @@ def save_state(new: State) -> None:
 
 
 def keys_from(bucket: str, first: str, count: int) -> list[list[ListedVersion]]:
-    """Return the versions of some keys from `first` on, the oldest of each first."""
+    """Return the versions of up to `count` keys from `first` on: a list per key, oldest first."""
     with _opened() as database:
         rows = database.execute(_OF_KEYS, (bucket, first, count)).fetchall()
     listed = (
@@ -206,7 +225,11 @@ def was_listed_earlier(bucket: str, version: ListedVersion, scanned_ms: int) -> 
 
 
 def sizes() -> tuple[int, ...]:
-    """Return the number of versions, and the bytes of the inline, the small and the large ones."""
+    """Return the number of versions, and the bytes of inline, small and large objects.
+
+    This region stores inline objects in its database, small objects as whole copies, and large
+    objects with erasure coding.
+    """
     limits = (settings.RS3GW_INLINE_BODY_MAX_BYTES, CODED_BYTES_MIN, BLOCK_BYTES)
     with _opened() as database:
         return tuple(map(int, database.execute(_SIZES, limits).fetchone()))
@@ -227,10 +250,12 @@ def has_versions_after(bucket: str, time_ms: int) -> bool:
 
 
 def with_obstacle(obstacle: Obstacle) -> Named:
+    """Return the keys that have a version which cannot be read for this reason."""
     return _named("SELECT DISTINCT bucket, key FROM versions WHERE obstacle = ?", obstacle.name)
 
 
 def with_remark(kind: str, names_max: int = NAMED_MAX) -> Named:
+    """Return the keys or paths that have a remark of this kind."""
     return _named("SELECT bucket, key FROM remarks WHERE kind = ?", kind, names_max)
 
 
@@ -246,6 +271,7 @@ def delete_remarks(kind: str) -> None:
 
 
 def _named(query: str, value: str, names_max: int = NAMED_MAX) -> Named:
+    """Count the rows of a query for bucket and key, and name the first rows as `bucket/key`."""
     with _opened() as database:
         [(count,)] = database.execute(f"SELECT COUNT(*) FROM ({query})", [value])  # noqa: S608
         rows = database.execute(f"{query} LIMIT {names_max}", [value]) if count else ()

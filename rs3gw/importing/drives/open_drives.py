@@ -1,4 +1,10 @@
-"""Gives a running node a briefly cached view of MinIO's drives, without the drives that hang."""
+"""Gives a running node a briefly cached view of MinIO's drives, without the drives that hang.
+
+A node that has taken over from a stopped MinIO reads the objects that are not copied yet from
+MinIO's drives. It keeps its own data on the same drives, in a folder `.rs3gw`, so its disk checks
+also tell which of these drives hang. `volume()` returns the cached `Volume`, which groups the
+drives as MinIO did.
+"""
 
 from django.conf import settings
 
@@ -8,6 +14,7 @@ from rs3gw.importing.drives.volume import Volume, open_volume
 from rs3gw.storage.core.disk_states import DiskState
 from rs3gw.storage.disks import disk_list
 
+# How long the view is cached. A drive that fails or returns is noticed after this time.
 VOLUME_SECONDS = 5.0
 
 

@@ -1,4 +1,14 @@
-"""Walks MinIO's drives and writes the catalog. After a kill, it goes on where it was."""
+"""Walks the drives of a stopped MinIO, and writes the catalog of all object versions on them.
+
+MinIO groups its drives into "erasure sets", and stores each key on all drives of one set. On each
+drive, the key is a folder `BUCKET/KEY` with the file `xl.meta`, which lists the key's versions. The
+folder's subfolders hold either the shards of a version, or further keys. The scan reads each folder
+from all drives of its set, and `agreed_versions` decides which versions exist.
+
+The catalog is an SQLite file (see `minio_catalog`). The scan writes a draft of that file, and
+renames the draft at the end. The queue of unread folders is a table in the draft, so a scan that
+was killed resumes where it was. The parameter `say` receives lines for the log.
+"""
 
 import os
 import shutil
@@ -28,15 +38,22 @@ from rs3gw.importing.drives.volume import (
     read_records,
 )
 
+# How many folders are read between two commits, and so at most read again after a kill.
 FOLDERS_PER_BATCH = 4000
+# A batch is shared among up to `PROCESSES` forked processes, with at least this many folders in a
+# share, so that small batches need no fork.
 FOLDERS_PER_PROCESS_MIN = 50
 PROCESSES = 4
+# The time between two lines about progress in the log.
 PROGRESS_SECONDS = 5.0
 # Headers of this length cannot be too long for S3, so the scan need not decode them.
 _SHORT_HEADERS_BYTES = METADATA_BYTES_MAX // 4
+# The metadata file of MinIO's older releases, which cannot be read here.
 _OLDER_FILE = "xl.json"
-# Shards of a write that has failed, and the file with which MinIO would have undone it.
+# The beginnings of file names that are MinIO's own, and so are not reported as foreign files:
+# shards, and the backup of `xl.meta` with which MinIO would have undone a failed write.
 _UNFINISHED = ("part.", xl_meta.FILE_NAME)
+# If two sets have the same version, the newer write wins.
 _ADD_VERSION = (
     "INSERT INTO versions VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (bucket, key, version_id) "
     "DO UPDATE SET (modified_ns, is_delete, tag, size_bytes, obstacle) = (excluded.modified_ns, "
@@ -45,18 +62,27 @@ _ADD_VERSION = (
 )
 _ADD_FOLDER = "INSERT INTO unread_folders VALUES (?, ?, ?)"
 _NEXT_FOLDERS = "SELECT rowid, * FROM unread_folders ORDER BY rowid DESC LIMIT ?"
+# The keys that a catalog lists as leftovers of deletes, or as unreadable.
 _MISJUDGED_KEYS = (
     "SELECT bucket, key FROM remarks WHERE kind = ? "
     "UNION SELECT bucket, key FROM versions WHERE version_id = ''"
 )
 Row = tuple[object, ...]
-# The number of its set of drives, its bucket, and its path there.
+# A queued folder: the number of its erasure set, its bucket, and its path within the bucket.
 Unread = tuple[int, str, bytes]
 
 
 @dataclass(slots=True)
 class Folder:
-    """What one drive has in a folder."""
+    """The content of one folder on one drive.
+
+    Attributes:
+        records: The versions in the folder's `xl.meta`. Empty without that file, and None if the
+            versions cannot be read.
+        obstacle: Why the versions cannot be read, if that is known.
+        folders: The names of the subfolders.
+        other_files: The names of the files that MinIO did not write.
+    """
 
     records: Copy = ()
     obstacle: Obstacle | None = None
@@ -65,6 +91,7 @@ class Folder:
 
 
 def read_folder(path: str) -> Folder:
+    """List a folder of one drive and read its `xl.meta`. A missing folder counts as empty."""
     found = Folder()
     try:
         with os.scandir(path) as entries:
@@ -114,7 +141,11 @@ def _obstacle_of(error: Exception) -> Obstacle:
 
 
 def write_catalog(volume: Volume, before: traces.Traces, say: Callable[[str], None]) -> None:
-    """Replace the catalog with that of the drives, on which MinIO has left the traces `before`."""
+    """Scan all drives, and replace the catalog with the result.
+
+    `before` says when MinIO last used each drive. An interrupted scan is resumed only if these
+    times are unchanged.
+    """
     with closing(_open_draft(volume, before)) as database:
         [(count,)] = database.execute("SELECT COUNT(*) FROM versions")
         say(f"listing MinIO's objects{f', from version {count:,} on' if count else ''}")
@@ -190,6 +221,7 @@ def _draft() -> Path:
 
 
 def _publish_draft() -> None:
+    """Make the finished draft the catalog, atomically and durably."""
     _draft().replace(minio_catalog.path())
     sync_directory(_draft().parent)
 
@@ -233,6 +265,7 @@ def _buckets_of(volume: Volume, drives: DriveSet) -> list[str]:
 
 
 def _folders_and_links(drive: str) -> list[str]:
+    """Return the names of the folders at the top of a drive, including links to folders."""
     try:
         return [path.name for path in Path(drive).iterdir() if path.is_dir()]
     except OSError as error:
@@ -250,7 +283,7 @@ class _Rows:
 
 
 def _read_batch(volume: Volume, folders: Sequence[Unread]) -> list[_Rows]:
-    """Several processes use several cores, and keep several drives busy."""
+    """Read folders in forked processes, which use several cores and keep several drives busy."""
     step = max(FOLDERS_PER_PROCESS_MIN, -(-len(folders) // PROCESSES))
     shares = [folders[at : at + step] for at in range(0, len(folders), step)]
     read = partial(_rows_of, volume)
@@ -283,6 +316,7 @@ def _rows_of(volume: Volume, folders: Sequence[Unread]) -> _Rows:
 
 
 def _versions(volume: Volume, bucket: str, key: str, agreement: Agreement) -> Iterator[Row]:
+    """Yield a catalog row, without bucket and key, for each readable or unreadable version."""
     for place, (version, _) in enumerate(agreement.versions):
         try:
             yield (
@@ -298,6 +332,11 @@ def _versions(volume: Volume, bucket: str, key: str, agreement: Agreement) -> It
 
 
 def _facts(volume: Volume, bucket: str, key: str, version: Version) -> Row:
+    """Return a version's columns `is_delete`, `tag`, `size_bytes` and `obstacle`.
+
+    Raises:
+        Unreadable: The version cannot be imported.
+    """
     if key_problem(key):
         raise Unreadable(Obstacle.NOT_ALLOWED)
     if version.stored is None:
@@ -309,12 +348,12 @@ def _facts(volume: Volume, bucket: str, key: str, version: Version) -> Row:
 
 
 def _unreadable(modified_ns: int, obstacle: Obstacle) -> Row:
-    """Such a version has no id, and no listing shows it."""
+    """Return the row of a version that cannot be read. It has no id, so no listing shows it."""
     return "", modified_ns, 0, False, "", 0, obstacle.name
 
 
 def _agree(copies: Sequence[Folder], healing: Sequence[int]) -> tuple[Agreement, Obstacle | None]:
-    """Return the versions of a key, and the reason if they are not known."""
+    """Return the versions on which the drives agree, and the obstacle if they cannot be known."""
     records = [copy.records for copy in copies]
     try:
         agreement = agreed_versions.agree(records, healing)
@@ -326,4 +365,5 @@ def _agree(copies: Sequence[Folder], healing: Sequence[int]) -> tuple[Agreement,
 
 
 def _as_text(name: str) -> str:
+    """Replace the bytes of a file name that are not UTF-8, so that SQLite can store the name."""
     return name.encode(errors="replace").decode()

@@ -1,4 +1,14 @@
-"""Compares the bytes that this region stores for a version with what MinIO recorded."""
+"""Verifies and repairs the copy that this region stores of an object from MinIO's drives.
+
+Release 0.5.0 could store wrong bytes when it took over the drives of a stopped MinIO. The copy kept
+MinIO's entity tag, which is usually the MD5 of the bytes or of the parts. So the check first hashes
+the stored copy. If the MD5s do not give the entity tag, the check reads the "original" from MinIO's
+drives, and compares that with the copy and with MinIO's other checksums.
+
+An `Entry` is the metadata of a stored version. Its `headers.imported` may have the mark
+`UNVERIFIED` (nothing can verify the bytes) or `WRONG_BYTES` (the version is not served). A
+`Transfer` limits the rate of the reads, and can interrupt them.
+"""
 
 from collections.abc import Sequence
 from contextlib import suppress

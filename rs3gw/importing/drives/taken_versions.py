@@ -1,4 +1,11 @@
-"""Reads and writes the `TakenVersion` records, which hold the state of each of MinIO's versions."""
+"""Reads and writes the `TakenVersion` records, which say what became of each of MinIO's versions.
+
+A takeover copies the object versions on the drives of a stopped MinIO into this region. The catalog
+(`minio_catalog`) lists those versions, and each gets a record in the database with a `TakenState`.
+A state is "settled" if MinIO's files of the version are no longer needed: the copy is verified or
+repaired, or a client has replaced it. The other states are wrong, unverified, missing and
+unexplained.
+"""
 
 from collections.abc import Sequence
 from functools import partial
@@ -15,6 +22,7 @@ from rs3gw.storage.models import Bucket, BucketState, ObjectVersion
 
 # The records of some keys of one bucket, by key and version id.
 Records = dict[tuple[str, str], TakenVersion]
+# How many records one transaction writes, so that clients' writes need not wait long for it.
 ROWS_PER_COMMIT = 200
 # A record in one of these states applies only while the version's entry has the given name in
 # `headers.imported`. Every imported entry has "etag" there, and no client's write has.
@@ -39,6 +47,7 @@ def record_of(records: Records, version: ListedVersion) -> TakenVersion | None:
 
 
 def new_record(bucket: str, version: ListedVersion, state: TakenState) -> TakenVersion:
+    """Return an unsaved record that gives a version this state."""
     return TakenVersion(
         bucket=bucket,
         key=version.key,

@@ -1,4 +1,13 @@
-"""Reports the progress of the takeover of MinIO's drives, and whether its files may be removed."""
+"""Reports the progress of the takeover of MinIO's drives, and whether its files may be removed.
+
+In a takeover, a node starts on the drives of a stopped MinIO, and one import job for each bucket
+copies the objects into this region ("here"). A check job verifies copies that release 0.5.0 made,
+and finally the operator lets a removal job delete MinIO's files.
+
+`current` derives one headline and one piece of advice for the admin, the REST API and the commands.
+It uses the jobs, the record of each version (`taken_versions`), the catalog (the list of all
+versions on the drives), and MinIO's "traces", which are file times that change when MinIO runs.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -27,20 +36,32 @@ from rs3gw.importing.drives import minio_catalog, open_drives, taken_versions, t
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket, ObjectVersion
 
+# How long MinIO's traces are cached, so that not every request reads the drives.
 FRESH_SECONDS = 3.0
+# How many buckets a headline names.
 BUCKETS_NAMED = 5
+# The states of versions that the operator is told about.
 _NOTABLE = [
     state for state in TakenState if state not in (TakenState.VERIFIED, TakenState.REPLACED)
 ]
 
 
 class Stage(StrEnum):
+    """The stage of a takeover, or the problem that most needs the operator's attention."""
+
+    # MinIO has used the drives since they were scanned.
     MINIO_HAS_RUN = "minio_has_run"
+    # Some copies have not been compared with MinIO's checksums yet.
     CHECKING = "checking"
+    # Some copies have wrong bytes, and could not be repaired.
     WRONG = "wrong"
+    # Some objects are not copied or may be missing, and the operator must act.
     INCOMPLETE = "incomplete"
+    # The objects are being copied, or are waiting for their redundancy.
     COPYING = "copying"
+    # All objects are here, and MinIO's files may be removed.
     DONE = "done"
+    # MinIO's files of the verified objects are removed.
     REMOVED = "removed"
 
 
@@ -59,6 +80,7 @@ class Takeover:
 
 
 def jobs() -> list[CopyJob]:
+    """Return all import jobs from MinIO's drives, open or ended, sorted by bucket."""
     found = CopyJob.objects.filter(kind=CopyKind.IMPORT, region="").order_by("bucket")
     return [job for job in found if job.options.get("is_from_drives")]
 
@@ -84,6 +106,7 @@ def is_copying(job: CopyJob) -> bool:
 
 
 def buckets_without_import(state: minio_catalog.State) -> list[str]:
+    """Return the buckets in the catalog for which no import job exists."""
     imported = set(CopyJob.objects.filter(kind=CopyKind.IMPORT).values_list("bucket", flat=True))
     return [name for name in state.buckets if name not in imported]
 
@@ -97,10 +120,12 @@ def unchecked_buckets() -> list[str]:
 
 
 def open_job(kind: JobKind) -> HealingJob | None:
+    """Return this node's unfinished job of a kind, such as the check or the removal, or None."""
     return HealingJob.objects.filter(kind=kind, state__in=OPEN_STATES).first()
 
 
 def _read_state() -> tuple[minio_catalog.State | None, list[str]]:
+    """Return the catalog's state, and the buckets whose import is missing or outdated."""
     state = minio_catalog.state()
     return state, [*buckets_without_import(state), *state.outdated_buckets] if state else []
 
@@ -109,6 +134,7 @@ def _read_notable() -> dict[TakenState, minio_catalog.Named]:
     return {state: taken_versions.named(state) for state in _NOTABLE}
 
 
+# These results are cached until the database changes.
 _jobs = cached_while_quiet(lambda: list(filter(bucket_of, jobs())))
 _state = cached_while_quiet(_read_state)
 _unchecked = cached_while_quiet(unchecked_buckets)
@@ -174,6 +200,7 @@ def _with_files(
 
 
 def _after_minio_has_run() -> Takeover:
+    """Return the warning that MinIO may have accepted writes which are not here."""
     how = (
         "a node of a cluster cannot copy its changes: import them over S3"
         if settings.RS3GW_CLUSTER_ENABLED
@@ -187,6 +214,7 @@ def _after_minio_has_run() -> Takeover:
 
 
 def _while_checking(*, has_files: bool) -> Takeover:
+    """Return the state of a takeover whose check is running, paused or not yet started."""
     why = "The check looks for objects that are wrong or missing here."
     if not all(job.options.get("verifies_all") for job in _jobs()):
         why = "Release 0.5.0 could store wrong bytes and miss objects."
@@ -205,6 +233,7 @@ def _while_checking(*, has_files: bool) -> Takeover:
 
 
 def _with_wrong_bytes(*, has_files: bool) -> Takeover | None:
+    """Return a warning about the copies with wrong bytes, or None if there are none."""
     wrong = _notable()[TakenState.WRONG]
     if not wrong.count:
         return None
@@ -220,6 +249,7 @@ def _with_wrong_bytes(*, has_files: bool) -> Takeover | None:
 
 
 def _with_missing_objects(skipped: Sequence[str], all_jobs: Sequence[CopyJob]) -> Takeover | None:
+    """Return a warning about the buckets that are not completely copied, or None."""
     stopped = (job for job in all_jobs if job.state == JobState.CANCELLED)
     failing = (job for job in all_jobs if job.is_open and job.left)
     missing = _notable()[TakenState.MISSING]
@@ -240,6 +270,7 @@ def _with_missing_objects(skipped: Sequence[str], all_jobs: Sequence[CopyJob]) -
 
 
 def _with_unexplained_versions() -> Takeover | None:
+    """Return a request to decide about versions that are absent for an unknown reason, or None."""
     absent = _notable()[TakenState.UNEXPLAINED]
     if not absent.count:
         return None
@@ -265,7 +296,10 @@ def _with_hiding_drives(state: minio_catalog.State) -> Takeover | None:
 
 
 def _copied_keys_and_bytes(job: CopyJob) -> tuple[int, int]:
-    """The passes after the copy count from zero again."""
+    """Return how many keys and bytes an import has copied.
+
+    The job's counters restart at zero in the passes after the copy, so its totals are used then.
+    """
     if job.phase in (Phase.COUNT, Phase.COPY):
         return job.done_objects, job.done_bytes
     return job.total_objects, job.total_bytes
@@ -286,6 +320,7 @@ def _while_copying(state: minio_catalog.State, all_jobs: Sequence[CopyJob]) -> T
 
 
 def _when_done(state: minio_catalog.State) -> Takeover:
+    """Return the state of a complete copy, with the advice to remove MinIO's files."""
     survived = region_answers.expected_margin().disks
     advice = _describe_verification()
     if HealingJob.objects.filter(kind=JobKind.REMOVAL).exists():
@@ -312,6 +347,7 @@ def _after_removal() -> Takeover:
 
 
 def _describe_verification() -> str:
+    """Return sentences that say how many versions were unverifiable, or needed a repair."""
     text = "Each was verified against what MinIO recorded when it was written."
     if (unverified := _notable()[TakenState.UNVERIFIED]).count:
         text = (

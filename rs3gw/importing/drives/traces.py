@@ -1,7 +1,9 @@
-"""Notices that MinIO runs on its drives, or has run there.
+"""Detects that MinIO is running on its drives, or has run there since an earlier look.
 
-It takes no lock. But it works in `.minio.sys/tmp` at each start and for each write, and when it is
-idle it tests each drive there every 15 seconds.
+A node may take over the drives only while MinIO is stopped, but MinIO holds no lock that would show
+this. However, MinIO writes to the folder `.minio.sys/tmp` of a drive at each start and for each
+upload, and when idle it tests each drive there every 15 seconds. The modification times in that
+folder are its "traces".
 """
 
 import os
@@ -15,7 +17,9 @@ from rs3gw.common.environment import minio_drives
 from rs3gw.common.environment.minio_drives import SYSTEM_FOLDER
 from rs3gw.importing.drives import drive_reads
 
+# If the traces are unchanged for this long, MinIO has stopped: its 15 seconds, and a margin.
 QUIET_SECONDS = 17.0
+# The pause between two readings of the traces during that wait.
 POLL_SECONDS = 0.5
 # When MinIO has last used each drive that has its files, in nanoseconds.
 Traces = Mapping[str, int]
@@ -43,17 +47,18 @@ def _last_used_ns(drive: str) -> int | None:
 
 
 def have_changed(before: Traces, now: Traces) -> bool:
+    """Return whether MinIO has used any drive that is in both readings of the traces."""
     return any(now[drive] != before[drive] for drive in before.keys() & now)
 
 
 def seconds_until_certain(before: Traces) -> float:
-    """Return how long a MinIO that has left these traces may still take to leave the next."""
+    """Return how much longer the traces must stay unchanged to prove that MinIO has stopped."""
     age_seconds = clock.now() - max(before.values(), default=0) / 1e9
     return min(QUIET_SECONDS, max(0.0, QUIET_SECONDS - age_seconds))
 
 
 def stay_unchanged(before: Traces) -> bool:
-    """Wait until a MinIO that runs would have shown itself; return whether none has."""
+    """Wait until a running MinIO would have left new traces; return True if none have appeared."""
     deadline = clock.monotonic() + seconds_until_certain(before)
     while not have_changed(before, read(before)):
         if clock.monotonic() >= deadline:
@@ -63,7 +68,11 @@ def stay_unchanged(before: Traces) -> bool:
 
 
 def running_process(drives: Iterable[str]) -> int | None:
-    """Return a MinIO that names these drives. From a container, others cannot be seen."""
+    """Return the id of a MinIO process whose command line names one of these drives, or None.
+
+    Silo, a fork of MinIO, counts too. A node in a container cannot see the processes outside it, so
+    None does not prove that MinIO has stopped.
+    """
     wanted = set(
         filter(None, drive_reads.read_all([(d, partial(_identity_of, d)) for d in drives]))
     )
@@ -81,6 +90,7 @@ def running_process(drives: Iterable[str]) -> int | None:
 
 
 def _identity_of(drive: str) -> tuple[int, int] | None:
+    """Return the device and inode of a drive's `.minio.sys`, or None if it has no such folder."""
     with suppress(OSError):
         status = Path(drive, SYSTEM_FOLDER).stat()
         return status.st_dev, status.st_ino

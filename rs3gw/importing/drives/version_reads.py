@@ -1,7 +1,13 @@
-"""Reads the bytes of an object from its shards, around drives that are missing or damaged.
+"""Reads the bytes of an object from MinIO's drives, even if some are missing or damaged.
 
-A spare shard reveals a damaged shard. `core/verification.py` verifies the object as a whole.
-All reads raise `ValueError` for an object that is damaged beyond repair.
+An object consists of one or more parts. MinIO cuts each part into blocks, and encodes each block
+into shards, one for each drive; any `k` of the shards give the block. On a drive, the file `part.N`
+has a checksum of 32 bytes and that drive's shard for each block in turn. A small object has the
+same bytes "inline", in its metadata file `xl.meta`. An encrypted part is a sequence of packets,
+which MinIO encrypted before it cut the blocks.
+
+A spare shard beyond `k` reveals a damaged shard, and `core/verification.py` verifies the object as
+a whole. All reads raise `ValueError` for an object that is damaged beyond repair.
 """
 
 import zlib
@@ -26,11 +32,18 @@ from rs3gw.importing.drives.core.verification import Comparison, Mismatch, Verdi
 from rs3gw.importing.drives.volume import Found
 from rs3gw.importing.objects.import_source import Pace
 
+# The checksum of a shard in a file that contains only zeros.
 _ZEROED = bytes(DIGEST_BYTES)
 
 
 class _Holder(NamedTuple):
-    """Where one drive has its shards: `inline`, or in a file for each part."""
+    """One drive that has shards of the object.
+
+    Attributes:
+        number: Which shard of each block the drive has, counted from 0.
+        folder: The folder with the drive's files `part.N`.
+        inline: The content of the part if it is stored in `xl.meta`, or else None.
+    """
 
     number: int
     drive: str
@@ -38,6 +51,7 @@ class _Holder(NamedTuple):
     inline: bytes | None
 
     def read(self, part: int, start: int, length: int) -> bytes:
+        """Return a range of the drive's file of a part, or b"" if the drive fails or hangs."""
         if self.inline is not None:
             return self.inline[start : start + length]
         return (
@@ -53,6 +67,13 @@ class _Holder(NamedTuple):
 
 @dataclass(frozen=True)
 class VersionReader:
+    """Reads one object version.
+
+    Attributes:
+        opened: The version's layout, and its encryption key if it has one.
+        found: The drives that have the version, with their metadata files.
+    """
+
     opened: OpenedObject
     found: Found
 
@@ -63,7 +84,11 @@ class VersionReader:
         return verification.can_be_refuted(self.opened, has_random_etags=is_random)
 
     def read(self, start: int, length: int, *, is_strict: bool) -> Iterator[bytes]:
-        """Yield a range of the object. Without `is_strict`, the caller must verify the bytes."""
+        """Yield a range of the object's decrypted bytes.
+
+        With `is_strict`, a block without a spare shard is verified by the shards' slow checksums.
+        Without `is_strict`, the caller must verify the bytes.
+        """
         for (number, stored_bytes), size in zip(
             self.opened.stored.parts, self.opened.part_sizes, strict=True
         ):
@@ -113,7 +138,7 @@ class VersionReader:
         return array("I", map(zlib.crc32, self.read_and_verify()))
 
     def read_again(self, start: int, length: int, block_sums: Sequence[int]) -> Iterator[bytes]:
-        """Yield a range of an object that was verified earlier, and compare each block with then.
+        """Yield a range of a verified object, and compare each block with its CRC32 from then.
 
         Without a spare shard, nothing else would notice a drive that has begun to return other
         bytes. The shards' own checksums would notice it too, but are many times slower to compute.
@@ -136,6 +161,7 @@ class VersionReader:
             at += size
 
     def _decrypt(self, part: int, stored_bytes: int, start: int, end: int) -> Iterator[bytes]:
+        """Yield the plain bytes from `start` to `end` of an encrypted part, packet by packet."""
         key, first = self.opened.part_key(part), start // PAYLOAD_BYTES
         stored_end = min(stored_bytes, -(-end // PAYLOAD_BYTES) * PACKET_BYTES)
         blocks = self._read_stored(
@@ -148,6 +174,7 @@ class VersionReader:
     def _read_stored(
         self, part: int, stored_bytes: int, start: int, end: int, *, is_strict: bool
     ) -> Iterator[bytes]:
+        """Yield the stored bytes from `start` to `end` of a part, rebuilding each block."""
         k, block_bytes = self.opened.stored.data_shards, self.opened.stored.block_bytes
         stride = DIGEST_BYTES + -(-block_bytes // k)
         for at in range(start - start % block_bytes, end, block_bytes):
@@ -157,6 +184,7 @@ class VersionReader:
             yield block[max(0, start - at) : min(block_bytes, end - at)]
 
     def _shards(self, part: int, start: int, shard_bytes: int) -> Iterator[Shard]:
+        """Read one block's shard at the file offset `start` from each drive in turn, lazily."""
         for holder in self._holders:
             data = holder.read(part, start, DIGEST_BYTES + shard_bytes)
             # Files that a crash has filled with zeros would confirm each other.
@@ -165,7 +193,10 @@ class VersionReader:
 
     @cached_property
     def _holders(self) -> list[_Holder]:
-        """Those with the data come first, because it needs no decoding."""
+        """The drives that have shards of this version, in the order of their shard numbers.
+
+        The data shards thus come first, and need no decoding.
+        """
         wanted, by_number = self.opened.stored, {}
         data_dir = xl_meta.id_text(wanted.data_dir)
         for place, record in self.found.held.records.items():
@@ -181,6 +212,7 @@ class VersionReader:
 
 
 def _in_pieces(chunks: Iterable[bytes], size: int) -> Iterator[bytes]:
+    """Regroup a stream of chunks into pieces of `size` bytes; the last piece may be shorter."""
     rest = b""
     for chunk in chunks:
         data = rest + chunk

@@ -1,4 +1,11 @@
-"""Finds MinIO's drives, and reads the versions of a key from all drives of its set."""
+"""Finds the drives of a stopped MinIO, and reads the versions of a key from them.
+
+A drive is a folder, usually a mounted disk. MinIO groups its drives into "erasure sets", and
+spreads each key over all drives of one set. A "pool" is a group of sets that were added together.
+Each drive's `.minio.sys/format.json` has the drive's own id, and the ids of all drives in its pool,
+set by set. On each drive of its set, a key is the folder `BUCKET/KEY`, whose file `xl.meta` lists
+the key's versions. `agreed_versions` decides which versions exist if the drives differ.
+"""
 
 import json
 import os
@@ -20,8 +27,11 @@ from rs3gw.importing.drives.core import agreed_versions
 from rs3gw.importing.drives.core.agreed_versions import Copy, Held
 from rs3gw.importing.drives.core.sealed_data import MasterKey
 
-# Most indexes fit into this, and the shards that follow them need not be read.
+# How much of an `xl.meta` is read at first. The list of versions usually fits into this, and the
+# data of small objects that follows the list need not be read.
 FIRST_READ_BYTES = 4096
+# The values of `format` in `format.json` that can be read: for several drives, and for a single
+# one.
 _FORMATS = ("xl", "xl-single")
 # MinIO keeps this file on a drive that it is filling after the drive was replaced.
 _HEALING_FILE = f"{SYSTEM_FOLDER}/buckets/.healing.bin"
@@ -42,7 +52,14 @@ class _Healing(msgspec.Struct):
 
 
 class Found(NamedTuple):
-    """A version with the drives that have it. `files` are their whole `xl.meta`."""
+    """A version of a key, and where to read it.
+
+    Attributes:
+        held: The version, and its record on each drive that has it.
+        drives: The drives of the version's erasure set.
+        folders: The key's folder on each of these drives.
+        files: The whole `xl.meta` of each drive, or b"" where it could not be read.
+    """
 
     held: Held
     drives: DriveSet
@@ -55,11 +72,12 @@ class Volume:
     """The drives of one MinIO.
 
     Attributes:
-        sets: Each key lies in one of them.
-        pools: How many groups of drives MinIO's command line has named, as far as they are here.
-        absent: Why each of the other folders is no drive.
-        healing: The drives that MinIO had not finished filling. A version that a healing drive
-            lacks may still exist.
+        sets: The erasure sets. Each key is stored in one of them.
+        pools: The number of pools of which at least one drive was found.
+        absent: The given folders that cannot be used as drives, each with the reason.
+        healing: The replaced drives that MinIO had not finished filling. A version that a healing
+            drive lacks may still exist.
+        master_key: The key that decrypts MinIO's encrypted objects and settings, if it is set.
     """
 
     sets: Sequence[DriveSet]
@@ -121,7 +139,14 @@ class Volume:
 
 
 def open_volume(folders: Sequence[str]) -> Volume:
-    """Read the `format.json` of each drive, or raise `VolumeUnusable`."""
+    """Read the `format.json` in each folder, and arrange the drives into their erasure sets.
+
+    A folder that cannot be read is listed in `Volume.absent`.
+
+    Raises:
+        VolumeUnusable: The drives have an older format or belong to several MinIOs, or the master
+            key is malformed.
+    """
     layouts: dict[tuple[tuple[str, ...], ...], dict[str, str]] = {}
     deployments, absent, healing = set(), {}, set()
     for folder in folders:
@@ -166,6 +191,7 @@ def _read_drive(drive: str) -> tuple[bytes, bool]:
 
 
 def _master_key() -> MasterKey | None:
+    """Return MinIO's master key from its environment variable, or None if that is not set."""
     text = minio_drives.variable(minio_drives.MASTER_KEY)
     try:
         return MasterKey.parse(text) if text else None
@@ -200,6 +226,7 @@ def _read_file(folder: str) -> bytes | None:
 
 
 def _parse(file: bytes | None) -> Copy:
+    """Return the records in a result of `_read_file`; None if it is unreadable or damaged."""
     if file is not None:
         with suppress(xl_meta.BadFormat):
             return xl_meta.parse_records(file) if file else []

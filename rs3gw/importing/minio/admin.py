@@ -100,6 +100,7 @@ class ImportForm(forms.Form):
 
 
 def _own_takeover_headline(request: HttpRequest) -> str:
+    """Return the headline of this node's takeover of MinIO's drives, or "" if it has none."""
     takeover = takeover_status.current()
     return takeover.headline if takeover else ""
 
@@ -118,6 +119,7 @@ def migration_page(request: HttpRequest) -> HttpResponse:
 
 @with_node_values(str, _own_takeover_headline)
 def _import_page(request: HttpRequest, nodes: NodeValues[str]) -> HttpResponse:
+    """Show and process the form of an import over S3; `nodes` has each node's takeover headline."""
     may_import = request.user.has_perm(ADMIN_ONLY)
     if request.method == "POST" and not may_import:
         raise PermissionDenied

@@ -1,4 +1,14 @@
-"""Creates MinIO's buckets with their settings, and starts the jobs that copy their objects."""
+"""Creates MinIO's buckets with their settings, and starts the jobs that copy their objects.
+
+This is one step of a move from MinIO. The settings come as the files of a bucket export (`mc admin
+cluster bucket export`), or were read from the drives of a stopped MinIO into the same form.
+`spec.scanned_ms` is set only in the second case, and `spec.name` is the account that gets the
+buckets.
+
+Each bucket and setting is an item of the `Report`. Raising `Skipped` inside `report.item` marks
+that item as skipped with the given reason, and the import goes on. A repeated import adds only what
+is missing.
+"""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -31,6 +41,12 @@ def import_buckets(
     target_names: Mapping[MinioTarget, str],
     rules: AccessRules,
 ) -> None:
+    """Create each of MinIO's buckets, import its settings, and start to copy its objects.
+
+    Args:
+        target_names: The name here of each notification target that the buckets refer to.
+        rules: The restrictions of access at MinIO, which can make a public bucket arrive private.
+    """
     exported, listed = contents.buckets, contents.sizes
     room_bytes = _unclaimed_room_bytes()
     for name in sorted({*exported, *listed}):
@@ -59,6 +75,7 @@ def import_buckets(
 
 
 def _unclaimed_room_bytes() -> int:
+    """Return the free room for objects, less what the running imports have yet to copy."""
     jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, state__in=OPEN_STATES)
     copying = (job for job in jobs if job.phase in (Phase.COUNT, Phase.COPY))
     return max(0, room_for_objects() - sum(job.total_bytes - job.done_bytes for job in copying))
@@ -74,6 +91,7 @@ def _require_room(size_bytes: int, room_bytes: int) -> None:
 
 
 def _is_job_due(spec: ImportRequest, job: CopyJob | None) -> bool:
+    """Return whether to start or restart the copy of a bucket, given its earlier job if any."""
     if job is None or job.state == JobState.CANCELLED:
         return True
     if spec.scanned_ms:
@@ -83,6 +101,11 @@ def _is_job_due(spec: ImportRequest, job: CopyJob | None) -> bool:
 
 
 def _earlier_job(spec: ImportRequest, name: str) -> CopyJob | None:
+    """Return the bucket's last import job if it came from this MinIO, or else None.
+
+    Raises:
+        Skipped: An import from another source is still open.
+    """
     job = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=name).first()
     if job is None or (job.region == spec.region and job.options.get("is_exact")):
         return job
@@ -94,6 +117,7 @@ def _earlier_job(spec: ImportRequest, name: str) -> CopyJob | None:
 def _check_importable(
     spec: ImportRequest, name: str, bucket: Bucket | None, job: CopyJob | None
 ) -> None:
+    """Raise `Skipped` if a bucket's name is invalid or taken, or if it was deleted here before."""
     rename = "Import it under another name with `rs3gw imports start`."
     if bucket is None:
         if problem := check_new_bucket_name(name):
@@ -115,6 +139,11 @@ def _import_setting(  # noqa: PLR0913  (the import, the setting, and what it ref
     target_names: Mapping[MinioTarget, str],
     rules: AccessRules,
 ) -> None:
+    """Convert one setting of a bucket, and store it unless the setting was written here before.
+
+    Raises:
+        Skipped: A setting that protects objects cannot be imported, so the whole bucket is skipped.
+    """
     bucket, label = selectors.find_bucket(name), setting.replace("_", " ")
     with report.item("setting", f"{name}: {label}") as item:
         classes = StorageClass.objects.values_list("name", flat=True)
@@ -148,6 +177,7 @@ def _import_setting(  # noqa: PLR0913  (the import, the setting, and what it ref
 
 
 def _start_import_job(spec: ImportRequest, name: str, earlier: CopyJob | None) -> None:
+    """Start the job that copies all versions of a bucket with their ids, dates and locks."""
     limit = spec.bytes_per_second
     options = Options(source=name, has_versions=True, is_exact=True, bytes_per_second=limit)
     if spec.scanned_ms:

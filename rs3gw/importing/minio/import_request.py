@@ -33,7 +33,7 @@ class ImportRequest:
 
     @property
     def region(self) -> str:
-        """The connection to MinIO; its drives need none."""
+        """The name of the remote S3 region that stands for MinIO; "" for an import from drives."""
         return "" if self.scanned_ms else self.name
 
 

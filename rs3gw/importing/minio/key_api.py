@@ -1,4 +1,10 @@
-"""`/api/takeover/keys/`: the keys that MinIO may have locked out, and decisions about them."""
+"""Serves `/api/takeover/keys/`: the review of the access keys from MinIO's drives.
+
+When a node takes over the drives of a stopped MinIO, it imports MinIO's keys and public buckets.
+MinIO may have locked some of these out by means that rs3gw does not have. These views list such
+keys and buckets, and let an admin turn them off, turn them on, or keep them as they are.
+`key_decisions` does the work. The docstrings of the methods appear in the OpenAPI schema.
+"""
 
 from rest_framework.request import Request
 from rest_framework.views import APIView

@@ -1,4 +1,8 @@
-"""The part of the page "Move from MinIO" on which an admin decides about keys."""
+"""Provides the part of the admin page "Move from MinIO" on which an admin decides about keys.
+
+The part lists the imported access keys and public buckets that MinIO may have locked out by means
+that rs3gw does not have. Its three buttons call the functions of `key_decisions`.
+"""
 
 from typing import Any
 
@@ -11,6 +15,7 @@ from rs3gw.common.web.results import show_result
 from rs3gw.importing.minio import key_decisions
 from rs3gw.people.core.roles import ADMIN_ONLY
 
+# For the value of each button: the function that carries it out, and the message of success.
 _DECISIONS = {
     "turn-off": (key_decisions.turn_off, "They are turned off."),
     "turn-on": (key_decisions.turn_on, "The keys are turned on."),

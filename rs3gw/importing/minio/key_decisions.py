@@ -1,4 +1,13 @@
-"""Shows the keys that MinIO may have locked out, and carries out what a person decides."""
+"""Lists the imported keys that MinIO may have locked out, and carries out an admin's decision.
+
+When a node takes over the drives of a stopped MinIO, it imports MinIO's access keys and bucket
+policies. MinIO may have refused some of them by means that rs3gw does not have, such as an
+authorization plugin. Such keys now arrive turned off, but release 0.5.0 imported them turned on.
+
+`key_records` has a `Record` with the reason for each such key or public bucket. This module
+combines the records with the present state of the keys and buckets into the "review". `AUTHOR` is
+the author name of the takeover's own writes, which tells them from a person's changes.
+"""
 
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -15,6 +24,8 @@ from rs3gw.storage import selectors
 
 
 class State(StrEnum):
+    """The state of a key or a public bucket in the review. `ON` and `OFF` need no decision."""
+
     # The key or the bucket's public policy is in force, although MinIO may have refused such
     # requests. Nobody has decided about the item yet.
     TO_REVIEW = "to_review"
@@ -176,4 +187,5 @@ def _items_in(*states: State) -> list[ReviewedItem]:
 
 
 def _decided(record: Record, author: str) -> Record:
+    """Return a copy of a record that names who has decided about it."""
     return replace(record, decided_by=author or "a command on the node")

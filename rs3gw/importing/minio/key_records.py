@@ -1,5 +1,9 @@
 """Stores which keys from MinIO's drives need a person's decision, and what was decided.
 
+When a node takes over the drives of a stopped MinIO, it imports MinIO's access keys and public
+buckets. Each one that MinIO may have locked out gets a record here, and together these are the
+"review" that `key_decisions` shows to an admin.
+
 The records are registers, which are values that the region replicates. So every node of the region
 shows the records, backups contain them, and they outlast MinIO's files and the catalog of MinIO's
 objects.
@@ -20,6 +24,7 @@ from rs3gw.common.releases import Level
 
 # The author of everything that a takeover creates.
 AUTHOR = "the takeover of MinIO's drives"
+# How many records one call of `write_registers` stores.
 WRITTEN_AT_ONCE = 100
 
 
@@ -61,6 +66,7 @@ RECORDS = registers.Kind("minio-key", Record)
 
 
 def read_all() -> dict[Name, Record]:
+    """Return all records by their subject and name, in sorted order."""
     found = {}
     for text, record in sorted(RECORDS.read_all().items()):
         subject, _, name = text.partition("/")

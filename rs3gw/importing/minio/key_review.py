@@ -1,5 +1,10 @@
 """Finds the keys that release 0.5.0 has imported from MinIO's drives with too many rights.
 
+A "takeover" imports the users, access keys and objects on the drives of a stopped MinIO. MinIO can
+lock keys out by means that rs3gw does not have, and `access_rules` describes each as a
+`Restriction`. Silo is a fork of MinIO that allows less for the same policy. `AUTHOR` marks what the
+takeover has created, and the record `WHOLE_REVIEW` says whether this review was complete.
+
 That release imported keys turned on although MinIO had locked them out, or may have. The review
 applies today's rules to those keys and records the result. It turns nothing off, because clients
 may depend on the keys by now; `key_decisions` does that when a person asks.

@@ -1,4 +1,9 @@
-"""Asks a running MinIO what its exports do not say."""
+"""Asks a running MinIO for the facts that its export files lack.
+
+An import over S3 gets the bucket settings and the users from MinIO's exports. It also needs the
+present buckets and their sizes, the server's configuration, and its redundancy. These come from
+MinIO's S3 API and its admin API. The admin API may be unreachable, so its answers are optional.
+"""
 
 from collections.abc import Collection
 from contextlib import suppress
@@ -14,12 +19,15 @@ from rs3gw.importing.minio.import_request import ImportRequest
 from rs3gw.importing.s3_source import minio_admin_api
 from rs3gw.importing.s3_source.minio_admin_api import AdminApiUnavailable
 
-# For all buckets together. After that, the figures of MinIO's scanner must do.
+# The time for listing all buckets to add up their sizes. After that, the possibly outdated figures
+# of MinIO's background scanner are used.
 COUNT_SECONDS_MAX = 15.0
 _NOT_ANSWERED = (AdminApiUnavailable, PeerError, EventRefused)
 
 
 class RunningMinio:
+    """A client of one MinIO, which signs with the key in the import's request."""
+
     def __init__(self, spec: ImportRequest, endpoint: str) -> None:
         access = EndpointConfig(
             endpoint=endpoint,
@@ -32,6 +40,7 @@ class RunningMinio:
         self._client: Any = open_client(access)
 
     def bucket_names(self) -> set[str]:
+        """Return the names of MinIO's buckets, or raise `ControlError` if they cannot be listed."""
         try:
             with translate_errors(self._endpoint):
                 answer = self._client.list_buckets()
@@ -44,23 +53,33 @@ class RunningMinio:
         return {str(bucket.get("Name")) for bucket in answer["Buckets"]}
 
     def config(self) -> ServerConfig | None:
+        """Return the server's configuration, or None if the admin API does not give it."""
         with suppress(*_NOT_ANSWERED):
             return ServerConfig.parse(minio_admin_api.read_config(self._client, self._secret_key))
         return None
 
     def parity(self) -> int | None:
+        """Return how many of MinIO's drives may fail, or None if the admin API does not say."""
         with suppress(*_NOT_ANSWERED):
             return minio_admin_api.read_parity(self._client)
         return None
 
     def sizes(self, buckets: Collection[str]) -> dict[str, int]:
-        """Return the bytes of all versions of each bucket; they may be too low."""
+        """Return the total bytes of all versions in each bucket.
+
+        A size may be too low if the bucket could not be listed completely in time.
+        """
         deadline, scanned = clock.monotonic() + COUNT_SECONDS_MAX, {}
         with suppress(*_NOT_ANSWERED):
             scanned = minio_admin_api.read_sizes(self._client)
         return {name: self._count(name, deadline, scanned.get(name, 0)) for name in sorted(buckets)}
 
     def _count(self, bucket: str, deadline: float, scanned_bytes: int) -> int:
+        """Add up the sizes of a bucket's versions by listing them.
+
+        If the listing fails or passes the deadline, return the larger of the sum so far and
+        `scanned_bytes`, which is the figure of MinIO's scanner.
+        """
         size_bytes = 0
         pages = iter(self._client.get_paginator("list_object_versions").paginate(Bucket=bucket))
         with suppress(*_NOT_ANSWERED), translate_errors(self._endpoint):

@@ -1,4 +1,13 @@
-"""Imports from MinIO, or does a dry run. A second run adds only what is missing."""
+"""Imports a whole MinIO: its buckets, settings, notification targets, users and keys.
+
+`run_import` imports a running MinIO from its export files, and copies the objects over S3. For
+that, MinIO is registered as a remote "S3 region". A "takeover" reads the drives of a stopped MinIO
+instead, and enters at `import_contents`. Everything goes into one account (a "team"), which
+`spec.name` names.
+
+The `Report` lists each item with its result, and with notes on what works differently here. A dry
+run only fills the report, and a second run adds only what is missing.
+"""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
@@ -35,7 +44,7 @@ _OF_SILO = (
 
 
 def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
-    """Create what MinIO has, and start to copy its objects.
+    """Import a running MinIO from its exports, start to copy its objects, and return the report.
 
     Raises:
         BadExport, ControlError: The import is not possible; nothing was changed.
@@ -87,6 +96,11 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
 
 
 def would_give_rights_to_logins(spec: ImportRequest, iam: exports.Iam) -> bool:
+    """Return whether the imported names could give rights to single sign-on users of another team.
+
+    Such users get the groups and policies that their identity provider names. Without a prefix, an
+    imported group or policy could have one of these names.
+    """
     is_other_team = settings.RS3GW_STS_ACCOUNT not in ("", spec.name)
     return bool(iam.policies) and is_other_team and not spec.prefix
 
@@ -132,6 +146,7 @@ def is_silo(config: ServerConfig | None, contents: exports.Contents) -> bool:
 
 
 def _protection_notes(parity: int | None) -> Iterator[str]:
+    """Yield a warning if fewer disks may fail here than under MinIO (`parity`; None if unknown)."""
     ours = goal_status.current_plan().copies - 1
     if parity is None and not ours:
         yield (
@@ -146,7 +161,7 @@ def _protection_notes(parity: int | None) -> Iterator[str]:
 
 
 def _client_notes(spec: ImportRequest, config: ServerConfig) -> Iterator[str]:
-    """Say which requests MinIO accepts by its configuration, and this node refuses."""
+    """Yield notes on the CORS origins and signing regions that MinIO accepts and rs3gw refuses."""
     origins = (config.get("api", "cors_allow_origin") or "*").replace(" ", "")
     ours = set(settings.RS3GW_CORS_ORIGINS)
     if "*" not in ours and not ours.issuperset(origins.split(",")):
@@ -168,6 +183,7 @@ def _client_notes(spec: ImportRequest, config: ServerConfig) -> Iterator[str]:
 
 
 def _permission_notes(config: ServerConfig | None) -> list[str]:
+    """Return the notes on how permissions differ between MinIO and rs3gw."""
     notes = list(GENERAL_DIFFERENCES)
     if config is None:
         notes.append(
@@ -191,6 +207,7 @@ def _check_account(spec: ImportRequest, listed: set[str]) -> None:
 
 
 def _import_account(spec: ImportRequest, report: Report, notes: list[str]) -> None:
+    """Create the account that gets MinIO's buckets and users, and report it with `notes`."""
     is_new = spec.name != ROOT and users.find_user(spec.name) is None
     if is_new and not report.is_dry_run:
         users.create_user(user_id=spec.name, author=spec.author)

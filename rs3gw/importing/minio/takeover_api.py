@@ -1,4 +1,12 @@
-"""`/api/takeover/`: the state of a takeover of MinIO's drives, its check, and the removal."""
+"""Serves `/api/takeover/`: the state of a takeover of MinIO's drives, its check, and the removal.
+
+In a takeover, a node copies the objects on the drives of a stopped MinIO into rs3gw. The "check" is
+a job that verifies and repairs the copies, and the "removal" is a job that deletes MinIO's files
+afterwards. A version is "settled" once MinIO's files of it are no longer needed.
+
+Only one node has the drives, so the views are `NodeOwnedView`s, whose requests can name that node.
+The docstrings of the serializers and methods appear in the OpenAPI schema.
+"""
 
 from rest_framework import serializers
 from rest_framework.request import Request

@@ -1,4 +1,9 @@
-"""Reports the stage of a takeover of MinIO's drives as a finding of the overview."""
+"""Reports the stage of a takeover of MinIO's drives as a finding of the overview.
+
+In a takeover, a node copies the objects on the drives of a stopped MinIO into rs3gw. A "finding" is
+one line on the admin's overview page. It is made from a condition in `declared`, and has a button
+that leads to the page "Move from MinIO".
+"""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,11 @@
-"""The page "Move from MinIO" of a node on MinIO's drives, and its buttons."""
+"""Renders the admin page "Move from MinIO" during a takeover, and handles its buttons.
+
+In a takeover, a node copies the objects on the drives of a stopped MinIO into rs3gw. The page shows
+the progress. It lets an admin start the "check", which verifies and repairs the copies, and the
+removal of MinIO's files. Only one node has the drives, so these requests must name their node.
+"Misfits" are the imported items that have notes, because they were left out or work differently
+here.
+"""
 
 from collections.abc import Iterable
 

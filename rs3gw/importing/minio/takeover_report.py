@@ -1,5 +1,10 @@
 """Reports on a takeover of MinIO's drives, and starts a new check of the copied versions.
 
+In a takeover, a node copies the objects on the drives of a stopped MinIO into this region ("here").
+Each of MinIO's versions gets a `TakenVersion` record with a state. The state is "settled" if the
+copy is verified or repaired, or a client has replaced it. The check is a job that tries the
+unsettled versions again.
+
 The REST API, the commands and the admin all use this module.
 """
 
@@ -13,7 +18,9 @@ from replication.models.takeover import SETTLED_STATES
 from rs3gw.importing.drives import taken_versions, takeover_status
 from rs3gw.importing.takeover import recheck, removal_plan
 
+# The report's stage on a node that has no takeover to report.
 NO_TAKEOVER = "none"
+# How many versions of each state one report lists.
 LISTED_MAX = 1000
 
 

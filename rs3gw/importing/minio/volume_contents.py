@@ -1,4 +1,10 @@
-"""Creates the buckets, settings, users and keys that were read from MinIO's drives."""
+"""Creates the buckets, settings, users and keys that were read from MinIO's drives.
+
+This is the writing step of a "takeover", in which a node starts on the drives of a stopped MinIO.
+`volume_survey` has read the drives into a `Survey`. This module passes that to the same import code
+that serves a running MinIO, with the account `root` as the owner. It also records the access keys
+that MinIO may have locked out, so that an admin can review them. `say` receives lines for the log.
+"""
 
 from dataclasses import replace
 

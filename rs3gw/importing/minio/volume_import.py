@@ -1,7 +1,14 @@
-"""Takes over the drives of a stopped MinIO when a node starts. The worker then copies the objects.
+"""Takes over the drives of a stopped MinIO when a node starts.
 
-The first start refuses what it cannot take whole. A later one serves what is here, because clients
-may have written to it, and the overview says what is missing.
+Each start calls `take_over`. It scans the drives into the "catalog", a list of all object versions,
+creates MinIO's buckets and users, and starts an import job for each bucket. The worker then copies
+the objects. MinIO's "traces" are file times on the drives, which show whether MinIO has run since
+the scan. The "check" (`recheck`) is a job that verifies and repairs copies. `say` receives lines
+for the log.
+
+The first start refuses drives that it cannot take over completely. A later start serves what is
+here in any case, because clients may have written to it, and the admin's overview says what is
+missing.
 """
 
 import sqlite3
@@ -34,7 +41,10 @@ from rs3gw.storage import selectors
 
 
 def look_first(say: Say) -> Survey:
-    """Return what the drives have, or raise `Refused`. It needs no database."""
+    """Survey the drives for a first takeover, and raise `Refused` if anything would be left out.
+
+    This needs no database, so it can run before the node has created one.
+    """
     _skip_silent_drives()
     try:
         survey = volume_survey.look(say)
@@ -48,10 +58,14 @@ def look_first(say: Say) -> Survey:
 
 
 def take_over(say: Say, protect: Callable[[int], None]) -> None:
-    """Create what MinIO has, or what it has got since the last start.
+    """Import what MinIO's drives have gained since the last start, and resume unfinished work.
 
     Args:
-        protect: Lets so many drives fail, unless the node has a protection or buckets.
+        protect: Sets how many drives may fail, unless the node has a protection or buckets already.
+
+    Raises:
+        Refused: A first takeover is impossible, or an import is open on a node of a cluster.
+        MinioRuns: MinIO has not stopped.
     """
     _skip_silent_drives()
     jobs, now = takeover_status.jobs(), traces.read(settings.RS3GW_MINIO_DRIVES)
@@ -80,6 +94,12 @@ def _skip_silent_drives() -> None:
 def _import_what_is_new(
     say: Say, protect: Callable[[int], None], jobs: Sequence[CopyJob], now: traces.Traces
 ) -> None:
+    """Run the first import, import MinIO's later changes, or only renew the catalog, as needed.
+
+    Args:
+        jobs: The existing import jobs from the drives.
+        now: MinIO's present traces.
+    """
     state = minio_catalog.state()
     was_served = bool(jobs and state and state.report) or any(job.worked_at for job in jobs)
     has_minio_run = bool(state and traces.have_changed(state.traces, now))
@@ -134,6 +154,7 @@ def _list_again_in_cluster(say: Say, before: minio_catalog.State | None) -> None
 
 
 def _import_changes(say: Say, *, has_minio_run: bool) -> None:
+    """Scan and import again on a node that has served clients; log errors except `MinioRuns`."""
     if has_minio_run:
         say("MinIO has run on these drives since the last start, so its changes are copied")
     try:
@@ -145,7 +166,10 @@ def _import_changes(say: Say, *, has_minio_run: bool) -> None:
 
 
 def _is_imported(state: minio_catalog.State, now: traces.Traces) -> bool:
-    """The database may be older than the catalog, so that is asked too."""
+    """Return whether the catalog is current, and everything in it has been handed to an import.
+
+    The database may be older than the catalog, so the import jobs are checked too.
+    """
     has_all = state.report and not takeover_status.buckets_without_import(state)
     return bool(has_all) and volume_survey.is_current(state, now)
 
@@ -174,6 +198,10 @@ def _retry_unsettled() -> None:
 
 
 def _import(survey: Survey, say: Say, *, is_first: bool) -> None:
+    """Create the surveyed buckets and users, start the import jobs, and save the report.
+
+    A first takeover raises `Refused` if any bucket was skipped.
+    """
     report = volume_contents.create(survey)
     state = replace(survey.state, buckets=sorted(survey.contents.buckets))
     if is_first and takeover_status.buckets_without_import(state):
@@ -185,6 +213,7 @@ def _import(survey: Survey, say: Say, *, is_first: bool) -> None:
 
 
 def _save_state(survey: Survey, report: str) -> None:
+    """Store in the catalog the import's report, the totals, and which buckets are outdated."""
     state = replace(survey.state, buckets=sorted(survey.contents.buckets), report=report)
     state.total_keys, state.total_bytes = minio_catalog.totals()
     state.are_files_removed = state.are_files_removed or _has_removal_left_nothing(state)
@@ -207,5 +236,6 @@ def _has_removal_left_nothing(state: minio_catalog.State) -> bool:
 
 
 def last_report() -> Report | None:
+    """Return the report on the last import of buckets and users from the drives, or None."""
     state = minio_catalog.state()
     return msgspec.json.decode(state.report, type=Report) if state and state.report else None

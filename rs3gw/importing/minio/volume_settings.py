@@ -1,4 +1,9 @@
-"""Reads MinIO's own objects in `.minio.sys`: its configuration, users and bucket settings."""
+"""Reads the configuration, the users and the bucket settings from the drives of a stopped MinIO.
+
+MinIO keeps these files in its system folder `.minio.sys`, and stores each like an object: as a
+folder on every drive, with erasure-coded content. So they are read with the same code as clients'
+objects. Some are also encrypted. `stored_settings` parses the content.
+"""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -18,16 +23,21 @@ from rs3gw.importing.minio.core.known_settings import Treatment
 from rs3gw.importing.minio.core.server_config import ServerConfig
 from rs3gw.storage.core.objects import NULL_VERSION
 
+# The folder with MinIO's users, groups, policies and keys.
 _IAM = "config/iam"
 
 
 @dataclass(frozen=True, slots=True)
 class StoredSettings:
-    """Each method raises `VolumeUnusable` for a file that is there, but cannot be read."""
+    """Reads the settings on the drives of `volume`.
+
+    The public methods raise `VolumeUnusable` for a file that exists but cannot be read.
+    """
 
     volume: Volume
 
     def pools(self) -> list[str]:
+        """Return the command-line argument of each pool (group of drives) that MinIO used."""
         with _reading("pool.bin"):
             data = self._read("pool.bin")
             return stored_settings.pools_in_use(data) if data else []
@@ -37,16 +47,19 @@ class StoredSettings:
         return self._is_file("config/config.json")
 
     def config(self) -> ServerConfig:
+        """Return MinIO's server configuration, together with its environment variables."""
         variables = minio_variables.current()
         with _reading(name := "config/config.json"):
             return stored_settings.server_config(self._read_json(name), variables)
 
     def bucket_files(self, bucket: str) -> dict[str, bytes]:
+        """Return a bucket's settings as the files that MinIO's bucket export would have."""
         with _reading(name := f"buckets/{bucket}/.metadata.bin"):
             data = self._read(name)
             return stored_settings.bucket_files(data) if data else {}
 
     def iam(self) -> Iam:
+        """Return MinIO's users, groups, policies and keys, with restrictions for unknown files."""
         with _reading(name := f"{_IAM}/format.json"):
             stored_settings.check_iam_format(self._read_json(name))
         files, unknown = {}, []
@@ -62,9 +75,11 @@ class StoredSettings:
             return stored_settings.iam({n: data for n, data in files.items() if data}, unknown)
 
     def open_uploads(self) -> int:
+        """Return the number of incomplete multipart uploads, which are second-level folders."""
         return sum(name.count("/") == 1 for name in self._names_below("multipart"))
 
     def _names_below(self, folder: str) -> set[str]:
+        """Return the relative paths of all folders below a system folder, on any of the drives."""
         names, level = set[str](), [""]
         drives = tuple(self.volume.drives)
         while level:
@@ -100,6 +115,11 @@ class StoredSettings:
         )
 
     def _read_json(self, name: str) -> bytes:
+        """Return the text of a JSON file, decrypted if necessary; b"" if the file is absent.
+
+        The file is plain, or is encrypted with MinIO's master key, or with the name and password of
+        its root user.
+        """
         data = self._read(name)
         if sealed_data.is_sealed_file(data):
             if self.volume.master_key is None:
@@ -113,6 +133,7 @@ class StoredSettings:
 
 @contextmanager
 def _reading(name: str) -> Iterator[None]:
+    """Turn an error in reading or parsing a system file into `VolumeUnusable` with its name."""
     try:
         yield
     except (*SHAPE_ERRORS, Unreadable) as error:

@@ -1,4 +1,13 @@
-"""Looks at MinIO's drives before anything is served, and refuses what cannot be taken whole."""
+"""Inspects the drives of a stopped MinIO before a node takes them over and serves anything.
+
+`look` makes sure that MinIO has stopped, reads its settings and users, and has `scan` list all
+object versions in the "catalog". MinIO's "traces" are file times that change whenever it runs.
+`obstacles` names what a takeover would have to leave out, and `parity_that_fits` checks that a copy
+of the objects fits beside MinIO's files.
+
+"Parity" is the number of drives that may fail. MinIO groups its drives into erasure sets, and the
+sets into pools.
+"""
 
 import shutil
 from collections.abc import Callable, Iterator
@@ -23,17 +32,23 @@ from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, by_drive, s
 from rs3gw.storage.core.pieces import PARITY_MAX
 from rs3gw.storage.disks import disk_reserve, shared_space
 
+# A function that writes one line to the log of the node's start.
 Say = Callable[[str], None]
+# The variable with which the operator chooses how many drives may fail.
 CHOSEN_PARITY = "RS3GW_INIT_PROTECTION_DISKS"
 NOT_ALONE = "Other nodes cannot read them. Set RS3GW_CLUSTER_ENABLED=false until all is copied."
 
 
 class MinioRuns(Rs3gwError):
+    """MinIO is still running on the drives; `sign` says how that was noticed."""
+
     def __init__(self, sign: str) -> None:
         super().__init__(f"MinIO still runs on these drives: {sign}. Stop it, and start again.")
 
 
 class Refused(Rs3gwError):
+    """The drives cannot be taken over. The message lists the reasons and the alternatives."""
+
     def __init__(self, *reasons: str) -> None:
         listed = "".join(f"\n- {reason}" for reason in reasons)
         super().__init__(
@@ -49,7 +64,9 @@ class Survey:
     """What the drives have besides the objects, which are in the catalog.
 
     Attributes:
-        notes: What is left out, or works differently here.
+        state: The catalog's facts about the scan, with MinIO's parity filled in.
+        contents: The settings of the buckets, and the users, groups, policies and keys.
+        notes: Sentences on what is left out, or works differently here.
     """
 
     state: minio_catalog.State
@@ -59,10 +76,10 @@ class Survey:
 
 
 def look(say: Say) -> Survey:
-    """Read the drives, and list them unless the catalog is current.
+    """Read MinIO's settings and users, and scan the objects unless the catalog is current.
 
     Raises:
-        MinioRuns: Nothing can be relied on.
+        MinioRuns: MinIO is still running, so the drives may change at any time.
         VolumeUnusable: Drives, settings or users cannot be read.
     """
     drives = settings.RS3GW_MINIO_DRIVES
@@ -96,7 +113,11 @@ def look(say: Say) -> Survey:
 
 
 def is_current(state: minio_catalog.State, now: traces.Traces) -> bool:
-    """A drive that has failed since changes nothing, but one that is back may have more."""
+    """Return whether the catalog covers all present drives, and MinIO has not run since.
+
+    A drive that has failed since the scan changes nothing. A drive that has returned may have more
+    objects, and makes the catalog outdated.
+    """
     return now.items() <= state.traces.items()
 
 
@@ -105,6 +126,7 @@ def _has_objects(bucket: str) -> bool:
 
 
 def _require_all_sets(volume: Volume, stored: StoredSettings) -> None:
+    """Raise `VolumeUnusable` if the node was not given all of MinIO's drives and pools."""
     count, named = sum(map(len, volume.sets)), len(settings.RS3GW_MINIO_DRIVES)
     advice = "Name all of them, as MinIO's command did. Drives of several machines cannot be read."
     if count > named:
@@ -115,6 +137,7 @@ def _require_all_sets(volume: Volume, stored: StoredSettings) -> None:
 
 
 def _require_enough_drives(volume: Volume, parity: int) -> None:
+    """Raise `VolumeUnusable` if any erasure set lacks more than `parity` drives."""
     if not volume.sets or any(drives.count("") > parity for drives in volume.sets):
         why = "; ".join(f"{folder}: {why}" for folder, why in volume.absent.items())
         raise VolumeUnusable(f"More drives are missing than MinIO can bear. {why}.")
@@ -123,6 +146,7 @@ def _require_enough_drives(volume: Volume, parity: int) -> None:
 def _notes(
     volume: Volume, stored: StoredSettings, config: ServerConfig, empty_folders: list[str]
 ) -> Iterator[str]:
+    """Yield a sentence for each thing that the takeover leaves out or changes, but accepts."""
     for folder, why in volume.absent.items():
         yield f"MinIO's objects are read without {folder}, because {why}."
     if volume.healing:
@@ -149,7 +173,11 @@ def _notes(
 
 
 def obstacles(survey: Survey) -> Iterator[str]:
-    """Yield why a takeover would leave out something that MinIO can still serve."""
+    """Yield a sentence for each reason to refuse a first takeover.
+
+    Most reasons are objects or buckets that MinIO can serve and rs3gw would leave out. Damaged
+    objects are no reason, because MinIO cannot serve them either.
+    """
     for obstacle in (one for one in Obstacle if one is not Obstacle.DAMAGED):
         if (found := minio_catalog.with_obstacle(obstacle)).count:
             yield f"These objects {obstacle}: {found}."
@@ -196,6 +224,7 @@ def parity_that_fits(survey: Survey) -> int:
 
 
 def _lack_of_room(objects: drive_room.Objects, drives: drive_room.Drives, parity: int) -> str:
+    """Return the message that says how much room the copy needs, and what the operator can do."""
     size = format_bytes(objects.inline_bytes + objects.small_bytes + objects.large_bytes)
     needed = format_bytes(drive_room.needed_bytes(objects, drives, parity))
     protected = f" if {parity} of them may fail" * bool(parity)
@@ -210,6 +239,7 @@ def _lack_of_room(objects: drive_room.Objects, drives: drive_room.Drives, parity
 
 
 def parity_notes(survey: Survey, parity: int) -> Iterator[str]:
+    """Yield a note with the reason if fewer drives may fail here than under MinIO."""
     if parity >= survey.state.parity:
         return
     why = "there is no room for more until MinIO's files are deleted"
@@ -224,7 +254,7 @@ def parity_notes(survey: Survey, parity: int) -> Iterator[str]:
 
 
 def _measure_drives() -> drive_room.Drives:
-    """Folders on one drive count as one."""
+    """Return the size and the usable room of the node's drives; folders on one drive count once."""
     data_dir = str(settings.RS3GW_DATA_DIR)
     folders = silent_drives.leave_out(settings.RS3GW_BODY_DIRS or [data_dir])
     disks = list(filter(None, map(_disk_at, folders)))
@@ -242,6 +272,7 @@ def _measure_drives() -> drive_room.Drives:
 
 
 def _disk_at(path: str) -> Disk | None:
+    """Describe the file system of a folder as a `Disk`, or return None if it cannot be read."""
     try:
         usage, space = shutil.disk_usage(path), shared_space.space_at(path)
     except OSError:

@@ -42,7 +42,10 @@ def read_key_entries(bucket: Bucket, key: str, version_id: str | None = None) ->
 
 
 def listed_entry(bucket: Bucket, listed: ListedVersion) -> Entry:
-    """Return an entry with what a listing says of a version, which is all of a delete marker."""
+    """Return an entry with the facts that a listing gives about a version.
+
+    For a delete marker, these facts are complete.
+    """
     return Entry(
         bucket_id=bucket.pk,
         key=listed.key,

@@ -1,4 +1,11 @@
-"""Stores the objects that an import fetches, as if the bucket's owner had written them here."""
+"""Stores the objects that an import fetches, as if the bucket's owner had written them here.
+
+An import copies a bucket from a `Source`, which is another S3 server or the drives of a stopped
+MinIO. `import_version` fetches one version, whole or in parts, verifies the bytes, and stores them.
+It never replaces what a client has written in this region ("here"). An `Entry` is the metadata of a
+stored version, and its "body" is the bytes. A copy has a "mark" in `headers.imported`, which names
+its version at the source. An "exact" import keeps version ids and dates.
+"""
 
 import math
 import threading
@@ -39,6 +46,8 @@ class KeyChangedLocally(Rs3gwError):
 
 
 class NoRoomForImport(Rs3gwError):
+    """The disks have no room left that imports may use."""
+
     code = "ServiceUnavailable"
     retryable = True
     default_message = (
@@ -47,7 +56,8 @@ class NoRoomForImport(Rs3gwError):
     )
 
 
-# Applies the S3 settings of a bucket to the headers of a new object.
+# Applies the S3 settings of a bucket to the headers of a new object. A `Slot` is a function that
+# another layer provides, so that this module need not import that layer.
 apply_s3_defaults: Slot[[Bucket, ObjectHeaders], ObjectHeaders] = Slot()
 
 
@@ -56,7 +66,8 @@ def with_bucket_defaults(bucket: Bucket, headers: ObjectHeaders) -> ObjectHeader
     return apply_s3_defaults(bucket, replace(headers, owner=bucket.owner))
 
 
-# Stores the entry of a fetched object, with its small body, in place of a client's write.
+# A function that stores the entry of a fetched object. Its last argument is the object's bytes if
+# they are small enough to be kept in the database, and otherwise None.
 Save = Callable[[SourceObject, Entry, bytes | None], None]
 
 
@@ -75,7 +86,10 @@ class ExactCopy:
 
 
 def headers_of(bucket: Bucket, source_object: SourceObject, *, is_exact: bool) -> ObjectHeaders:
-    """Return the headers to store; SSE-KMS stays encrypted, and SSE-S3 in an exact import."""
+    """Return the headers with which to store a fetched object, with the bucket's defaults.
+
+    An object with SSE-KMS stays encrypted. An object with SSE-S3 does so in an exact import.
+    """
     encryption = {"alg": "AES256"} if is_exact and source_object.is_encrypted else {}
     if source_object.key_name is not None:
         encryption = {"alg": "aws:kms", "key_name": source_object.key_name}
@@ -85,6 +99,7 @@ def headers_of(bucket: Bucket, source_object: SourceObject, *, is_exact: bool) -
 def _headers_for(
     bucket: Bucket, source_object: SourceObject, exact: ExactCopy | None
 ) -> ObjectHeaders:
+    """Return the headers to store, with the encryption that `exact` prescribes if it names one."""
     if exact is not None and exact.encryption is not None:
         return replace(source_object.headers, encryption=exact.encryption)
     return headers_of(bucket, source_object, is_exact=exact is not None)
@@ -103,6 +118,7 @@ class Transfer(RateLimiter):
         self.room_bytes = math.inf
 
     def take_room(self, size_bytes: int) -> None:
+        """Deduct an object's size from the room that is left, or raise `NoRoomForImport`."""
         with self._lock:
             if size_bytes > self.room_bytes:
                 raise NoRoomForImport
@@ -280,6 +296,7 @@ def _import_in_parts(
 
 
 def _entry_of(upload: MultipartUpload, etags: Sequence[tuple[int, str]]) -> Entry:
+    """Return the entry that completing an upload with these parts would store."""
     chosen = multipart_uploads.choose_parts(multipart_uploads.gather_parts(upload.upload_id), etags)
     part_writes.require_bodies(upload, chosen)
     return multipart_parts.multipart_entry(upload, chosen)

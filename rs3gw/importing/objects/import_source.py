@@ -1,4 +1,9 @@
-"""What an import reads: a bucket at an S3 server, or on the drives of a stopped MinIO."""
+"""Defines `Source`, the interface through which an import reads the bucket that it copies.
+
+`S3Source` implements it for a bucket at another S3 server, and `DriveSource` for a bucket on the
+drives of a stopped MinIO. A `ListedVersion` is a version as a listing shows it, and a
+`SourceObject` adds the version's headers.
+"""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Protocol
@@ -22,12 +27,17 @@ class Source(Protocol):
     object cannot be read.
     """
 
+    # What has been learned about the source's speed, which limits the parallel transfers.
     window: EndpointWindow
 
     def list_keys(
         self, after: str, *, has_versions: bool
     ) -> tuple[list[list[ListedVersion]], bool]:
-        """Return the versions of each of the next keys, and whether those are the last keys."""
+        """Return the next page of keys after `after`, and whether it is the last page.
+
+        Each key is a list of its versions. Without `has_versions`, only the newest version is
+        needed.
+        """
 
     def versions_of(self, key: str) -> list[ListedVersion]: ...
 
@@ -35,13 +45,16 @@ class Source(Protocol):
         """Return whether MinIO stores a key, listed or not; False if that is unknown."""
 
     def keys_below(self, key: str) -> list[list[ListedVersion]] | None:
-        """Return the keys that the listing hides behind an object; None if that is unknown."""
+        """Return the keys that the listing omits below an object; None if that is unknown.
+
+        MinIO does not list a key such as `a/b` while an object `a` exists.
+        """
 
     def head(self, key: str, version_id: str = "") -> SourceObject | None:
         """Return an object's headers; None if the source has no such object."""
 
     def part_sizes(self, listed: ListedVersion) -> Sequence[int]:
-        """Return the parts in which to store an object; none to store it whole."""
+        """Return the sizes of the parts in which to fetch an object; empty to fetch it whole."""
 
     def open(self, key: str, version_id: str = "") -> tuple[SourceObject, Iterator[bytes]]: ...
 
@@ -60,4 +73,4 @@ class Source(Protocol):
         """
 
     def read_for_client(self, listed: ListedVersion, start: int, length: int) -> Iterator[bytes]:
-        """Like `read`, for bytes that are passed on without a check."""
+        """Yield a range like `read`, for a caller that sends the bytes to a client unchecked."""

@@ -1,12 +1,15 @@
-"""Corrects the bytes of a stored version, or marks them as wrong.
+"""Corrects the bytes of a stored version that was imported wrongly, or marks them as wrong.
 
-The version is written again under its id and date, with its tags, access list and locks. The log
-then carries the write to the members and to other regions like any other write. The latest write of
-a key is its current version, so the key's newer versions are written again too, unchanged.
+The version is written again under its id and date, with its tags, access list and locks. The
+replication log then carries the write to the other nodes and regions like any other write. The
+latest write of a key is its current version, so the key's newer versions are written again too,
+unchanged. An `Entry` is the metadata of a version, and its "body" is the bytes. The marks are in
+`headers.imported`: a version with `WRONG_BYTES` is not served, and `UNVERIFIED` says that nothing
+could verify the bytes.
 
-Each rewritten version gets the timestamp directly after its old timestamp. So a correction does not
-undo what a client has written at a site that could not be reached, and a bucket's history shows the
-right bytes for earlier times too.
+Each rewritten version gets the logical timestamp (`hlc`) directly after its old one. So a
+correction does not undo what a client has written at a site that could not be reached, and a
+bucket's history shows the right bytes for earlier times too.
 """
 
 from collections.abc import Callable, Mapping
@@ -71,6 +74,7 @@ def write_again(bucket: Bucket, stored: Entry) -> None:
 
 
 def _with_mark(imported: Mapping[str, str], mark: str) -> dict[str, str]:
+    """Return `headers.imported` with `mark` as its only mark about the bytes; "" sets no mark."""
     others = {
         name: text for name, text in imported.items() if name not in (UNVERIFIED, WRONG_BYTES)
     }

@@ -35,7 +35,7 @@ def read_config(client: Any, secret_key: str) -> str:
 
 
 def read_parity(client: Any) -> int:
-    """Return how many drives may fail."""
+    """Return how many of MinIO's drives may fail, or raise `AdminApiUnavailable`."""
     try:
         return max(0, int(json.loads(_get(client, "info"))["backend"]["standardSCParity"]))
     except (ValueError, LookupError, TypeError):

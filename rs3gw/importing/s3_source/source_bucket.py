@@ -170,6 +170,7 @@ class S3Source:
         return self._parse_object(key, version_id, answer)
 
     def part_sizes(self, listed: ListedVersion) -> list[int]:
+        """Return the sizes of the parts in which to fetch an object; empty to fetch it whole."""
         size_bytes, first_bytes = listed.size_bytes, self._first_part_bytes(listed)
         size_bytes_max = settings.RS3GW_OBJECT_SIZE_MAX_BYTES
         step = fetch_part_bytes(size_bytes, listed.tag, first_bytes, size_bytes_max)
@@ -202,7 +203,7 @@ class S3Source:
             raise EventRefused(f"{listed.key}: its source did not return the requested range")
         yield from self._read(answer["Body"], length)
 
-    # The server verifies what it sends.
+    # The server verifies the bytes that it sends, so a client's read needs no further check.
     read_for_client = read
 
     def verify(self, found: SourceObject, parts: Sequence[PartDigest], pace: Pace) -> bool:

@@ -1,5 +1,9 @@
 """Finds and repairs the copies that clients have made of objects with wrong bytes.
 
+Release 0.5.0 could store wrong bytes when it took over the objects on a stopped MinIO's drives. The
+check job (`recheck`) first repairs the imported versions, and gives each a `TakenVersion` record.
+It then calls this module, in time slices called "turns".
+
 A copy, a move, or a change of metadata keeps the bytes and the entity tag of its source. The search
 therefore reads every version that has a suspect entity tag. An entity tag is suspect if it belongs
 to a version from MinIO that was wrong, or that a client replaced before the check.
@@ -26,10 +30,12 @@ from rs3gw.storage import rows
 from rs3gw.storage.core.objects import WRONG_BYTES, Entry
 from rs3gw.storage.models import Bucket, BucketState, ObjectState, ObjectVersion
 
+# How many rows of the table of versions one step of the search examines.
 ROWS_PER_STEP = 500
 # How many of MinIO's versions are tried as the source of one repair. All versions with the same
 # entity tag have the same bytes, so a second or third is needed only if the first is damaged.
 ORIGINALS_MAX = 3
+# The records whose entity tags are suspect.
 _suspects = TakenVersion.objects.filter(
     state__in=(TakenState.REPAIRED, TakenState.WRONG, TakenState.REPLACED), size_bytes__gt=0
 )

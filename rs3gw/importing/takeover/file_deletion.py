@@ -1,5 +1,8 @@
 """Deletes files in the buckets on MinIO's drives, as root if the command was started by root.
 
+This is the lowest layer of `rs3gw takeover remove-files`, which frees the room of a stopped MinIO's
+files after their objects were copied. A drive is a folder with a subfolder for each bucket.
+
 MinIO's files often belong to another user than the node's. A command that root starts therefore
 forks a helper process before it switches to the node's user. The helper deletes only files in the
 buckets on MinIO's drives, follows no symbolic links, and ends with the command.
@@ -22,6 +25,7 @@ from rs3gw.common.environment.minio_drives import SYSTEM_FOLDER
 _OPEN_FOLDER = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
 # The connection to the process that has kept root's rights, if this command has started one.
 _root_helper: list[Connection] = process_state.resettable([])
+# Lets only one thread at a time send a request to the helper and await its answer.
 _asking = threading.Lock()
 
 
@@ -85,6 +89,7 @@ def delete(drive: str, paths: Sequence[str]) -> Deletion:
 
 
 def _delete_here(drive: str, paths: Sequence[str]) -> Deletion:
+    """Do the work of `delete` in this process, with this process's rights."""
     freed_bytes = 0
     try:
         for path in paths:

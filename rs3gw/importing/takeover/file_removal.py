@@ -1,4 +1,14 @@
-"""The job that removes MinIO's files in batches of keys, and then lists the remaining files."""
+"""Runs the job that deletes MinIO's files after their objects were copied into rs3gw.
+
+The job has three phases. It waits until the copies are "protected", that is, have their redundant
+copies or erasure-coded pieces. It then walks the catalog (the list of all versions on MinIO's
+drives) in batches of keys, and lets `KeyRemoval` verify each copy once more and delete its
+original. Finally it records which files remain.
+
+A worker runs the job in time slices called "turns". The job is a `HealingJob`, whose counters are
+reused: `done_bodies` and `dropped_bodies` count the removed versions, `dropped_bytes` the freed
+room, and `damaged_bodies` the keys whose files could not be deleted.
+"""
 
 import json
 import os
@@ -25,6 +35,7 @@ from rs3gw.importing.takeover import file_deletion, recheck, removal_plan
 from rs3gw.importing.takeover.job_threads import KEYS_PER_STEP, JobThreads
 from rs3gw.importing.takeover.key_removal import KeyRemoval
 
+# Why the job runs, as the list of jobs shows it.
 REASON = "their objects are verified and protected here"
 # The phases of the job. While the job waits for protection, its cursor is a mark of
 # `goal_progress`. While the job removes files, the cursor is the bucket and the last finished key,

@@ -1,4 +1,9 @@
-"""The threads in which a job of the takeover reads objects, and the job's counters."""
+"""Provides the reading threads and the counters of the jobs that end a takeover of MinIO's drives.
+
+Two jobs use them: the check, which verifies and repairs the objects copied from MinIO, and the
+removal of MinIO's files. Each is a `HealingJob` that a worker runs in time slices called "turns",
+while it holds a lease on the job.
+"""
 
 from collections.abc import Iterable
 

@@ -1,5 +1,10 @@
 """Removes MinIO's files for one batch of keys.
 
+A takeover has copied the objects on the drives of a stopped MinIO into this region ("here"), and
+has given each version a `TakenVersion` record. The removal job (`file_removal`) creates a
+`KeyRemoval` for each batch, and calls `verify_copies` and then `remove`. On each drive, a key is a
+folder with the metadata file `xl.meta` and the data files of all its versions.
+
 The files of a key are deleted only if each of its versions has a record in a settled state:
 verified, repaired or replaced. Each copy that is still stored here is read and verified once more,
 directly before its original is deleted.

@@ -1,5 +1,10 @@
 """Resends corrected versions to the paired regions that ran 0.5.0 when the check repaired them.
 
+The "check" (`recheck`) is the job that repairs objects which were copied wrongly from MinIO's
+drives. A repair writes the version again, and the replication log sends that write to the paired
+regions, which are other rs3gw clusters. `fallback_for` marks code that is needed only while release
+0.5.0 may still run somewhere.
+
 Release 0.5.0 refuses new bytes for a version that a lock or a bucket's history protects. The check
 repairs this region without waiting for the older regions. Its job then stays open until all paired
 regions are upgraded and the corrections are sent again.
@@ -31,6 +36,7 @@ from rs3gw.storage import selectors
 # The phases of the check's job. In `_SENDING_AGAIN`, the job's cursor is the id of the last
 # `TakenVersion` that was sent again.
 _ALL_ACCEPT, _MUST_SEND_AGAIN, _SENDING_AGAIN = range(3)
+# The records of the versions that the check has rewritten: repaired, or marked as wrong.
 _corrected = TakenVersion.objects.filter(state__in=(TakenState.REPAIRED, TakenState.WRONG))
 
 
@@ -52,6 +58,7 @@ def postpone_sending(jobs: QuerySet[HealingJob]) -> None:
 
 @fallback_for(Level.V0_5_0)
 def is_sending_again(job: HealingJob) -> bool:
+    """Return whether the check has finished its search, and is resending its corrections."""
     return job.phase == _SENDING_AGAIN
 
 

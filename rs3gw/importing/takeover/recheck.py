@@ -1,7 +1,13 @@
-"""The job that checks and repairs the buckets which were taken over from MinIO unverified.
+"""Runs the "check": the job that verifies and repairs the objects taken over from MinIO's drives.
 
 Release 0.5.0 copied MinIO's versions without keeping a `TakenVersion` record of each. The job
-compares these copies with what MinIO recorded, and fetches wrong or missing versions again.
+compares these copies with the checksums that MinIO recorded, and fetches wrong or missing versions
+again. The "catalog" lists all versions on the drives. A record is "settled" once MinIO's files of
+its version are no longer needed.
+
+Each bucket has a `TakenBucket` row with a stage. It is `UNCHECKED` until the job has walked its
+keys, then `WALKED`, and `CHECKED` once the job has also searched all buckets for clients' copies of
+wrong objects. A worker runs the job in time slices called "turns".
 
 The job belongs to this node and not to the region, because no other node can read the drives. On a
 node in a cluster, where no import from the drives can run, the job also fetches the versions that
@@ -51,6 +57,7 @@ from rs3gw.importing.takeover.job_threads import KEYS_PER_STEP, JobThreads
 from rs3gw.storage import commit
 from rs3gw.storage.models import Bucket, ObjectVersion
 
+# Why the job runs, as the list of jobs shows it.
 REASON = "the objects were not verified when they were taken over"
 _NO_CATALOG = "MinIO's drives cannot be listed. Restart the node: its log says why."
 # Maps each key to its versions in the catalog. A key that exists only in this region has none.

@@ -1,4 +1,11 @@
-"""Previews the removal of MinIO's files, and says why the removal cannot run now."""
+"""Previews the removal of MinIO's files, and says why the removal cannot run now.
+
+A takeover copies the objects on the drives of a stopped MinIO into this region ("here"), and gives
+each version a `TakenVersion` record. The removal then deletes the files of those keys whose
+versions are all "settled": verified, repaired, or replaced by a client. The catalog
+(`minio_catalog`) lists what is on the drives, and MinIO's "traces" are file times that show whether
+it has run again.
+"""
 
 from dataclasses import dataclass
 from functools import partial
@@ -19,6 +26,7 @@ from rs3gw.importing.drives import (
 )
 from rs3gw.importing.takeover import file_deletion
 
+# How many of the remaining files a report names.
 LEFT_NAMED_MAX = 1000
 NO_FILES = "This node has no files of MinIO."
 _NO_RIGHT = (
@@ -105,6 +113,7 @@ def may_delete() -> bool:
 
 
 def _describe_protection() -> str:
+    """Return how many drives may fail after the removal, with advice if MinIO tolerated more."""
     state, survived = minio_catalog.state(), region_answers.expected_margin().disks
     text = f"Afterwards, {region_answers.expected_text()}."
     if state is not None and survived < state.parity:

@@ -1,8 +1,13 @@
-"""Decides which versions a key has, although drives are missing, outdated or damaged.
+"""Decides which versions a key has, although MinIO's drives are missing, outdated or damaged.
 
-As in MinIO, an object exists if as many drives have it as its code needs, and a delete marker if
-half of the drives have it. A version on fewer drives counts as deleted only if the drives that are
-missing or healing cannot explain that.
+MinIO spreads each object over an "erasure set" of drives, one shard on each, and any `data_shards`
+of the shards give the object. Each drive keeps its own list of the key's versions (`Record`s, from
+its file `xl.meta`), and these lists can differ. A drive's "place" is its position in the set. A
+"healing" drive is a replacement that MinIO had not finished filling.
+
+As in MinIO, an object exists if at least `data_shards` drives have it, and a delete marker exists
+if half of the drives have it. A version on fewer drives counts as deleted only if the drives that
+are missing or healing cannot explain that.
 """
 
 from collections import defaultdict
@@ -13,7 +18,8 @@ from typing import NamedTuple
 from rs3gw.importing.core import xl_meta
 from rs3gw.importing.core.xl_meta import Record, Version
 
-# What one drive has of a key: no records if it lacks the key, None if that is not known.
+# One drive's records of a key: empty if the drive lacks the key, and None if the drive cannot be
+# read.
 Copy = Sequence[Record] | None
 
 
@@ -35,7 +41,7 @@ class Held(NamedTuple):
 
 @dataclass(slots=True)
 class Agreement:
-    """The versions of a key, the oldest first.
+    """The versions of a key on which the drives agree, the oldest first.
 
     Attributes:
         doubtful: The versions that too few drives have to be read, but that missing drives may
@@ -49,10 +55,14 @@ class Agreement:
 
 
 def agree(copies: Sequence[Copy], healing: Collection[int] = ()) -> Agreement:
-    """Compare what all drives of a set have; raise `BadFormat` if a version cannot be decoded.
+    """Return the versions of a key that enough drives of an erasure set have.
 
     Args:
+        copies: The key's records on each drive, in the order of the set.
         healing: The places of the drives that MinIO had not finished filling.
+
+    Raises:
+        BadFormat: A version cannot be decoded.
     """
     by_header: dict[bytes, dict[int, Record]] = defaultdict(dict)
     for place, records in enumerate(copies):
@@ -86,7 +96,10 @@ def agree(copies: Sequence[Copy], healing: Collection[int] = ()) -> Agreement:
 
 
 def is_unknown(copies: Sequence[Copy], healing: Collection[int] = ()) -> bool:
-    """Return whether the drives that cannot be read may have a key that the others lack."""
+    """Return whether over half of the drives are unreadable or healing.
+
+    Those drives may then have a key of which the other drives know nothing.
+    """
     return 2 * sum(copy is None or at in healing for at, copy in enumerate(copies)) > len(copies)
 
 
@@ -101,7 +114,11 @@ def is_bucket(holders: int, lacking: int, drives: int) -> bool:
 
 
 def _quorums(version: Version, drives: int) -> tuple[int, int]:
-    """Return how many drives must have a version to read it, and had it when it was answered."""
+    """Return a version's read quorum and write quorum, as numbers of drives.
+
+    The read quorum is needed to read the version. The write quorum had the version when MinIO
+    acknowledged the write, and is always more than half of the drives.
+    """
     if (stored := version.stored) is None:
         return (drives + 1) // 2, drives // 2 + 1
     return stored.data_shards, stored.data_shards + (stored.data_shards == stored.parity_shards)

@@ -1,8 +1,12 @@
 """Decides why a version on MinIO's drives is not here, after an import that kept no records.
 
-Either the import missed the version, or a client has deleted the version and its tombstone is gone.
-Fetching a deleted version undoes a client's delete, and removing the files of a missed version
-loses data. So the answer is "unknown" unless the evidence decides.
+Release 0.5.0 copied the objects from the drives of a stopped MinIO into this region ("here")
+without recording which versions had arrived. If such a version is absent now, either the import
+missed it, or a client has deleted it and its tombstone (the record of the delete) has expired.
+
+Fetching a deleted version undoes a client's delete, and removing MinIO's files of a missed version
+loses data. So the answer is "unknown" unless the evidence decides. The main evidence is the
+import's catalog, which is the list of versions that its scan of the drives found.
 """
 
 from collections.abc import Callable, Sequence

@@ -1,6 +1,11 @@
-"""HighwayHash-256 with MinIO's key: the checksum before each block of a shard.
+"""Computes HighwayHash-256 with MinIO's fixed key, in pure Python.
 
-It manages only a few megabytes a second, so it decides only where nothing faster can.
+MinIO stores this checksum before each block in its shard files, to detect bit rot. This
+implementation hashes only a few megabytes a second, so callers use it only where no faster check
+can tell which shard is damaged.
+
+The state consists of four vectors (`v0`, `v1`, `mul0`, `mul1`) of four 64-bit "lanes" each, and the
+input is mixed in as "packets" of 32 bytes. The names and constants are those of the algorithm.
 """
 
 import struct
@@ -9,17 +14,24 @@ from collections.abc import Sequence
 DIGEST_BYTES = 32
 _PACKET = struct.Struct("<4Q")
 _KEY = bytes.fromhex("4be734fa8e238acd263e83e6bb968552040f935da39f441497e09d1322de36a0")
+# The initial values of the vectors `mul0` and `mul1`.
 _MUL0 = (0xDBE6D5D5FE4CCE2F, 0xA4093822299F31D0, 0x13198A2E03707344, 0x243F6A8885A308D3)
 _MUL1 = (0x3BD39E10CB0EF593, 0xC0ACF169B5F18A8C, 0xBE5466CF34E90C6C, 0x452821E638D01377)
+# The algorithm's "zipper merge": a permutation of the 16 bytes of two lanes. `_SHUFFLE` applies it
+# to both halves of a vector.
 _ZIPPER = (3, 12, 2, 5, 14, 1, 15, 0, 11, 4, 10, 13, 9, 6, 8, 7)
 _SHUFFLE = bytes(half + place for half in (0, 16) for place in _ZIPPER)
+# Extends a vector to the 256 bytes that `bytes.translate` requires of its table.
 _TABLE_PADDING = bytes(256 - _PACKET.size)
 _FINAL_ROUNDS = 10
+# Masks that keep the lowest bits of a number.
 _32_BITS, _64_BITS, _126_BITS, _128_BITS = ((1 << bits) - 1 for bits in (32, 64, 126, 128))
 _LANES = range(4)
 
 
 class _State:
+    """The state of one hash computation."""
+
     def __init__(self) -> None:
         key = _PACKET.unpack(_KEY)
         self.mul0, self.mul1 = list(_MUL0), list(_MUL1)
@@ -27,6 +39,7 @@ class _State:
         self.v1 = [_MUL1[n] ^ _swap_halves(key[n]) for n in _LANES]
 
     def update(self, packet: Sequence[int]) -> None:
+        """Mix one packet, given as four 64-bit numbers, into the state."""
         v0, v1, mul0, mul1 = self.v0, self.v1, self.mul0, self.mul1
         for n in _LANES:
             v1[n] = one = (v1[n] + mul0[n] + packet[n]) & _64_BITS
@@ -40,6 +53,7 @@ class _State:
                 target[n] = (target[n] + shuffled[n]) & _64_BITS
 
     def update_with_rest(self, rest: bytes) -> None:
+        """Pad the last 1 to 31 bytes of the input to a packet, and mix it and its length in."""
         size, whole = len(rest), len(rest) & ~3
         self.v0 = [(lane + (size << 32) + size) & _64_BITS for lane in self.v0]
         self.v1 = [_rotate(lane >> 32, size) << 32 | _rotate(lane, size) for lane in self.v1]
@@ -51,11 +65,13 @@ class _State:
         self.update(_PACKET.unpack(packet))
 
     def finish(self) -> bytes:
+        """Run the final rounds, and return the 32 bytes of the digest."""
         for _ in range(_FINAL_ROUNDS):
             self.update([_swap_halves(self.v0[n]) for n in (2, 3, 0, 1)])
         return self._reduce(0) + self._reduce(2)
 
     def _reduce(self, first: int) -> bytes:
+        """Return half of the digest: the modular reduction of the lanes `first` and `first + 1`."""
         low, high = (
             sum(((v[first + n] + mul[first + n]) & _64_BITS) << 64 * n for n in (0, 1))
             for v, mul in ((self.v0, self.mul0), (self.v1, self.mul1))
@@ -65,6 +81,7 @@ class _State:
 
 
 def digest(data: bytes) -> bytes:
+    """Return the checksum that MinIO would store for these bytes."""
     state, whole = _State(), len(data) - len(data) % _PACKET.size
     for packet in _PACKET.iter_unpack(data[:whole]):
         state.update(packet)
@@ -78,5 +95,6 @@ def _swap_halves(lane: int) -> int:
 
 
 def _rotate(half: int, bits: int) -> int:
+    """Rotate the lower 32 bits of a number to the left."""
     half &= _32_BITS
     return (half << bits | half >> (32 - bits)) & _32_BITS

@@ -1,16 +1,24 @@
-"""Parses the additional checksum, such as a CRC32, that MinIO keeps of an object's bytes.
+"""Parses the additional S3 checksum, such as a CRC32, that MinIO has stored with an object.
 
-MinIO's attribute `crc` begins with a number whose bits give the algorithm and the checksum's type.
-The digest follows, and then the number of parts if the object was a multipart upload. Both numbers
-are varints, with seven bits in each byte.
+A client can send such a checksum with an upload. The import from MinIO's drives uses it to verify
+the bytes of an object whose entity tag is no MD5.
+
+MinIO keeps the checksum in the object's internal attribute `crc`. The attribute begins with a
+number whose bits give the algorithm and the checksum's type. The digest follows, and then the
+number of parts if the object was a multipart upload. Both numbers are varints, with seven bits in
+each byte.
 """
 
 from typing import NamedTuple
 
 from rs3gw.storage.core.checksums import DIGEST_BYTES
 
+# The bit of the leading number that stands for each algorithm.
 _ALGORITHMS = {2: "sha256", 4: "sha1", 8: "crc32", 16: "crc32c", 256: "crc64nvme"}
+# Further bits: the object was a multipart upload; its digest covers the bytes of the whole object,
+# and not the checksums of the parts.
 _HAS_PARTS, _COVERS_WHOLE_OBJECT = 64, 512
+# Five bytes of a varint hold any 32-bit number.
 _NUMBER_BYTES_MAX = 5
 
 

@@ -1,6 +1,13 @@
-"""Decrypts what MinIO has encrypted with the key of `MINIO_KMS_SECRET_KEY`.
+"""Decrypts the objects and settings files that MinIO has encrypted on its drives.
 
-Every function raises `ValueError` if the key is wrong, or the data is damaged.
+MinIO calls encrypting "sealing" and uses a chain of keys. The master key, from the variable
+`MINIO_KMS_SECRET_KEY`, seals a data key for each object. A key derived from the data key seals the
+"object key". Both sealed keys are in the object's internal attributes. The object key encrypts the
+bytes, or for a multipart upload a key derived from it for each part does.
+
+The encrypted bytes have MinIO's format DARE 2.0: a sequence of packets, each encrypted with AES-GCM
+or ChaCha20-Poly1305. The functions that decrypt raise `ValueError` if the key is wrong or the data
+is damaged.
 """
 
 import base64
@@ -19,32 +26,46 @@ from cryptography.hazmat.primitives.ciphers.algorithms import ChaCha20
 
 from rs3gw.importing.core import minio_formats
 
-# An encrypted object is a row of packets: a header, this many bytes or the rest, and a tag.
+# A packet has a header of 16 bytes, this many encrypted bytes (fewer in the last packet), and an
+# authentication tag of 16 bytes.
 PAYLOAD_BYTES = 65_536
 PACKET_BYTES = 16 + PAYLOAD_BYTES + 16
 KEY_BYTES = 32
+# The names of MinIO's internal attributes about encryption begin with this text.
 PREFIX = "server-side-encryption-"
 _SEAL_METHOD = b"DAREv2-HMAC-SHA256"
+# The first byte of a packet of DARE 2.0.
 _PACKET_FORMAT = b"\x20"
+# The four constant words at the start of ChaCha20's state.
 _CHACHA_WORDS = struct.unpack("<4I", b"expand 32-byte k")
+# MinIO escapes these characters in JSON. A context must be encoded to the very same bytes, because
+# the cipher authenticates it.
 _ESCAPED_BY_MINIO = {ord(one): f"\\u{ord(one):04x}" for one in "<>&\u2028\u2029"}
+# The errors that parsing raises for data with an unexpected structure.
 _SHAPE_ERRORS = (AttributeError, LookupError, TypeError, struct.error, RecursionError)
 
 
 @dataclass(frozen=True, slots=True)
 class MasterKey:
+    """The key of MinIO's built-in key management service, which seals all other keys."""
+
     secret: bytes = field(repr=False)
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """Parse `NAME:BASE64`."""
+        """Parse the value of `MINIO_KMS_SECRET_KEY`, which has the form `NAME:BASE64`."""
         secret = base64.b64decode(text.partition(":")[2], validate=True)
         if len(secret) != KEY_BYTES:
             raise ValueError("the key must have 32 bytes")
         return cls(secret)
 
     def object_key(self, internal: Mapping[str, bytes], bucket: str, key: str) -> bytes:
-        """Return the key of an object with SSE-S3 or SSE-KMS, given MinIO's attributes of it."""
+        """Return the object key of an object with SSE-S3 or SSE-KMS.
+
+        Args:
+            internal: MinIO's internal attributes of the version, which have the sealed keys.
+            bucket, key: The object's name, to which MinIO has bound the sealed keys.
+        """
         path = posixpath.normpath(f"{bucket}/{key}")
         kind = "kms" if f"{PREFIX}kms-sealed-key" in internal else "s3"
         try:
@@ -62,7 +83,11 @@ class MasterKey:
         return open_packet(_derive(outer, purpose), sealed, 0)
 
     def open_file(self, data: bytes, folder: str, name: str) -> bytes:
-        """Return a file of MinIO's configuration or users."""
+        """Decrypt a file of MinIO's configuration or users.
+
+        The file has one format byte, four bytes for the length of a JSON header, that header with
+        the sealed data key, and then the encrypted stream.
+        """
         end = 5 + int.from_bytes(data[1:5], "little")
         try:
             head = json.loads(data[5:end])
@@ -73,6 +98,11 @@ class MasterKey:
             raise ValueError("it has an unknown format") from None
 
     def _unseal(self, sealed: bytes, context: Mapping[str, str]) -> bytes:
+        """Decrypt a data key with the master key.
+
+        `sealed` is either a JSON object, or the encrypted key followed by an IV of 16 bytes and a
+        nonce of 12 bytes. `context` is the associated data with which the key was sealed.
+        """
         text = json.dumps(context, ensure_ascii=False, separators=(",", ":"), sort_keys=True)
         data, iv, nonce, method = sealed[:-28], sealed[-28:-12], sealed[-12:], "AES"
         if sealed.startswith(b'{"') and sealed.endswith(b'"}'):
@@ -91,23 +121,32 @@ class MasterKey:
 
 
 def is_sealed_file(data: bytes) -> bool:
+    """Return whether a settings file begins like the format that `MasterKey.open_file` reads."""
     return data[:1] == b"\1" and data[5:6] == b"{"
 
 
 def plain_bytes(stored_bytes: int) -> int:
+    """Return the size of an encrypted part without the headers and tags of its packets."""
     return max(0, stored_bytes - -(-stored_bytes // PACKET_BYTES) * (PACKET_BYTES - PAYLOAD_BYTES))
 
 
 def part_key(object_key: bytes, number: int) -> bytes:
+    """Return the key that encrypts one part of a multipart object."""
     return _derive(object_key, number.to_bytes(4, "little"))
 
 
 def open_etag(object_key: bytes, sealed_hex: str) -> str:
+    """Decrypt the entity tag that MinIO has stored in encrypted form; both are hexadecimal."""
     return open_packet(_derive(object_key, b"SSE-etag"), bytes.fromhex(sealed_hex), 0).hex()
 
 
 def open_packet(key: bytes, packet: bytes, number: int) -> bytes:
-    """Return the payload of the packet that has this place in its part, counted from 0."""
+    """Decrypt one packet, and return its payload.
+
+    `number` is the packet's position in its part, counted from 0. The packet's header has the
+    format (1 byte), the cipher (1), the length (2), and a nonce (12), whose last four bytes are
+    combined with `number`.
+    """
     if packet[:1] != _PACKET_FORMAT or len(packet) < PACKET_BYTES - PAYLOAD_BYTES:
         raise ValueError("a packet has an unknown format")
     counter = int.from_bytes(packet[12:16], "little") ^ number
@@ -119,11 +158,16 @@ def open_packet(key: bytes, packet: bytes, number: int) -> bytes:
 
 
 def _derive(key: bytes, purpose: bytes) -> bytes:
+    """Derive a key for one purpose from another key, with HMAC-SHA256."""
     return hmac.digest(key, purpose, "sha256")
 
 
 def _hchacha20(key: bytes, iv: bytes) -> bytes:
-    """It is eight words of ChaCha20's first block, before the block's input is added to them."""
+    """Derive a key with HChaCha20, which the library `cryptography` does not offer.
+
+    The result is eight words of ChaCha20's first block, before the block's input is added to them.
+    So this computes the block and subtracts that input again.
+    """
     block = struct.unpack("<16I", Cipher(ChaCha20(key, iv), None).encryptor().update(bytes(64)))
     pairs = zip(block[:4] + block[12:], _CHACHA_WORDS + struct.unpack("<4I", iv), strict=True)
     return struct.pack("<8I", *((word - added) % 2**32 for word, added in pairs))

@@ -1,7 +1,12 @@
-"""Computes a block of an object from the shards of MinIO's erasure code.
+"""Rebuilds one block of an object from the shards of MinIO's Reed-Solomon code.
 
-Byte by byte, shard `n` is the value at `n` of one polynomial over GF(256). The first `k` shards are
-the block itself, so any `k` shards give all others, and one more shows whether they are intact.
+MinIO cuts each block into `k` data shards, computes further parity shards, and stores each shard
+with a checksum on another drive. Byte by byte, shard `n` is the value at `n` of one polynomial over
+the finite field GF(256). So any `k` shards give all others.
+
+A spare shard beyond those `k` shows whether they are intact: it must equal the value computed from
+them. That test is much faster than the shards' own checksums (HighwayHash in pure Python), which
+are therefore only the last resort.
 """
 
 from collections.abc import Iterable, Mapping
@@ -11,6 +16,8 @@ from typing import NamedTuple
 
 from rs3gw.importing.drives.core import highway_hash
 
+# The polynomial that defines the field. The tables of the powers of 2 and of their logarithms turn
+# a multiplication in the field into an addition of exponents.
 _POLYNOMIAL = 0x11D
 _POWERS = [1]
 for _ in range(254):
@@ -19,11 +26,11 @@ _LOGARITHMS = {power: exponent for exponent, power in enumerate(_POWERS)}
 
 
 class TooFewShards(ValueError):
-    """More drives are missing or damaged than the code can bear."""
+    """So many drives are missing or damaged that a block cannot be rebuilt."""
 
 
 class Shard(NamedTuple):
-    """What one drive has of a block; `number` counts from 0."""
+    """One drive's share of a block, with its stored checksum; `number` counts from 0."""
 
     number: int
     checksum: bytes
@@ -31,14 +38,16 @@ class Shard(NamedTuple):
 
 
 def decode(shards: Iterable[Shard], k: int, *, is_strict: bool) -> bytes:
-    """Return a block with its padding, and take no more of `shards` than needed.
+    """Return a block, including the padding that fills its last data shard.
 
     Args:
-        is_strict: Without a spare shard, verify the slow checksums. Otherwise the caller must check
-            the bytes.
+        shards: The available shards. No more are consumed than needed, so they can be read lazily.
+        k: The number of data shards.
+        is_strict: Whether to verify the slow checksums if there is no spare shard. If False, the
+            caller must verify the bytes by other means.
 
     Raises:
-        TooFewShards: Fewer than `k` are intact.
+        TooFewShards: Fewer than `k` shards are intact.
     """
     rest = iter(shards)
     taken = list(islice(rest, k + 1))
@@ -49,6 +58,11 @@ def decode(shards: Iterable[Shard], k: int, *, is_strict: bool) -> bytes:
 
 
 def _intact(shards: list[Shard], k: int) -> list[Shard]:
+    """Return at least `k` undamaged shards, or raise `TooFewShards`.
+
+    With two spare shards, a single damaged shard is found by leaving out each shard in turn.
+    Otherwise the checksums decide.
+    """
     first = shards[: k + 2]
     for suspect in first if len(first) == k + 2 else ():
         if _are_consistent(others := [one for one in first if one is not suspect], k):
@@ -60,6 +74,7 @@ def _intact(shards: list[Shard], k: int) -> list[Shard]:
 
 
 def _are_consistent(shards: list[Shard], k: int) -> bool:
+    """Return whether there is a spare shard, and the first `k` shards predict its bytes."""
     if len(shards) <= k:
         return False
     known, spare = {shard.number: shard.data for shard in shards[:k]}, shards[k]
@@ -67,7 +82,11 @@ def _are_consistent(shards: list[Shard], k: int) -> bool:
 
 
 def _value_at(x: int, known: Mapping[int, bytes]) -> bytes:
-    """Interpolate as Lagrange does; in this field, adding and subtracting are XOR."""
+    """Compute shard `x` from the known shards, given by number, by Lagrange interpolation.
+
+    In this field, adding and subtracting are both XOR. For speed, a whole shard is multiplied with
+    one `translate`, and added as one large integer.
+    """
     total = 0
     for number, data in known.items():
         others = (other for other in known if other != number)
@@ -78,4 +97,5 @@ def _value_at(x: int, known: Mapping[int, bytes]) -> bytes:
 
 @cache
 def _products(exponent: int) -> bytes:
+    """Return the table for `bytes.translate` that multiplies each byte by 2 to this power."""
     return bytes([0, *(_POWERS[(_LOGARITHMS[byte] + exponent) % 255] for byte in range(1, 256))])

@@ -1,4 +1,11 @@
-"""Turns a version on MinIO's drives into what its clients saw, or says why that is impossible."""
+"""Turns a version on MinIO's drives into the object that S3 clients saw, or says why it cannot.
+
+The input is a version as `xl_meta` has parsed it from MinIO's metadata file. It has the HTTP
+headers that the client sent, and MinIO's "internal" attributes, which tell whether the bytes are
+encrypted, compressed or moved to another store. `open_object` decrypts the object's key if there is
+one. The result gives the size, entity tag, headers, tags and lock that an import stores. The bytes
+themselves are read by `version_reads`.
+"""
 
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -22,6 +29,7 @@ from rs3gw.importing.drives.core.recorded_checksums import RecordedChecksum
 from rs3gw.importing.drives.core.sealed_data import PREFIX, MasterKey
 from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, ObjectHeaders
 
+# Maps each field of `ObjectHeaders` to the name of the header in MinIO's metadata.
 _HEADERS = {
     "cache_control": "cache-control",
     "content_disposition": "content-disposition",
@@ -31,6 +39,7 @@ _HEADERS = {
     "website_redirect": "x-amz-website-redirect-location",
 }
 _METADATA, _LOCK = "x-amz-meta-", "x-amz-object-lock-"
+# The length of an MD5 in hexadecimal digits.
 _MD5_CHARS = 32
 
 
@@ -48,6 +57,8 @@ class Obstacle(StrEnum):
 
 
 class Unreadable(Exception):
+    """A version cannot be taken from MinIO's drives, for the reason `obstacle`."""
+
     def __init__(self, obstacle: Obstacle) -> None:
         super().__init__(obstacle.value)
         self.obstacle = obstacle
@@ -55,7 +66,13 @@ class Unreadable(Exception):
 
 @dataclass(frozen=True)
 class OpenedObject:
-    """An object that can be read; `object_key` is b"" without encryption."""
+    """An object version on MinIO's drives whose bytes can be read.
+
+    Attributes:
+        key: The object's name in its bucket.
+        stored: How the version is laid out in parts and shards.
+        object_key: The decrypted encryption key, or b"" if the object is not encrypted.
+    """
 
     key: str
     version: Version
@@ -64,11 +81,13 @@ class OpenedObject:
 
     @cached_property
     def part_sizes(self) -> list[int]:
+        """The size of each part as clients see it, without the overhead of encryption."""
         sizes = [size for _, size in self.stored.parts]
         return list(map(sealed_data.plain_bytes, sizes)) if self.object_key else sizes
 
     @cached_property
     def listed(self) -> ListedVersion:
+        """The version as an S3 listing shows it. Its `tag` is the entity tag."""
         return ListedVersion(
             key=self.key,
             tag=normalize_etag(self._etag()),
@@ -79,7 +98,7 @@ class OpenedObject:
 
     @property
     def has_comparable_etag(self) -> bool:
-        """Whether its entity tag has the form that the MD5 of its parts would give."""
+        """Whether the entity tag looks like an MD5 over as many parts as the object has."""
         return bool(self.listed.tag) and (part_count_of(self.listed.tag) or 1) == len(
             self.part_sizes
         )
@@ -93,11 +112,12 @@ class OpenedObject:
         return found if found and found.part_count in (0, len(self.part_sizes)) else None
 
     def part_key(self, number: int) -> bytes:
+        """Return the encryption key of one part. Only multipart uploads have a key per part."""
         has_parts = "encrypted-multipart" in self.version.internal
         return sealed_data.part_key(self.object_key, number) if has_parts else self.object_key
 
     def describe(self) -> SourceObject:
-        """Return its headers, or raise `Unreadable`."""
+        """Return the object's headers, tags, lock and encryption, or raise `Unreadable`."""
         found = self._headers
         own = {n.removeprefix(_METADATA): v for n, v in found.items() if n.startswith(_METADATA)}
         metadata = clean_metadata(own, IDENTITY_NAME)
@@ -134,9 +154,15 @@ class OpenedObject:
 
     @property
     def _has_named_key(self) -> bool:
+        """Whether the object is encrypted with SSE-KMS, where the client names the key."""
         return f"{PREFIX}kms-sealed-key" in self.version.internal
 
     def _etag(self) -> str:
+        """Return the entity tag that MinIO showed to clients.
+
+        For an encrypted object without parts, MinIO stores the tag encrypted. With SSE-S3 it showed
+        the decrypted tag, and with SSE-KMS the last digits of the encrypted tag.
+        """
         etag = self._headers.get("etag", "")
         if not self.object_key or "-" in etag or len(etag) <= _MD5_CHARS:
             return etag
@@ -148,6 +174,7 @@ class OpenedObject:
             raise Unreadable(Obstacle.DAMAGED) from None
 
     def _lock(self) -> dict[str, str]:
+        """Return the retention and the legal hold, in the form of `ObjectHeaders.lock`."""
         mode, until, hold = (
             self._headers.get(_LOCK + name, "").upper()
             for name in ("mode", "retain-until-date", "legal-hold")
@@ -163,7 +190,13 @@ class OpenedObject:
 
 
 def open_object(bucket: str, key: str, version: Version, master: MasterKey | None) -> OpenedObject:
-    """Unseal the key of a version that is no delete marker, or raise `Unreadable`."""
+    """Prepare a version for reading, and decrypt its key if it is encrypted.
+
+    The version must not be a delete marker. `master` is MinIO's master key, if the node has it.
+
+    Raises:
+        Unreadable: The bytes are in a remote tier, are compressed, or need a key that is missing.
+    """
     assert version.stored is not None
     internal, object_key = version.internal, b""
     if internal.get("transition-status") == b"complete":

@@ -1,8 +1,11 @@
-"""Compares the bytes of a version with what MinIO recorded when the version was written.
+"""Checks that the bytes read from MinIO's drives are those that the client once uploaded.
 
-Three records can verify the bytes: the cipher's authentication tags, the entity tag, and an
-additional checksum. The shards' checksums and a spare shard cannot verify the bytes. They show that
-each shard is intact, but not that the right shards were put together in the right order.
+The import rebuilds each object from erasure-coded shards on several drives. MinIO has recorded up
+to three things that can verify the result: the cipher's authentication tags if the object is
+encrypted, the entity tag if it is an MD5, and an additional checksum such as a CRC32.
+
+The shards' own checksums and a spare shard cannot verify the bytes. They show that each shard is
+intact, but not that the right shards were put together in the right order.
 """
 
 import base64
@@ -32,7 +35,11 @@ class Verdict(NamedTuple):
 
 
 def can_be_refuted(opened: OpenedObject, *, has_random_etags: bool) -> bool:
-    """Return whether MinIO has a record of a version that would reveal wrong bytes."""
+    """Return whether MinIO has a record of a version that would reveal wrong bytes.
+
+    `has_random_etags` says that MinIO ran with `--no-compat`, where entity tags look like MD5s but
+    are random.
+    """
     has_digest_as_etag = opened.has_comparable_etag and not has_random_etags
     return bool(opened.object_key) or has_digest_as_etag or opened.checksum is not None
 

@@ -1,4 +1,13 @@
-"""Decides which of MinIO's keys arrive turned off, and which buckets do not stay public."""
+"""Decides which of MinIO's access keys are imported turned off, and which buckets arrive private.
+
+An import must give nobody more rights than MinIO did. MinIO can lock clients out by means that
+rs3gw does not have, such as an authorization plugin or LDAP, and any setting that rs3gw does not
+know might do so too. Each such finding is a `Restriction`, whose `Scope` says which clients it
+concerns.
+
+The inputs are MinIO's server configuration, its IAM records (users, groups, policies and keys), and
+the settings files of its buckets. `known_settings` lists the names that are known.
+"""
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -13,6 +22,7 @@ from rs3gw.importing.minio.core.policy_conversion import as_list
 from rs3gw.importing.minio.core.restrictions import Restriction, Scope, because_unknown
 from rs3gw.importing.minio.core.server_config import ServerConfig
 
+# The values with which a MinIO setting is switched off.
 _OFF = ("off", "false", "0", "no", "disabled")
 _POLICY_VARIABLE = re.compile(r"\$\{[^}]*\}")
 
@@ -86,6 +96,7 @@ def _unknown_settings(config: ServerConfig) -> Iterator[str]:
 
 
 def _unknown_variables(config: ServerConfig) -> Iterator[str]:
+    """Yield the names of MinIO's environment variables that are unknown and have a value."""
     for name, value in sorted(config.variables.items()):
         if value and known_settings.look_up_variable(name) is Treatment.UNKNOWN:
             yield name

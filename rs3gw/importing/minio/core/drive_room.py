@@ -1,4 +1,10 @@
-"""Reckons whether a copy of MinIO's objects fits beside them, before the node has a database."""
+"""Estimates whether a copy of MinIO's objects fits on the drives beside MinIO's own files.
+
+A node that takes over the drives of a stopped MinIO runs this before it has a database. The node
+will store tiny ("inline") objects in its database, small objects as whole copies on several drives,
+and large objects with erasure coding. `parity` is the number of drives that may fail without a loss
+of data.
+"""
 
 import math
 from collections.abc import Sequence
@@ -7,18 +13,20 @@ from dataclasses import dataclass
 from rs3gw.bodies.core import schemes
 from rs3gw.bodies.core.schemes import Machine
 
-# What a version takes in the database and its log, and in a backup of the index.
+# The estimated bytes for each version: in the database with its log, and in a backup of the
+# database.
 ROW_BYTES, BACKUP_ROW_BYTES = 2048, 512
-# A new backup is written beside the last one.
+# Two backups of the database need room, because a new backup is written beside the last one.
 BACKUPS_ON_DISK = 2
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Drives:
-    """What each drive may still take, without its reserve and the share of clients.
+    """The sizes of the drives, with one item for each drive.
 
     Attributes:
-        index_drive: The place of the one that has the database; None if it is elsewhere.
+        usable_bytes: The free room, without the reserve and the share that is kept for clients.
+        index_drive: The position of the drive that has the database; None if it is elsewhere.
     """
 
     total_bytes: Sequence[int]
@@ -28,7 +36,7 @@ class Drives:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Objects:
-    """The bytes that go into the database, into copies, and into the pieces of a code."""
+    """The number of MinIO's object versions, and their bytes by the way they will be stored."""
 
     versions: int
     inline_bytes: int
@@ -41,7 +49,7 @@ class Objects:
 
 
 def needed_bytes(objects: Objects, drives: Drives, parity: int) -> int:
-    """Return what the copy takes on all drives together, if so many may fail."""
+    """Return the room that the copy needs on all drives together, including its redundancy."""
     large = _large_form(drives, parity)
     index_bytes = objects.database_bytes * (drives.index_drive is not None)
     copied_bytes = _copied_bytes(objects, parity) * (parity + 1)
@@ -49,6 +57,11 @@ def needed_bytes(objects: Objects, drives: Drives, parity: int) -> int:
 
 
 def fits(objects: Objects, drives: Drives, parity: int) -> bool:
+    """Return whether the copy fits on the drives if `parity` of them may fail.
+
+    Whole copies and coded objects each use a fraction of the capacity that the drives have for that
+    form of storage. The copy fits if the two fractions add up to at most 1.
+    """
     free = list(drives.usable_bytes)
     if drives.index_drive is not None:
         free[drives.index_drive] -= objects.database_bytes
@@ -66,11 +79,13 @@ def fits(objects: Objects, drives: Drives, parity: int) -> bool:
 
 
 def _copied_bytes(objects: Objects, parity: int) -> int:
+    """Return the bytes that are stored as whole copies: small objects, and with parity backups."""
     backup_bytes = objects.versions * BACKUP_ROW_BYTES + objects.inline_bytes
     return objects.small_bytes + bool(parity) * BACKUPS_ON_DISK * backup_bytes
 
 
 def _large_form(drives: Drives, parity: int) -> schemes.Scheme:
+    """Return the storage scheme for large objects: an erasure code if possible, or else copies."""
     machines = (Machine("", tuple(drives.total_bytes)),)
     code = schemes.choose(parity, 0, machines) if parity else None
     return code or schemes.copies_scheme(parity, machines)

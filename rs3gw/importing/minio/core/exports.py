@@ -1,4 +1,8 @@
-"""Reads the archives of `mc admin cluster bucket export` and `mc admin cluster iam export`."""
+"""Reads the archives of `mc admin cluster bucket export` and `mc admin cluster iam export`.
+
+These two commands of MinIO's client export the settings of all buckets, and the IAM records: users,
+groups, policies and access keys. An import from MinIO starts from the parsed result.
+"""
 
 import io
 import json
@@ -81,11 +85,12 @@ class Iam:
 
 @dataclass(frozen=True, slots=True)
 class Contents:
-    """What a MinIO has.
+    """The buckets and IAM records of a MinIO, from its exports or from its drives.
 
     Attributes:
         buckets: The files with the settings of each bucket, by their names in an export.
-        sizes: The bytes of each bucket that it still has; 0 if they are not to be compared.
+        sizes: The size in bytes of each bucket that MinIO still has. A size is 0 if the import need
+            not compare it with the free room.
     """
 
     buckets: Mapping[str, Mapping[str, bytes]]
@@ -133,7 +138,11 @@ def _unpack(archive: bytes, kind: str) -> dict[str, dict[str, bytes]]:
 
 
 def parse_iam(files: Mapping[str, Any]) -> Iam:
-    """Take the files of an export by their names without `.json`; may raise `SHAPE_ERRORS`."""
+    """Return the policies, groups, users and keys in the files of an IAM export.
+
+    `files` has the parsed JSON of each file, by its name without `.json`. Malformed content raises
+    one of `SHAPE_ERRORS`.
+    """
     policies = {
         name: record_checks.without_unknown_elements(document)
         for name, document in files["policies"].items()

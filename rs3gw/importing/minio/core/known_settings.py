@@ -1,9 +1,13 @@
 """Lists every setting, variable, file and field of MinIO that the import knows.
 
-A name is carried over, harmless, or known to decide about access in a way that rs3gw does not
-support. Every name that no table lists is unknown, and the import assumes that it restricts access.
-The tables hold regular expressions, separated by white space. They cover MinIO's releases of
-2023-08-23 and 2025-01-20, and the additions of its fork Silo.
+An import from MinIO must give nobody more rights than MinIO did. So each name that MinIO uses is
+classified: it is carried over, is harmless, or decides about access in a way that rs3gw does not
+support. Every name that no table lists is unknown. The import assumes that an unknown name
+restricts access, and imports the affected access keys turned off.
+
+The names come from MinIO's exports, or from the folder `.minio.sys` on its drives. IAM records are
+its users, groups, policies and keys. The tables cover MinIO's releases of 2023-08-23 and
+2025-01-20, and the additions of its fork Silo.
 """
 
 import re
@@ -23,6 +27,7 @@ class Treatment(Enum):
     UNKNOWN = auto()
 
 
+# For each treatment, the regular expressions that match its names, separated by white space.
 Table = Mapping[Treatment, str]
 
 # The settings of `config.json`, as `section_key`. MinIO also reads each from the variable
@@ -151,6 +156,7 @@ SERVICE_ACCOUNT_FIELDS: Table = {
     """,
     Treatment.HARMLESS: "version  updatedAt  comment  revokedBefore",
 }
+# The claims in the session token (a JWT) of a service account.
 CLAIMS: Table = {
     Treatment.CARRIED_OVER: """
         parent  exp  sa-policy  sessionPolicy(-extracted)?  siloParentRevocation
@@ -161,6 +167,7 @@ GROUP_FIELDS: Table = {
     Treatment.CARRIED_OVER: "status  members  deleted  memberGrants  revokedBefore",
     Treatment.HARMLESS: "version  updatedAt",
 }
+# A mapping attaches policies to a user or a group.
 MAPPING_FIELDS: Table = {
     Treatment.CARRIED_OVER: "policy  deleted  updatedAt",
     Treatment.HARMLESS: "version",

@@ -1,7 +1,13 @@
 """Checks MinIO's IAM records for content that may restrict access and cannot be imported.
 
-The records describe users, groups, policies and keys, and have the shape of an IAM export. Every
-function may raise `exports.SHAPE_ERRORS`.
+An import must give nobody more rights than MinIO did. So each unknown field, and each case in which
+MinIO refuses a key, becomes a `Restriction`: a reason to import the affected access keys turned
+off.
+
+The records describe users, groups, policies, service accounts (further keys of a user), and the
+"mappings" that attach policies. `files` has the parsed JSON files of `mc admin cluster iam export`
+by their names, and each file maps names to records. Silo is a fork of MinIO. For malformed records,
+every function may raise one of `exports.SHAPE_ERRORS`.
 """
 
 from collections.abc import Iterator, Mapping
@@ -21,7 +27,9 @@ _RECORDS: Mapping[str, tuple[Table, Scope, str]] = {
     "user_mappings": (known_settings.MAPPING_FIELDS, Scope.USER, "The policy list of the user"),
     "group_mappings": (known_settings.MAPPING_FIELDS, Scope.GROUP, "The policy list of the group"),
 }
+# The known values of a record's field `version`, which numbers its format.
 _KNOWN_VERSIONS = (0, 1)
+# The known values of the claim `sa-policy`: a service account has its own policy, or its user's.
 _KINDS_OF_POLICY = ("embedded-policy", "inherited-policy")
 
 

@@ -1,4 +1,9 @@
-"""Defines restrictions: the reasons why MinIO has, or may have, locked clients out."""
+"""Defines restrictions: the reasons why MinIO has, or may have, locked clients out.
+
+An import from MinIO must give nobody more rights than MinIO did. If MinIO has a setting that rs3gw
+cannot reproduce or does not know, the import creates the affected access keys turned off, and
+leaves the affected buckets private. `access_rules` finds the restrictions and applies them.
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass

@@ -1,9 +1,15 @@
-"""Turns the settings that MinIO has for all buckets into settings of each bucket."""
+"""Turns the settings that MinIO has for all buckets into settings of each bucket.
+
+MinIO can encrypt all objects and answer CORS requests by server-wide settings. A takeover of its
+drives keeps that behaviour by giving each imported bucket the equivalent S3 configuration.
+"""
 
 from collections.abc import Mapping
 from xml.etree.ElementTree import Element, SubElement, tostring
 
+# The settings of one bucket: the content of each file by its name in MinIO's bucket export.
 Files = Mapping[str, bytes]
+# The S3 configuration that makes a bucket encrypt new objects with SSE-S3.
 ENCRYPTION = (
     b"<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>"
     b"<SSEAlgorithm>AES256</SSEAlgorithm>"

@@ -1,8 +1,12 @@
 """Applies the deletions that Silo, a fork of MinIO, records in its IAM files.
 
-Silo keeps a file with the field `deleted` for each deleted user, key, group, policy and mapping.
-If the name of a user or a group is used again, its field `revokedBefore` has the time of the
-deletion, and the memberships, policy mappings and service accounts from before that time are void.
+The IAM files are the JSON records of users, groups, policies and keys that an import from MinIO
+reads. A "mapping" attaches policies to a user or a group. The import must not revive rights that
+Silo had revoked.
+
+Silo keeps a file with the field `deleted` for each deleted user, key, group, policy and mapping. If
+the name of a user or a group is used again, its field `revokedBefore` has the time of the deletion,
+and the memberships, policy mappings and service accounts from before that time are void.
 """
 
 import re
@@ -13,6 +17,7 @@ from typing import Any
 from rs3gw.importing.minio.core.known_settings import ZERO_TIME
 
 Record = Mapping[str, Any]
+# Matches the fraction of a second in a timestamp.
 _FRACTION = re.compile(r"\.(\d{1,9})")
 
 

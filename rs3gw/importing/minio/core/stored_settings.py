@@ -1,6 +1,11 @@
-"""Turns the settings and users on MinIO's drives into what its exports would have.
+"""Converts the settings and users on MinIO's drives into the form of MinIO's exports.
 
-Every function may raise `exports.SHAPE_ERRORS`.
+A running MinIO is imported from its bucket export and its IAM export (users, groups, policies and
+keys). A stopped MinIO has the same facts in the folder `.minio.sys` on its drives, in other
+formats. After this conversion, the same import code serves both cases.
+
+`volume_settings` reads and decrypts the files; the functions here only parse bytes. For malformed
+input, each may raise one of `exports.SHAPE_ERRORS`. Silo is a fork of MinIO.
 """
 
 import base64
@@ -17,14 +22,15 @@ from rs3gw.importing.minio.core.known_settings import Treatment
 from rs3gw.importing.minio.core.restrictions import Restriction, Scope, because_unknown
 from rs3gw.importing.minio.core.server_config import DEFAULT_ID, ServerConfig
 
-# What an old flag for Object Lock stands for.
+# The settings files that a bucket's old flag `LockEnabled` stands for.
 _WITH_LOCK = {
     "versioning.xml": b"<VersioningConfiguration><Status>Enabled</Status>"
     b"</VersioningConfiguration>",
     "object-lock.xml": b"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>"
     b"</ObjectLockConfiguration>",
 }
-# The file of an export for each kind of file below `config/iam`.
+# For each file of an IAM export, the paths below `config/iam` that hold its records. Each pattern
+# captures the record's name.
 _IAM_FILES = {
     "users": re.compile(r"users/(.+)/identity\.json"),
     "svcaccts": re.compile(r"service-accounts/(.+)/identity\.json"),
@@ -49,9 +55,11 @@ _OWNERS_OF_FILES = {
     Scope.GROUP: re.compile(r"iam/groups/([^/]+)/.+"),
     Scope.POLICY: re.compile(r"iam/policies/([^/]+)/.+"),
 }
+# MinIO's `.bin` files have this many bytes for their format and version, and then MessagePack.
 _VERSION_BYTES = 4
 # A bucket's `.metadata.bin` begins with its format and its version, which are both 1.
 _BUCKET_HEADER = b"\x01\x00\x01\x00"
+# The most parity shards that MinIO uses if its storage class does not name a number.
 DEFAULT_PARITY_MAX = 4
 
 
@@ -76,12 +84,21 @@ def bucket_files(data: bytes) -> dict[str, bytes]:
 
 
 def pools_in_use(data: bytes) -> list[str]:
-    """Return how MinIO's command line has named each pool, given `pool.bin`."""
+    """Return the command-line argument of each pool (group of drives) in MinIO's `pool.bin`.
+
+    In that file, `pls` lists the pools, `cl` is a pool's argument, and `dec.cmp` says that the
+    pool's decommissioning is complete. Such pools are left out.
+    """
     pools = msgspec.msgpack.decode(data[_VERSION_BYTES:])["pls"]
     return [str(pool["cl"]) for pool in pools if not (pool.get("dec") or {}).get("cmp")]
 
 
 def server_config(data: bytes, variables: Mapping[str, str]) -> ServerConfig:
+    """Return MinIO's configuration, given its `config.json` and its environment variables.
+
+    The file maps each section to its targets, and each target to a list of keys and values. A
+    target other than the default becomes the section `name:target`.
+    """
     sections = {
         name if target == DEFAULT_ID else f"{name}:{target}": {
             str(pair["key"]): str(pair["value"]) for pair in pairs or ()
@@ -93,12 +110,13 @@ def server_config(data: bytes, variables: Mapping[str, str]) -> ServerConfig:
 
 
 def parity(config: ServerConfig, set_drives: int) -> int:
-    """Return how many drives of a set may fail."""
+    """Return how many drives MinIO could lose in an erasure set of `set_drives` drives."""
     chosen = re.fullmatch("EC:([0-9]{1,2})", config.get("storage_class", "standard"))
     return min(int(chosen[1]) if chosen else DEFAULT_PARITY_MAX, set_drives // 2)
 
 
 def is_iam_file(name: str) -> bool:
+    """Return whether a path below `config/iam` holds a record that `iam` reads."""
     return any(pattern.fullmatch(name) for pattern in _IAM_FILES.values())
 
 
@@ -160,6 +178,7 @@ def _policy(record: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def _allow(actions: list[str]) -> dict[str, Any]:
+    """Return a policy that allows these actions on all buckets."""
     statement = {"Effect": "Allow", "Action": actions, "Resource": ["arn:aws:s3:::*"]}
     return {"Version": "2012-10-17", "Statement": [statement]}
 

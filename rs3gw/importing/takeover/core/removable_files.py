@@ -1,4 +1,10 @@
-"""Decides which files of a key may be deleted from one of MinIO's drives."""
+"""Decides which files of a key may be deleted from one of MinIO's drives.
+
+After a node has copied the objects of a stopped MinIO into this region ("here"), it deletes MinIO's
+files. On each drive, a key is a folder. Its file `xl.meta` has a record of each version, and a
+version's data is in the files `DATA_DIR/part.N`. A version that `is_deleted` is one that MinIO had
+deleted but not purged yet. A "healing" drive is a replacement that MinIO had not finished filling.
+"""
 
 from collections.abc import Sequence
 
