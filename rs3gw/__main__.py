@@ -8,6 +8,7 @@ from typing import NoReturn
 from rs3gw.command_line import catalog, help_page, routing
 from rs3gw.common import terminal
 from rs3gw.common.build_info import commit, format_release
+from rs3gw.common.installation import with_manual_paths
 
 NEEDS_LINUX = (
     "rs3gw: A node needs Linux, so run it in the container (docs/guide/install.md) and manage it "
@@ -17,6 +18,16 @@ NEEDS_LINUX = (
 
 def main() -> None:
     """Print help, or run a command on this machine's node or on another."""
+    try:
+        _run_command()
+    except SystemExit as end:
+        # Python prints a text that was given to `sys.exit`, such as the reason for a refused start.
+        if isinstance(end.code, str):
+            end.code = with_manual_paths(end.code)
+        raise
+
+
+def _run_command() -> None:
     # `manage.py` keeps Django's help, which lists Django's commands too.
     has_own_help = Path(sys.argv[0]).name != "manage.py" or not _is_linux()
     args = routing.in_usual_order(sys.argv[1:], moves_help=has_own_help)

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping
 from difflib import get_close_matches
 
 from rs3gw.command_line.catalog import EVERYDAY, FORMER_NAMES, ON_MACHINE, PAGE, SUMMARIES
+from rs3gw.common.installation import HOME
 
 HEAD = """\
 rs3gw is an S3 store for several nodes and regions.
@@ -14,7 +15,7 @@ rs3gw is an S3 store for several nodes and regions.
 Usage: rs3gw COMMAND [STEP] [OPTIONS]             on a node; needs no login
        rs3gw --url https://node:9000 COMMAND ...  from elsewhere, after `rs3gw login`
 """
-FOOT = """\
+FOOT = f"""\
 * Runs only on the machine itself, not with --url.
 
 Options
@@ -24,6 +25,9 @@ Options
   --token TOKEN      The token itself, which other users can see; default: RS3GW_TOKEN
   --ca-file FILE     The authority of the node's certificate, if it is not a public one
   --timeout TIME     How long to wait for an answer from --url, such as 90s
+
+Every node shows the manual at /admin/docs/. Pages such as docs/guide/install.md are also files in
+  {HOME}
 
 New here? `rs3gw setup` makes a node. `rs3gw COMMAND --help` shows steps and options."""
 

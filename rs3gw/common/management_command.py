@@ -12,6 +12,7 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from rs3gw.common import data_location, terminal
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.installation import with_manual_paths
 from rs3gw.common.text_files import decode_text
 
 AUTHOR = "command line"
@@ -98,7 +99,7 @@ class ReportCommand(NodeCommand):
                 data_location.detect_copy()
             return super().execute(*args, **options)
         except Rs3gwError as error:
-            raise CommandError(error.message) from None
+            raise CommandError(with_manual_paths(error.message)) from None
 
     def show(self, value: object, lines: Iterable[str]) -> None:
         """Print the result: with `--json` the value, with dates as strings, or else the lines."""

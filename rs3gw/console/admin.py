@@ -12,3 +12,4 @@ from rs3gw.console import (  # noqa: F401
     work_page,
 )
 from rs3gw.console.checklist import checklist_buttons  # noqa: F401
+from rs3gw.console.manual import manual_search, manual_views  # noqa: F401

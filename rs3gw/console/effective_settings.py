@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from functools import lru_cache
+from functools import lru_cache, partial
 from itertools import groupby
 from typing import Any
 from urllib.parse import urlsplit
@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 from django.conf import settings
 from django.contrib.auth.decorators import permission_required
 from django.http import HttpRequest, HttpResponse
+from django.utils.safestring import SafeString
 
 from cluster.region_pages import NodeValues, with_node_values
 from replication.core.bandwidth_schedule_text import format_window
@@ -21,14 +22,15 @@ from replication.models import BandwidthLimit
 from rs3gw.common import clock
 from rs3gw.common.environment.env import Reading, recorded_reads
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.installation import HOME
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.common.web.pages import page, respond
+from rs3gw.console.manual import manual_files, markdown_pages
 from rs3gw.storage import selectors
 from rs3gw.storage.core.conflict_winner import parse_strategy
 from rs3gw.storage.models import Bucket
 
 BUCKETS_MAX = 100
+SETTINGS_PAGE = "docs/reference/settings.md"
 _UNITS = ("_SECONDS", "_BYTES", "")
 _HEADING = re.compile(r"## (.+)")
 _NAME = re.compile(r"`(RS3GW_[A-Z0-9_]+)`")
@@ -83,16 +85,29 @@ def compare_settings(by_node: Mapping[str, Sequence[Setting]]) -> list[ComparedS
 def settings_page(request: HttpRequest, nodes: NodeValues[list[Setting]]) -> HttpResponse:
     compared = compare_settings(nodes.known)
     sections = groupby(compared, key=lambda setting: setting.section)
+    meanings = _meanings_with_links()
     context = {
         "title": "Settings",
         "nodes": nodes,
         "differing": [setting.name for setting in compared if setting.differs],
-        "sections": [(title, list(group)) for title, group in sections],
+        "sections": [
+            (title, [(setting, meanings.get(setting.name)) for setting in group])
+            for title, group in sections
+        ],
         "limits": [_describe_limit(one.row) for one in limit_overview.list_limits()],
         "backpressure": member_backlog.default_limits(),
         "buckets": _buckets_with_settings()[:BUCKETS_MAX],
     }
     return respond(request, "console/settings.html", context)
+
+
+def _meanings_with_links() -> dict[str, SafeString]:
+    """Return the description of each setting as HTML, with the links that it has in the manual."""
+    resolve_link = partial(manual_files.url_of_link, on_page=SETTINGS_PAGE)
+    return {
+        name: markdown_pages.render_sentences(markdown, resolve_link)
+        for name, _, markdown in _table_rows(_read_settings_page())
+    }
 
 
 def _describe_limit(row: BandwidthLimit) -> dict[str, object]:
@@ -151,20 +166,28 @@ def effective_settings() -> list[Setting]:
 
 @lru_cache(maxsize=1)
 def _load_manual() -> dict[str, tuple[str, str]]:
-    path = HOME / "docs/reference/settings.md"
-    return dict(parse_manual(path.read_text(encoding="utf-8"))) if path.is_file() else {}
+    return dict(parse_manual(_read_settings_page()))
+
+
+def _read_settings_page() -> str:
+    return manual_files.read(SETTINGS_PAGE) if SETTINGS_PAGE in manual_files.files() else ""
 
 
 def parse_manual(document: str) -> Iterator[tuple[str, tuple[str, str]]]:
     """Yield the name of each setting in the manual's tables, with its section and description."""
+    for name, section, markdown in _table_rows(document):
+        yield name, (section, _LINK.sub(r"\1", markdown))
+
+
+def _table_rows(document: str) -> Iterator[tuple[str, str, str]]:
+    """Yield the name of each setting, its section, and its description in Markdown."""
     section = ""
     for line in document.splitlines():
         if heading := _HEADING.fullmatch(line):
             section = heading[1]
         cells = line.strip("|").split("| ")
         if line.startswith("| `") and len(cells) > 1:
-            text = _LINK.sub(r"\1", cells[-1].strip())
-            yield from ((name, (section, text)) for name in _NAME.findall(cells[0]))
+            yield from ((name, section, cells[-1].strip()) for name in _NAME.findall(cells[0]))
 
 
 def _value_text(reading: Reading) -> str:

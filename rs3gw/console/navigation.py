@@ -10,6 +10,7 @@ from replication.log.status import failures
 from replication.regions.standby import held_changes
 from rs3gw.alerts import selectors as alerts
 from rs3gw.common.web.pages import page, respond
+from rs3gw.console.manual import manual_files
 from rs3gw.console.page_catalog import (
     ALL_PAGES,
     CHAPTERS,
@@ -17,6 +18,7 @@ from rs3gw.console.page_catalog import (
     DIAGNOSIS_CHAPTERS,
     Page,
     all_pages,
+    manual_sections,
     url_of,
 )
 
@@ -142,6 +144,7 @@ MEMBER_SECTIONS = (
     ("Your login", "mfa_index", "audit"),
 )
 _PAGES = {each.name: each for each in all_pages()}
+_MANUAL_SECTIONS = manual_sections()
 
 
 def pending_decision_counts() -> dict[str, int]:
@@ -190,6 +193,14 @@ def member_menu(path: str) -> Menu:
             if (url := url_of(name))
         ]
     )
+
+
+def manual_section_for(path: str) -> str:
+    """Return the page or section of the manual that "Help" opens on the admin's page at `path`.
+
+    A page without a section of its own gets the section of the closest page above it.
+    """
+    return _MANUAL_SECTIONS.get(_closest_page(path, _MANUAL_SECTIONS), manual_files.INDEX)
 
 
 def _badge_text(waiting: int) -> str:

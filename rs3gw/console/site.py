@@ -18,6 +18,7 @@ from rs3gw.common.environment import rehearsal_mark
 from rs3gw.common.identity import IdentityError
 from rs3gw.common.web.pages import member_rules, registered
 from rs3gw.console import navigation, overview
+from rs3gw.console.manual import manual_files
 from rs3gw.people import members
 from rs3gw.people.core.roles import CONFIRM_NODE
 from rs3gw.people.login import AdminLoginView, OwnPasswordForm, sso_provider
@@ -94,6 +95,7 @@ class Rs3gwAdminSite(admin.AdminSite):
             unconfirmed=_unconfirmed_banner(request) if is_staff else None,
             menu=menu,
             section=menu.parent,
+            help_url=manual_files.url_of(navigation.manual_section_for(request.path_info)),
         )
         return context
 

@@ -10,7 +10,14 @@ from django.urls import reverse
 from rs3gw.people import services
 
 SECOND_FACTOR_REQUIRED = "You need a second factor. Set one up in the admin first."
-EXEMPT_PREFIXES = ("/admin/account/", "/admin/logout/", "/admin/login/", "/admin/jsi18n/")
+# The manual is among these, because it explains how to set up a second factor.
+EXEMPT_PREFIXES = (
+    "/admin/account/",
+    "/admin/docs/",
+    "/admin/logout/",
+    "/admin/login/",
+    "/admin/jsi18n/",
+)
 
 
 def second_factor(

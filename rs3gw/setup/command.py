@@ -13,7 +13,7 @@ import click
 
 from rs3gw.common.environment import folder_node, rehearsal_mark, systemd_node
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.installation import IS_INSTALLED
+from rs3gw.common.installation import IS_INSTALLED, with_manual_paths
 from rs3gw.common.private_file import locked_directory
 from rs3gw.setup import (
     disk_protection,
@@ -157,7 +157,7 @@ def main(argv: list[str]) -> int:
     try:
         setup.main(argv, prog_name="rs3gw setup")
     except (Rs3gwError, OSError, subprocess.TimeoutExpired) as error:
-        _say([f"rs3gw: {error}"], is_error=True)
+        _say([with_manual_paths(f"rs3gw: {error}")], is_error=True)
     return 1
 
 

@@ -10,8 +10,8 @@ import pytest
 
 from replication.core.events import EventKind
 from rs3gw.command_line.catalog import FORMER_NAMES
+from rs3gw.console.manual import manual_index
 from tests.helpers.setting_names import ROOT, read_settings, text_of
-from tests.tools.manual_site import navigation
 
 PACKAGES = ("rs3gw", "cluster", "replication")
 DOCUMENTS = sorted(
@@ -118,7 +118,7 @@ def is_pointer(page):
 
 
 def test_index_lists_every_page_once():
-    listed = [ROOT / entry.path for entry in navigation.entries(text_of("docs/README.md"))]
+    listed = [ROOT / entry.path for entry in manual_index.entries(text_of("docs/README.md"))]
     pages = {page for page in PAGES if not is_pointer(page)} - {MANUAL / "README.md"}
     assert pages - set(listed) == set()
     assert len(listed) == len(set(listed))

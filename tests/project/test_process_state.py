@@ -20,7 +20,8 @@ NOT_RESET = {
     "the same for every node": """
         background.prepare build_info.commit effective_settings._load_manual
         checksums.crt known_fields._operations typed_values.zone_names erasure_code.self_test
-        wiring._journal_writer
+        wiring._journal_writer manual_files.files manual_search._searched_pages
+        manual_files.index_entries markdown_pages._parser
     """,
     "threads, locks, buffers and connections": """
         catch_up._monitor socket_io.buffers wal_index.opened database._own

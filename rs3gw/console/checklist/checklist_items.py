@@ -1,7 +1,7 @@
 """The items of the checklist and their state, for the overview and the REST API."""
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from django.conf import settings
 
@@ -28,6 +28,8 @@ class _Goal:
     # While one of these holds, the goal is set up but not met.
     undone_by: Sequence[Condition] = ()
     note: Callable[[], str] = lambda: ""
+    # The page or section of the manual that says how to meet the goal.
+    manual: str = field(kw_only=True)
 
 
 _GOALS = {
@@ -37,14 +39,19 @@ _GOALS = {
         lambda _: readiness.protection(),
         Button("Open protection", "admin:protection"),
         applies=readiness.needs_protection,
+        manual="docs/guide/protection.md",
     ),
     "tls": _Goal(
-        "Clients connect with TLS", "Turn on TLS for clients", lambda _: readiness.client_tls()
+        "Clients connect with TLS",
+        "Turn on TLS for clients",
+        lambda _: readiness.client_tls(),
+        manual="docs/guide/proxy.md",
     ),
     "cluster_tls": _Goal(
         "Nodes and regions talk with TLS",
         "Turn on TLS between nodes",
         lambda _: readiness.cluster_tls(),
+        manual="docs/reference/security.md#tls-between-nodes-and-sites",
     ),
     "durability": _Goal(
         "A write survives the loss of a node",
@@ -52,6 +59,7 @@ _GOALS = {
         lambda _: readiness.durability(),
         Button("Show durability", "admin:nodes"),
         undone_by=[declared.PLACEMENT_BROKEN, declared.REBUILD_WITHHELD],
+        manual="docs/reference/reliability.md#write-modes",
     ),
     "second_site": _Goal(
         "A second region has every bucket",
@@ -71,6 +79,7 @@ _GOALS = {
             declared.DATA_DIFFERS,
             declared.MIRROR_FORGOTTEN,
         ],
+        manual="docs/guide/two-sites.md#the-second-site",
     ),
     "backup": _Goal(
         "Backups run on a schedule",
@@ -79,12 +88,14 @@ _GOALS = {
         Button("Open backups", "admin:backups"),
         note=readiness.backup_note,
         undone_by=[declared.NODE_UNCONFIRMED],
+        manual="docs/guide/backups.md#schedule-them",
     ),
     "disk_key": _Goal(
         "The key that brings the node back from its disks was fetched",
         "Keep the disk key off the machine",
         lambda _: readiness.disk_key(),
         applies=lambda: bool(index_copies.wanted_count()) and not index_copies.is_key_on_disks(),
+        manual="docs/guide/recover-from-disks.md#keep-the-key",
     ),
     "alerts": _Goal(
         "Alerts reach somebody from each region",
@@ -92,18 +103,21 @@ _GOALS = {
         lambda _: readiness.alerts(),
         Button("Open alerts", "admin:alerts"),
         undone_by=[declared.NODE_UNCONFIRMED],
+        manual="docs/alerts.md#channels",
     ),
     "second_factor": _Goal(
         "Admins use a second factor",
         "Add a second factor",
         lambda _: readiness.second_factor(),
         Button("Protect your login", "mfa_index"),
+        manual="docs/guide/users.md#second-factor-and-single-sign-on",
     ),
     "sign_on_lapse": _Goal(
         "People who leave the provider lose their access",
         "Let unused access lapse",
         lambda _: readiness.sign_on_lapse(),
         applies=lambda: bool(settings.RS3GW_OIDC_ISSUER),
+        manual="docs/reference/ending-access.md#single-sign-on",
     ),
     "encryption_keys": _Goal(
         "This region can use every encryption key",
@@ -112,12 +126,14 @@ _GOALS = {
         Button("Show keys", "admin:encryption-keys"),
         applies=named_keys.exist,
         undone_by=[declared.ENCRYPTION_KEYS_UNUSABLE],
+        manual="docs/reference/encryption-keys.md",
     ),
     "drill": _Goal(
         "A fail-over drill has passed",
         "Run a fail-over drill",
         lambda _: readiness.drill(),
         Button("Open drills", "admin:failover"),
+        manual="docs/guide/fail-over.md#practise-it",
     ),
 }
 
@@ -146,6 +162,10 @@ class ChecklistItem:
     @property
     def button(self) -> Button | None:
         return _GOALS[self.id].button
+
+    @property
+    def manual(self) -> str:
+        return _GOALS[self.id].manual
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

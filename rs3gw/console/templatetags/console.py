@@ -16,6 +16,8 @@ from rs3gw.common.web import pages
 from rs3gw.common.web.admin import badge, trace_url
 from rs3gw.common.web.buttons import Button
 from rs3gw.common.web.node_urls import at_node
+from rs3gw.conditions.core.condition import Condition
+from rs3gw.console.manual import manual_files, manual_links
 from rs3gw.console.visible_text import mark_invisible_characters
 
 BUTTON_HTML = (
@@ -80,9 +82,33 @@ def add_float(number: float, more: float) -> float:
 
 @register.filter
 def with_code(text: str) -> SafeString:
-    """Show the parts of a text between backticks as code."""
-    parts = enumerate(text.split("`"))
-    return format_html_join("", "{}", ((_code(part) if n % 2 else part,) for n, part in parts))
+    """Show the parts of a message between backticks as code, and link the pages that it names."""
+    parts = [
+        _code(part) if position % 2 else manual_links.link_named_pages(part)
+        for position, part in enumerate(text.split("`"))
+    ]
+    return format_html_join("", "{}", ((part,) for part in parts))
+
+
+@register.filter
+def with_manual_links(message: object) -> SafeString:
+    """Link the pages of the manual that a message names. A message in HTML is left as it is."""
+    if isinstance(message, SafeString):
+        return message
+    return manual_links.link_named_pages(str(message))
+
+
+@register.filter
+def manual_url(reference: str) -> str:
+    """Return the admin's address of a page of the manual, such as `docs/alerts.md#channels`."""
+    return manual_files.url_of(reference)
+
+
+@register.simple_tag
+def runbook_link(condition: Condition, rule_name: str = "") -> SafeString:
+    """Render a link to what the manual says to do about a condition, or about one of its alerts."""
+    url = manual_files.url_of(manual_links.runbook_of(condition, rule_name))
+    return format_html('<a class="manual-link runbook" href="{}">What to do</a>', url)
 
 
 def _code(text: str) -> SafeString:

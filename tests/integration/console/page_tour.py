@@ -31,7 +31,8 @@ NAMES |= {"nodes": "node-2", "regions": "eu-west-1", "mirrors": "eu-west-1"}
 # Links that differ only in these values lead to the same kind of page.
 POSITIONS = {"key", "after", "start", "version_id", "prefix", "in", "at", "p", "row", "bucket"}
 # These end the session, send the objects themselves, or repeat another page.
-LEFT_OUT = re.compile("logout|download|/zip|/api/(schema|docs)|_changelist_filters")
+# The pages of the manual read only files; `test_manual.py` visits all of them.
+LEFT_OUT = re.compile(r"logout|download|/zip|/api/(schema|docs)|_changelist_filters|/admin/docs/\w")
 # These count on request: a folder exactly for programs, and what a key protects for ten seconds.
 LONG_COUNTS = re.compile(r"/api/.*/empty/\?prefix|/api/encryption-keys/.*/usage/|&count=1")
 _NUMBERS = "WITH RECURSIVE s (n) AS (SELECT %s UNION ALL SELECT n + 1 FROM s WHERE n + 1 < %s)"

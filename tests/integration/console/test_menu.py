@@ -66,7 +66,7 @@ def test_every_page_of_the_catalog_belongs_to_one_entry():
     pages = (*page_catalog.all_pages(), *page_catalog.ACTIONS)
     homeless = [page.label for page in pages if page.url and not current_entries(page.url)]
 
-    assert homeless == ["API", "All pages"]
+    assert homeless == ["API", "Manual", "All pages"]
 
 
 def test_pages_for_diagnosis_are_listed_under_that_entry_only(console):

@@ -15,13 +15,18 @@ from tests.integration.console import admin_urls
 EVERYTHING = [*page_catalog.all_pages(), *page_catalog.ACTIONS]
 
 
+def hits_outside_the_manual(text, has_perm):
+    groups = search(text, has_perm)
+    return [hit for finder, hits in groups if finder.title != "Manual" for hit in hits]
+
+
 def found(text, has_perm=lambda _: True):
-    return {hit.title: hit.url for _, hits in search(text, has_perm) for hit in hits}
+    return {hit.title: hit.url for hit in hits_outside_the_manual(text, has_perm)}
 
 
 def urls_found_by_labels(has_perm=lambda _: True):
-    groups = (group for each in EVERYTHING for group in search(each.label, has_perm))
-    return {hit.url for _, hits in groups for hit in hits if "/choose/" not in hit.url}
+    hits = (hit for each in EVERYTHING for hit in hits_outside_the_manual(each.label, has_perm))
+    return {hit.url for hit in hits if "/choose/" not in hit.url}
 
 
 def test_search_finds_every_page_by_its_label(console, region):

@@ -172,7 +172,9 @@ def test_no_link_refuses_a_member(role):
         seen.add(kind)
         response = client.get(url, follow=True)
         assert response.status_code == 200, url
-        if response["Content-Type"].startswith("text/html"):
+        # The pages of the manual are the same for everybody; `test_manual.py` follows their links.
+        is_manual = parts.path.startswith("/admin/docs/")
+        if response["Content-Type"].startswith("text/html") and not is_manual:
             links = re.findall(r'<a [^>]*href="([/?][^"]*)"', response.text)
             waiting += [urljoin(url, html.unescape(link)) for link in links]
 

@@ -13,6 +13,7 @@ import pytest
 import requests
 from django.core.management import call_command
 
+from rs3gw.console.manual import manual_files
 from rs3gw.version import VERSION
 from tests.helpers.nodes.cluster import ROOT, free_base_port
 from tests.helpers.server_process import is_running, without_settings
@@ -85,6 +86,12 @@ def test_one_command_starts_a_node_in_an_empty_folder(run):
         assert "<h1>Overview</h1>" in page.text
         assert browser.get(f"{url}/static/console/theme.css", timeout=90).ok
         assert "Where this node keeps" in browser.get(f"{url}/admin/settings/", timeout=90).text
+        for name in manual_files.files():
+            assert browser.get(url + manual_files.url_of(name), timeout=90).ok, name
+        page = browser.get(f"{url}/admin/docs/reference/console.md", timeout=90).text
+        assert '<img src="/admin/docs/screenshots/checklist-light.png"' in page
+        found = browser.get(f"{url}/admin/search/?q=bandwidth", timeout=90).text
+        assert "/admin/docs/reference/bandwidth.md" in found
 
     data = folder / "data"
     assert data.stat().st_mode & 0o077 == 0
@@ -114,6 +121,13 @@ def test_help_works_without_configured_node(run):
     assert process.wait(60) == 0
     assert "devcluster" in (folder / "log").read_text()
     assert not (folder / "data").exists()
+
+
+def test_help_says_where_the_files_of_the_manual_are(run, site):
+    process, folder, _ = run("--help")
+    assert process.wait(60) == 0
+    assert f"  {site / 'rs3gw'}\n" in (folder / "log").read_text()
+    assert (site / "rs3gw/docs/guide/install.md").is_file()
 
 
 def test_version_includes_build_commit(run):

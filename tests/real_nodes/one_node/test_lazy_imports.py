@@ -19,6 +19,7 @@ HEAVY_MODULES = {
     "fido2",
     "jsonschema",
     "jwt",
+    "markdown_it",
     "psycopg",
     "redis",
     "requests",

@@ -12,16 +12,14 @@ import sys
 from itertools import groupby
 from pathlib import Path
 
-from tests.tools.manual_site import navigation
+from rs3gw.console.manual import manual_index
 from tests.tools.manual_site.pages import MANUAL, ROOT, BrokenLinkError, PageWriter, place_of
 
 HERE = Path(__file__).parent
 INDEX = MANUAL / "README.md"
-# Zensical cannot rank a page lower, so the pages for maintainers are left out of the search.
-TAB_FOR_MAINTAINERS = "Internals"
 
 
-def navigation_settings(entries: list[navigation.Entry]) -> str:
+def navigation_settings(entries: list[manual_index.Entry]) -> str:
     """Return the navigation as TOML, to be appended to Zensical's settings."""
     lines = ["[[project.nav]]", 'Start = "README.md"']
     for tab, of_tab in groupby(entries, key=lambda entry: entry.tab):
@@ -40,8 +38,9 @@ def build(folder: Path, source_url: str, site_url: str) -> int:
     """Build the site into `folder`/html, and return the generator's exit status."""
     for earlier in ("pages", "html"):
         shutil.rmtree(folder / earlier, ignore_errors=True)
-    entries = navigation.entries(INDEX.read_text(encoding="utf-8"))
-    for_users = {ROOT / entry.path for entry in entries if entry.tab != TAB_FOR_MAINTAINERS}
+    entries = manual_index.entries(INDEX.read_text(encoding="utf-8"))
+    # Zensical cannot rank a page lower, so the pages for maintainers are left out of the search.
+    for_users = {ROOT / entry.path for entry in entries if entry.is_for_users}
     PageWriter(folder / "pages", source_url).write_all(searched={INDEX, *for_users})
     shutil.copy(HERE / "site.css", folder / "pages")
 

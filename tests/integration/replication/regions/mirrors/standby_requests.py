@@ -98,7 +98,7 @@ OF_STAFF = [
 # Why the other routes that admit members need no refusal; patterns of method and path.
 WITHOUT_REFUSAL = {
     "they only read": r"POST /admin/(jsi18n/|search/|usage/|buckets/|inner/|settings/|tasks/)?"
-    r"|POST /admin/diagnosis/"
+    r"|POST /admin/(diagnosis|docs|docs/files)/"
     r"|POST /api/(docs/|files/)?"
     r"|POST .*/(preview|presign|space|space/next|download|choose|find|folder-sizes|browse)/",
     "they take access away": r"DELETE /api/(access-keys|teams)/.*|POST /admin/teams/leave/"

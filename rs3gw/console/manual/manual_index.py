@@ -1,14 +1,19 @@
-"""Read the site's navigation from docs/README.md, the one place that orders the pages.
+"""Reads the manual's navigation from docs/README.md, the one place that orders the pages.
 
 A heading of the second level is a tab, a heading of the third level is a group in that tab, and
 the link with which an item of a list begins is a page of that group.
+
+The admin and the manual's site both use this module. The site is built in an environment without
+Django, so the module may import only the standard library.
 """
 
 import posixpath
 import re
 from dataclasses import dataclass
 
-ENTRY = re.compile(r"- \[([^]]+)\]\(([^)#]+)\)")
+ENTRY = re.compile(r"- \[([^]]+)\]\(([^)#]+)\):? *(.*)")
+# The searches leave out the pages of this tab, so that they stay out of a user's way.
+TAB_FOR_MAINTAINERS = "Internals"
 
 
 @dataclass(frozen=True)
@@ -19,6 +24,12 @@ class Entry:
     group: str
     title: str
     path: str
+    # The text that follows the link, and says what the page covers.
+    summary: str
+
+    @property
+    def is_for_users(self) -> bool:
+        return self.tab != TAB_FOR_MAINTAINERS
 
 
 def entries(index_text: str) -> list[Entry]:
@@ -31,5 +42,6 @@ def entries(index_text: str) -> list[Entry]:
         elif line.startswith("### "):
             group = line.removeprefix("### ")
         elif link := ENTRY.match(line):
-            found.append(Entry(tab, group, link[1], posixpath.normpath(f"docs/{link[2]}")))
+            title, target, summary = link.groups()
+            found.append(Entry(tab, group, title, posixpath.normpath(f"docs/{target}"), summary))
     return found

@@ -1,0 +1,143 @@
+"""Finds pages of the manual for the admin's search, by their titles, headings and text.
+
+Only the pages that the manual's index lists for users are searched. The internals and the decisions
+are for maintainers, who reach them from the index.
+"""
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from functools import cache
+
+from rs3gw.common.web.search import Hit, register_finder
+from rs3gw.console.manual import manual_files, markdown_pages
+from rs3gw.console.manual.markdown_pages import Section
+
+# A shorter text would match nearly every page.
+TEXT_CHARS_MIN = 3
+# Further words of a search are ignored, so that a pasted paragraph does not keep a node busy.
+WORDS_MAX = 8
+# The excerpt below a result has this many words, of which a few come before the first match.
+EXCERPT_WORDS = 14
+EXCERPT_WORDS_BEFORE = 4
+# A typed word also finds its other forms with these endings, if at least three letters remain.
+_ENDINGS = "ing|ed|es|e|s"
+_ENDING_OF_WORD = re.compile(rf"(?<=\w{{3}})(?:{_ENDINGS})$", re.IGNORECASE)
+
+
+@dataclass(frozen=True, slots=True)
+class _Page:
+    """A page that is searched. The first of its sections has its title."""
+
+    name: str
+    # Where the index lists the page. The guide comes first, and the reference after it.
+    position: int
+    # What the index says about the page.
+    summary: str
+    sections: Sequence[Section]
+
+
+@register_finder("Manual", icon="manual", rank=95, knows_members=True)
+def find_in_manual(text: str) -> Iterator[Hit]:
+    """Yield the best section of each page that has all words of `text`, the best page first.
+
+    A name from a message, such as `docs/alerts.md#rs3gwnodedown`, finds the page that it names.
+    """
+    if text.startswith(manual_files.FOLDER) and (url := manual_files.url_of(text)):
+        yield Hit(title=text, url=url)
+        return
+    if len(text) < TEXT_CHARS_MIN:
+        return
+    words = [_pattern_of(word) for word in text.split()[:WORDS_MAX]]
+    matches = [
+        (page, section) for page in _searched_pages() if (section := _best_section(page, words))
+    ]
+    for page, section in sorted(matches, key=lambda match: _rank(*match, words)):
+        yield _hit(page, section, words)
+
+
+@cache
+def _searched_pages() -> Sequence[_Page]:
+    """Read the pages for users, once in each process and only when somebody searches."""
+    return [
+        _Page(
+            entry.path,
+            position,
+            entry.summary,
+            markdown_pages.sections_of(manual_files.read(entry.path)),
+        )
+        for position, entry in enumerate(manual_files.index_entries())
+        if entry.is_for_users and entry.path.startswith(manual_files.FOLDER)
+    ]
+
+
+def _pattern_of(word: str) -> re.Pattern[str]:
+    """Return a pattern for the words that begin with a typed word, or are another form of it.
+
+    So "band" finds "bandwidth", and "upgrading" finds "upgrade".
+    """
+    other_forms = rf"{re.escape(_ENDING_OF_WORD.sub('', word))}(?:{_ENDINGS})?\b"
+    return re.compile(rf"(?<![^\W_])(?:{re.escape(word)}|{other_forms})", re.IGNORECASE)
+
+
+def _has_all(text: str, words: Sequence[re.Pattern[str]]) -> bool:
+    return all(word.search(text) for word in words)
+
+
+def _mentions(text: str, words: Sequence[re.Pattern[str]]) -> int:
+    """Return how often the rarest of the words occurs in a text."""
+    return min(len(word.findall(text)) for word in words)
+
+
+def _best_section(page: _Page, words: Sequence[re.Pattern[str]]) -> Section | None:
+    """Return the section to link to, or None if no section of the page has all the words."""
+    if _is_about(page, words):
+        return page.sections[0]
+    matching = [
+        section for section in page.sections if _has_all(f"{section.heading} {section.text}", words)
+    ]
+    has_heading = any(_has_all(section.heading, words) for section in matching)
+    if not has_heading and _has_all(page.summary, words):
+        return page.sections[0]
+    return max(
+        matching,
+        key=lambda section: (_has_all(section.heading, words), _mentions(section.text, words)),
+        default=None,
+    )
+
+
+def _is_about(page: _Page, words: Sequence[re.Pattern[str]]) -> bool:
+    """Return whether the title of a page, or the name of its file, has all the words."""
+    file_name = page.name.rpartition("/")[2].removesuffix(".md")
+    return _has_all(f"{page.sections[0].heading} {file_name}", words)
+
+
+def _rank(page: _Page, section: Section, words: Sequence[re.Pattern[str]]) -> tuple[int, ...]:
+    """Return the key by which results are sorted; the best match has the smallest key.
+
+    Matches in a page's title come first. Matches in a heading or in the page's summary come next.
+    Both are in the order of the index. Matches in the text come last, the most frequent first.
+    """
+    if _is_about(page, words):
+        return 0, page.position
+    if _has_all(section.heading, words) or _has_all(page.summary, words):
+        return 1, page.position
+    return 2, -_mentions(section.text, words), page.position
+
+
+def _hit(page: _Page, section: Section, words: Sequence[re.Pattern[str]]) -> Hit:
+    title, reference = page.sections[0].heading, page.name
+    if section is not page.sections[0]:
+        title, reference = f"{title}: {section.heading}", f"{reference}#{section.anchor}"
+    return Hit(title=title, url=manual_files.url_of(reference), note=_excerpt(section, words[0]))
+
+
+def _excerpt(section: Section, word: re.Pattern[str]) -> str:
+    """Return a few words of a section around the first match, or else its first words."""
+    words = section.text.split()
+    position = next((index for index, each in enumerate(words) if word.search(each)), 0)
+    start = max(0, position - EXCERPT_WORDS_BEFORE)
+    end = start + EXCERPT_WORDS
+    before = "… " if start else ""
+    after = " …" if end < len(words) else ""
+    return before + " ".join(words[start:end]) + after

@@ -1,0 +1,83 @@
+"""Serves the manual at `/admin/docs/` to everybody who is logged in.
+
+The pages come from the files of this installation, so they need no network and no other node.
+"""
+
+from collections.abc import Sequence
+from functools import partial
+from http import HTTPStatus
+
+from django.http import HttpRequest, HttpResponse
+from django.views.decorators.http import require_safe
+
+from rs3gw.common.web.pages import page, respond
+from rs3gw.console.manual import manual_files, markdown_pages
+from rs3gw.console.manual.markdown_pages import Section
+from rs3gw.people import members
+
+# A page gets a table of contents if it has at least this many sections.
+CONTENTS_SECTIONS_MIN = 4
+# Above this many sections, the table of contents lists only the main ones.
+CONTENTS_SECTIONS_MAX = 30
+# A drawing has its colours in a style element, which the admin's own policy would refuse.
+DRAWING_POLICY = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'; sandbox"
+
+
+@page("docs/<path:address>", "manual-page", members=members.any_member)
+@page("docs/", "manual", members=members.any_member)
+@require_safe
+def manual_page(request: HttpRequest, address: str = "") -> HttpResponse:
+    """Return a page of the manual, one of its pictures, or an example file as plain text."""
+    name = manual_files.name_at(address)
+    if name is None:
+        context = {"title": "The manual has no such page"}
+        response = respond(request, "console/manual_missing.html", context)
+        response.status_code = HTTPStatus.NOT_FOUND
+        return response
+    if name.endswith(".png"):
+        return HttpResponse(manual_files.files()[name].read_bytes(), content_type="image/png")
+    text = manual_files.read(name)
+    if name.endswith(".md"):
+        return _markdown_page(request, name, text)
+    if name.endswith(".svg"):
+        headers = {"Content-Security-Policy": DRAWING_POLICY}
+        return HttpResponse(text, content_type="image/svg+xml", headers=headers)
+    return HttpResponse(text, content_type="text/plain; charset=utf-8")
+
+
+def _markdown_page(request: HttpRequest, name: str, markdown: str) -> HttpResponse:
+    resolve_link = partial(manual_files.url_of_link, on_page=name)
+    html, sections = markdown_pages.render_page(markdown, resolve_link)
+    context = {
+        "title": sections[0].heading if sections else name,
+        "title_anchor": sections[0].anchor if sections else "",
+        "is_index": name == manual_files.INDEX,
+        "contents": _table_of_contents(sections[1:]),
+        "html": html,
+        **_place_in_index(name),
+    }
+    return respond(request, "console/manual.html", context)
+
+
+def _place_in_index(name: str) -> dict[str, object]:
+    """Return the context for a page's navigation: the headings above it, and its group's pages.
+
+    The result is empty for a page that the index does not list, such as a single decision.
+    """
+    entries = manual_files.index_entries()
+    own = next((entry for entry in entries if entry.path == name), None)
+    if own is None:
+        return {}
+    return {
+        "own_entry": own,
+        "crumbs": [(title, markdown_pages.anchor_of(title)) for title in (own.tab, own.group)],
+        "group": [entry for entry in entries if (entry.tab, entry.group) == (own.tab, own.group)],
+    }
+
+
+def _table_of_contents(sections: Sequence[Section]) -> list[Section]:
+    """Return the sections to list beside a page; none if the page is short."""
+    if len(sections) < CONTENTS_SECTIONS_MIN:
+        return []
+    deepest_level = 3 if len(sections) <= CONTENTS_SECTIONS_MAX else 2
+    return [section for section in sections if section.level <= deepest_level]

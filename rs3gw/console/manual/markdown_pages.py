@@ -1,0 +1,144 @@
+"""Turns the Markdown of the manual into HTML for the admin, and into plain text for its search.
+
+The HTML has no inline style or script, which the admin's content security policy would refuse.
+HTML that is written in a page is shown as text, and HTML comments are left out.
+"""
+
+import re
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import cache
+from typing import TYPE_CHECKING
+
+from django.utils.safestring import SafeString
+
+if TYPE_CHECKING:
+    from markdown_it import MarkdownIt
+    from markdown_it.token import Token
+
+# Returns the address for the target of a link or picture; "" if there is nothing to link to.
+ResolveLink = Callable[[str], str]
+
+_COMMENT = re.compile(r"<!--.*?-->", re.DOTALL)
+_NOT_IN_ANCHORS = re.compile(r"[^\w\- ]")
+
+
+@dataclass(frozen=True, slots=True)
+class Section:
+    """A heading and the plain text up to the next heading. The page's title has the level 1."""
+
+    level: int
+    heading: str
+    anchor: str
+    text: str
+
+
+def anchor_of(heading: str) -> str:
+    """Return the anchor that GitHub gives to the first heading of a page with this text."""
+    return _NOT_IN_ANCHORS.sub("", heading.lower()).replace(" ", "-")
+
+
+def sections_of(markdown: str) -> list[Section]:
+    """Return the sections of a page in their order."""
+    return [section for _, section in _split_at_headings(_parser().parse(markdown))]
+
+
+def render_page(markdown: str, resolve_link: ResolveLink) -> tuple[SafeString, list[Section]]:
+    """Return the HTML of a page and its sections. The title is left to the admin's template."""
+    parser = _parser()
+    tokens = parser.parse(markdown)
+    sections = []
+    for heading, section in _split_at_headings(tokens):
+        heading.attrSet("id", section.anchor)
+        sections.append(section)
+    if tokens and tokens[0].tag == "h1":
+        # A heading consists of three tokens: its opening tag, its text and its closing tag.
+        tokens = tokens[3:]
+    return _render(parser, tokens, resolve_link), sections
+
+
+def render_sentences(markdown: str, resolve_link: ResolveLink) -> SafeString:
+    """Return the HTML of a text without paragraphs, such as the cell of a table."""
+    parser = _parser()
+    return _render(parser, parser.parseInline(markdown), resolve_link)
+
+
+@cache
+def _parser() -> "MarkdownIt":
+    # The library is imported here, so that a node loads it only when somebody reads the manual.
+    from markdown_it import MarkdownIt
+
+    parser = MarkdownIt("commonmark").enable(["table", "strikethrough"])
+    # A parser compiles its rules at their first use, which is not safe in several threads at once.
+    parser.render("*Compile the rules.*")
+    return parser
+
+
+def _split_at_headings(tokens: Sequence["Token"]) -> Iterator[tuple["Token", Section]]:
+    """Yield the opening token of each heading with its section, which has GitHub's anchor."""
+    starts = [index for index, token in enumerate(tokens) if token.type == "heading_open"]
+    uses: Counter[str] = Counter()
+    for start, end in zip(starts, [*starts[1:], len(tokens)], strict=False):
+        heading = _plain_text(tokens[start + 1])
+        slug = anchor_of(heading)
+        anchor = f"{slug}-{uses[slug]}" if uses[slug] else slug
+        uses[slug] += 1
+        text = " ".join(" ".join(map(_plain_text, tokens[start + 2 : end])).split())
+        level = int(tokens[start].tag.removeprefix("h"))
+        yield tokens[start], Section(level, heading, anchor, text)
+
+
+def _plain_text(token: "Token") -> str:
+    if token.type == "inline":
+        return "".join(map(_plain_text, token.children or ()))
+    if token.type in ("softbreak", "hardbreak"):
+        return " "
+    if token.type in ("text", "code_inline", "code_block", "fence"):
+        return token.content
+    return ""
+
+
+def _render(parser: "MarkdownIt", tokens: Sequence["Token"], resolve: ResolveLink) -> SafeString:
+    for token in tokens:
+        _make_harmless(token)
+        if token.children:
+            for child in token.children:
+                _make_harmless(child)
+            token.children = list(_with_resolved_links(token.children, resolve))
+    html = parser.renderer.render(tokens, parser.options, {})
+    # Tables and code scroll sideways on a narrow screen, and `tabindex` lets a keyboard scroll
+    # them. These tags can only come from the renderer, because it escapes all text.
+    html = html.replace("<table>", '<div class="scroll" tabindex="0"><table class="plain">')
+    html = html.replace("</table>", "</table></div>")
+    return SafeString(html.replace("<pre>", '<pre tabindex="0">'))
+
+
+def _make_harmless(token: "Token") -> None:
+    """Turn raw HTML into text without its comments, and the alignment of a cell into a class."""
+    if token.type in ("html_block", "html_inline"):
+        token.type = "text"
+        token.content = _COMMENT.sub("", token.content)
+    if style := token.attrs.pop("style", None):
+        token.attrSet("class", str(style).replace("text-align:", "align-"))
+
+
+def _with_resolved_links(tokens: Sequence["Token"], resolve: ResolveLink) -> Iterator["Token"]:
+    """Yield the tokens of a paragraph with the addresses that its links have in the admin.
+
+    A link without a target leaves only its text, and a picture without a file leaves nothing.
+    """
+    has_target = True
+    for token in tokens:
+        if token.type == "link_open":
+            url = resolve(str(token.attrs["href"]))
+            token.attrSet("href", url)
+            has_target = bool(url)
+        if token.type == "image":
+            url = resolve(str(token.attrs["src"]))
+            token.attrSet("src", url)
+            # The content security policy allows only the node's own pictures.
+            if url.startswith("/"):
+                yield token
+        elif has_target or token.type not in ("link_open", "link_close"):
+            yield token
