@@ -12,6 +12,7 @@ from pathlib import Path
 
 MANUAL = Path(__file__).resolve().parents[3] / "docs"
 PROMETHEUS_RULES = MANUAL.parent / "docker" / "prometheus" / "alerts.yml"
+LAYERS_PICTURE = MANUAL / "internals" / "layers.svg"
 BEGIN = "<!-- generated:"
 PART = re.compile(
     rf"^((?:# )?{BEGIN} (\w+)(?: (.+))? -->)\n(?s:.*?)^((?:# )?<!-- end -->)$", re.MULTILINE
@@ -38,7 +39,7 @@ def _fill(part: re.Match[str]) -> str:
 def stale_pages(manual: Path = MANUAL) -> dict[Path, str]:
     """Return the right text of each page that differs from the code."""
     stale = {}
-    for page in (*sorted(manual.rglob("*.md")), PROMETHEUS_RULES):
+    for page in (*sorted(manual.rglob("*.md")), PROMETHEUS_RULES, LAYERS_PICTURE):
         text = page.read_text(encoding="utf-8")
         filled, count = PART.subn(_fill, text)
         if count != sum(line.removeprefix("# ").startswith(BEGIN) for line in text.splitlines()):
