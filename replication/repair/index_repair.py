@@ -252,6 +252,6 @@ def delete_unrepairable_rows() -> int:
 
 def _record_absence(damaged: Sequence[database.Row]) -> None:
     """Protect the copies that other regions have of these rows, as far as their dots are intact."""
-    for actor, seq in (row[4:6] for row in damaged):
+    for _id, _bucket_id, _key, _version_id, actor, seq, *_ in damaged:
         if isinstance(actor, int) and isinstance(seq, int):
             absent_changes.record(actor, seq, seq)

@@ -18,7 +18,7 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
-from typing import Any
+from typing import NamedTuple
 
 from django.conf import settings
 from django.db.models import Count, F, Min, Q, QuerySet
@@ -117,6 +117,19 @@ SKIPS_KEPT = timedelta(days=30)
 START_GRACE_SECONDS = 3600
 
 
+class _TombstoneRow(NamedTuple):
+    """A row of the query `_TOMBSTONES`. `context` is the tombstone's vector clock, as JSON."""
+
+    id: int
+    bucket_id: int
+    key: str
+    version_id: str
+    actor: int
+    seq: int
+    hlc: int
+    context: str
+
+
 @process_state.on_reset
 def _reset_cursor() -> None:
     _cursor[0] = (-1, 0)
@@ -144,35 +157,36 @@ def _purge_stable_tombstones(common: CommonProgress, before: int) -> int:
     removed = checked = 0
     while checked < TOMBSTONES_SCANNED_MAX:
         at_hlc, at_id = _cursor[0]
-        page = database.fetch_all(_TOMBSTONES, (before, before, at_hlc, at_hlc, at_id, BATCH_ROWS))
+        found = database.fetch_all(_TOMBSTONES, (before, before, at_hlc, at_hlc, at_id, BATCH_ROWS))
+        page = list(map(_TombstoneRow._make, found))
         settled = [
             row
             for row in _without_awaited_keys(page)
             if common.is_settled(_tombstone_from_row(row))
         ]
-        places = sorted({(row[1], row[2], row[3]) for row in settled})
+        places = sorted({(row.bucket_id, row.key, row.version_id) for row in settled})
         removed += _purge_versions(places, common, before)
-        _purge_losing_writes([row[0] for row in page], common, before)
+        _purge_losing_writes([row.id for row in page], common, before)
         checked += len(page)
-        _cursor[0] = (page[-1][6], page[-1][0]) if len(page) == BATCH_ROWS else (-1, 0)
+        _cursor[0] = (page[-1].hlc, page[-1].id) if len(page) == BATCH_ROWS else (-1, 0)
         if len(page) < BATCH_ROWS:
             break
     return removed
 
 
-def _tombstone_from_row(row: Sequence[object]) -> Sibling:
-    actor, seq, stamp = (int(str(number)) for number in row[4:7])
-    context = VectorClock.from_json(json.loads(str(row[7])))
+def _tombstone_from_row(row: _TombstoneRow) -> Sibling:
+    actor, seq, stamp = (int(str(number)) for number in (row.actor, row.seq, row.hlc))
+    context = VectorClock.from_json(json.loads(str(row.context)))
     return Sibling(Stamp(actor, seq, stamp), context, is_tombstone=True)
 
 
-def _without_awaited_keys(page: Sequence[Sequence[Any]]) -> list[Sequence[Any]]:
+def _without_awaited_keys(page: Sequence[_TombstoneRow]) -> list[_TombstoneRow]:
     """Leave out the tombstones that keep an import from bringing their keys back."""
     if not page:
         return []
-    buckets = Bucket.objects.filter(pk__in={row[1] for row in page})
+    buckets = Bucket.objects.filter(pk__in={row.bucket_id for row in page})
     names = dict(buckets.values_list("pk", "name"))
-    keys = [(names.get(row[1], ""), row[2]) for row in page]
+    keys = [(names.get(row.bucket_id, ""), row.key) for row in page]
     awaited = selectors.keys_awaiting_import(keys)
     return [row for row, key in zip(page, keys, strict=True) if key not in awaited]
 

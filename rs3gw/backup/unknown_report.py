@@ -123,8 +123,7 @@ def export(directory: Path) -> Iterator[tuple[str, bool]]:
             if pieces.is_file_name(name):
                 sha256 = pieces.hash_of(name)
                 yield sha256, _export_body(sha256, directory)
-                # The other files of this body sort before that.
-                after = f"{sha256}z"
+                after = pieces.after_files_of(sha256)
     except OSError as error:
         raise ControlError(f"{directory} cannot be written: {error.strerror}.") from None
 

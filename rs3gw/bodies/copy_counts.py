@@ -184,6 +184,7 @@ def _with_new_bodies_apart(found: Tally, down: Nodes) -> Tally:
             text = " ".join(sorted(nodes))
             asked = text, text, text, under_way_after_ms(found, nodes), UNDER_WAY_ROWS_MAX
             row = [int(value or 0) for value in database.fetch_all(_GROUP_AND_NEW, asked)[0]]
-            counted[nodes], new[nodes] = Load(*row[:2]), Load(*row[2:])
+            all_bodies, all_bytes, new_bodies, new_bytes = row
+            counted[nodes], new[nodes] = Load(all_bodies, all_bytes), Load(new_bodies, new_bytes)
     under_way = {nodes: load for nodes, load in new.items() if load.bodies}
     return replace(found, groups=copy_tally.minus(counted, new), under_way=under_way)

@@ -45,9 +45,10 @@ class Selection:
         return cls(tuple(sorted(found)))
 
     def bodies(self, after: CountedBody = START) -> Iterator[CountedBody]:
+        first_group = after.live_copies, after.nodes
         for copies, nodes, until_ms in self.groups:
-            last = after if (copies, nodes) == after[:2] else START
-            while (copies, nodes) >= after[:2]:
+            last = after if (copies, nodes) == first_group else START
+            while (copies, nodes) >= first_group:
                 asked = nodes, last.since_ms, last.since_ms, last.sha256, until_ms, PAGE_ROWS
                 page = [
                     CountedBody(copies, nodes, *row)

@@ -154,7 +154,7 @@ def apply_strategy(text: str, siblings: Sequence[Sibling]) -> Decision:
     An expiry competes only with other expiries: no strategy lets it beat what it had not seen.
     """
     rivals = [s for s in siblings if not _is_expiry(s)] or siblings
-    if len(rivals) == 1 < len(siblings):
+    if len(rivals) == 1 and len(siblings) > 1:
         return Decision(winner=rivals[0])
     return decide(text, rivals, _candidates, find_resolver)
 

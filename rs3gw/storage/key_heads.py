@@ -24,7 +24,10 @@ PAGE_ROWS = 3
 NAMED_VERSIONS_MAX = 200
 # State, actor, hlc and seq: a place in the index of writers.
 _Position = tuple[str, int, int, int]
-_START: _Position = ("z", 0, 0, 0)
+# A text that sorts after "live", "marker" and "tombstone".
+_AFTER_ALL_STATES = "z"
+# The index is read backwards, so a scan from this position meets all rows.
+_START: _Position = (_AFTER_ALL_STATES, 0, 0, 0)
 # Copies that a rule has removed come last: in a conflict, they supersede no other value.
 _PLACING_BITS = (1, 0)
 _OF_KEY = "FROM storage_objectversion v WHERE v.bucket_id = %s AND v.key = %s"
@@ -124,17 +127,18 @@ class _WriterScan:
         while True:
             page = fetch_all(_PAGE, (self._bucket_id, self._key, placing_bit, *position, PAGE_ROWS))
             for row in page:
-                if not all(isinstance(number, int) for number in row[2:5]):
-                    rows.raise_damaged(row[0])
-                if (row[6], row[2], row[4], row[3]) <= position:
+                row_id, _version_id, actor, seq, hlc, _context, state, *_ = row
+                if not all(isinstance(number, int) for number in (actor, seq, hlc)):
+                    rows.raise_damaged(row_id)
+                if (state, actor, hlc, seq) <= position:
                     position = self._visit(row)
             if len(page) < PAGE_ROWS:
                 return
 
     def _visit(self, row: Row) -> _Position:
         """Keep a value if it is needed, and return where the scan continues."""
-        version_id, actor, seq, hlc, _, state = row[1:7]
-        is_tombstone, is_shared = state == "tombstone", row[-1]
+        _id, version_id, actor, seq, hlc, _context, state, *_, is_shared = row
+        is_tombstone = state == "tombstone"
         if hlc > self._until_hlc and not is_tombstone:
             return state, actor, self._until_hlc, NO_LIMIT
         is_superseded = is_tombstone or self._superseded.covers(actor, seq)
@@ -207,7 +211,7 @@ def only_values(bucket_id: int, keys: Sequence[str]) -> dict[str, Sibling | None
     """
     found: dict[str, Sibling | None] = {}
     for row in fetch_for_each(_ONE_VALUE_OF_KEYS, keys, (bucket_id,)):
-        placing, key, is_alone = row[8], *row[-2:]
+        *_, placing, _listed_sum, _entry_sum, key, is_alone = row
         if key not in found:
             is_plain = is_alone and placing == HERE
             found[key] = rows.to_siblings(bucket_id, key, [row])[0] if is_plain else None
@@ -225,18 +229,29 @@ def newest_values(bucket_id: int, key: str, limit: int) -> list[ValueIds]:
     """Return the ids of the newest values of a key, deletes too; their rows are not checked."""
     found = fetch_all(_FIRST_IDS, (bucket_id, key, limit + 1))
     if len(found) > limit:
-        unordered = [(r[4], r[2], r[3], r[0], r[1]) for r in _read_unordered(bucket_id, key, ())]
+        unordered = [
+            ValueIds(hlc, actor, seq, row_id, version_id)
+            for row_id, version_id, actor, seq, hlc, *_ in _read_unordered(bucket_id, key, ())
+        ]
         stamps = {*unordered, *_newest_stamps(bucket_id, key, limit)}
-        # Only a damaged row has other types.
-        found = sorted((r for r in stamps if {*map(type, r[:3])} == {int}), reverse=True)[:limit]
+        return sorted(filter(_has_whole_numbers, stamps), reverse=True)[:limit]
     return list(map(ValueIds._make, found))
 
 
-def _newest_stamps(bucket_id: int, key: str, limit: int) -> Iterator[Row]:
+def _has_whole_numbers(value: ValueIds) -> bool:
+    """Return whether a value's stamp can be sorted. Only a damaged row has other types in it."""
+    return all(type(number) is int for number in (value.hlc, value.actor, value.seq))
+
+
+def _newest_stamps(bucket_id: int, key: str, limit: int) -> Iterator[ValueIds]:
     """Yield the `ValueIds` of at least the `limit` newest values of each writer."""
     for placing_bit in _PLACING_BITS:
         position = _START
         while page := fetch_all(_ORDER_PAGE, (bucket_id, key, placing_bit, *position, limit)):
-            group = (page[0][5], page[0][1])
-            yield from (row[:5] for row in page if (row[5], row[1]) == group)
-            position = (group[0], group[1] - 1, NO_LIMIT, NO_LIMIT)
+            values = [(ValueIds._make(ids), state) for *ids, state in page]
+            first, first_state = values[0]
+            # The page may end with a few values of other groups, which get pages of their own.
+            for value, state in values:
+                if state == first_state and value.actor == first.actor:
+                    yield value
+            position = (first_state, first.actor - 1, NO_LIMIT, NO_LIMIT)

@@ -84,8 +84,8 @@ def _version_update(row: database.Row, redate: Redate) -> tuple[Any, ...] | None
         # New checksums would hide the damage.
         damaged_rows.report(row[0])
         return None
-    has_sums = None not in row[24:26]
-    is_normal = not has_sums or row_sums.row_checksums(row) == tuple(row[24:26])
+    has_sums = None not in row[row_sums.SUM_COLUMNS]
+    is_normal = not has_sums or row_sums.row_checksums(row) == tuple(row[row_sums.SUM_COLUMNS])
     new = list(row) if is_normal else row_sums.normalize_json(row)
     new[_HLC], new[_PLACING] = redate(row[_HLC]), redate_placing(row[_PLACING], redate)
     if row[_SETTLES] != "{}":

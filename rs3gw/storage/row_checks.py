@@ -28,7 +28,7 @@ def check_next_rows(after: int) -> tuple[int, list[int]]:
         The id of the last row (0 if there are no more), and the ids of the damaged rows.
     """
     page = database.fetch_all(_PAGE, (after, PAGE_ROWS))
-    without_sums = [int(row[0]) for row in page if None in row[24:]]
+    without_sums = [int(row[0]) for row in page if None in row[row_sums.SUM_COLUMNS]]
     if without_sums and clock.now() >= damaged_rows.checksums_start_time():
         commit.run(lambda: _backfill_checksums(without_sums))
     damaged = [int(row[0]) for row in page if not row_sums.is_intact(row)]
@@ -38,7 +38,7 @@ def check_next_rows(after: int) -> tuple[int, list[int]]:
 def _backfill_checksums(row_ids: list[int]) -> None:
     changes = []
     for row in _lock_and_read(row_ids):
-        if None in row[24:]:
+        if None in row[row_sums.SUM_COLUMNS]:
             normalized = row_sums.normalize_json(row)
             values = [normalized[place] for place in row_sums.JSON_COLUMN_INDEXES]
             changes.append((*values, *row_sums.row_checksums(normalized), row[0]))

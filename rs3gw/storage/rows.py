@@ -49,6 +49,8 @@ ENTRY_COLUMNS = (
     "content_type, headers, metadata, tags, checksums, checksum_type, parts, origin_node, "
     'is_latest, origin_region, settles, "placing", listed_sum, entry_sum'
 )
+_HEADERS_COLUMN = ENTRY_COLUMNS.split(", ").index("headers")
+_TAGS_COLUMN = ENTRY_COLUMNS.split(", ").index("tags")
 INSERT_ENTRY = (
     f"INSERT INTO storage_objectversion ({ENTRY_COLUMNS.removeprefix('id, ')}, last_modified) "  # noqa: S608
     f"VALUES ({', '.join(['%s'] * 26)})"
@@ -189,7 +191,7 @@ def begin_write(bucket: Bucket, key: str, shard: int) -> tuple[Stamp, int, list[
     known = (bucket.id, bucket.name, bucket.owner, bucket.versioning, bucket.settings_revision)
     found = fetch_all(_STAMP_AND_SIBLINGS, (*known, key, shard))
     assert found, "init_node has not been run"
-    bucket_id, actor, seq, position, stamp = found[0][11:]
+    *_sibling, bucket_id, actor, seq, position, stamp = found[0]
     if bucket_id is None or len(found) > FEW_VALUES:
         return Stamp(actor, seq, stamp), position, None
     siblings = [] if found[0][0] is None else to_siblings(bucket.id, key, found)
@@ -207,11 +209,15 @@ def to_siblings(bucket_id: int, key: str, found: Iterable[Row]) -> list[Sibling]
     """Check and convert rows that begin with `SIBLING_COLUMNS`."""
     siblings, has_stand_ins = [], False
     for row in found:
-        row_id, version_id, actor, seq, stamp, context, state, is_latest, placing = row[:9]
-        listed_sum, entry_sum = row[9:11]
+        # fmt: off
+        (row_id, version_id, actor, seq, stamp, context, state, is_latest, placing,
+         listed_sum, entry_sum, *_) = row
+        # fmt: on
         mark: bool | None = bool(is_latest)
         if listed_sum is not None and entry_sum is not None:
-            history = row_sums.history_checksum(key, (*row[1:7], placing))
+            history = row_sums.history_checksum(
+                key, (version_id, actor, seq, stamp, context, state, placing)
+            )
             if history != entry_sum >> 32 or bucket_id != listed_sum // row_sums.BUCKET_UNIT:
                 read_entries([row_id])
             if is_latest != listed_sum % 2:
@@ -320,7 +326,9 @@ def entry_values(entry: Entry, *, is_latest: bool) -> tuple[Any, ...]:
     )
     has_sums = clock.now() >= damaged_rows.checksums_start_time()
     sums = row_sums.row_checksums(values) if has_sums else (None, None)
-    return (*values[1:], *sums, entry.last_modified)
+    # The database chooses the row's id.
+    _id, *inserted = values
+    return (*inserted, *sums, entry.last_modified)
 
 
 def delete_versions(row_ids: Sequence[int], *, keeps_attributes: bool = False) -> None:
@@ -362,8 +370,10 @@ def update_headers(row_id: int, headers: ObjectHeaders) -> None:
     if not row_sums.is_intact(row):
         raise_damaged(row_id)
     labels = headers.as_column, row_sums.dump(dict(headers.tags))
-    changed = row_sums.normalize_json([*row[:13], labels[0], row[14], labels[1], *row[16:]])
-    sums = (None, None) if None in row[24:] else row_sums.row_checksums(changed)
+    changed = list(row)
+    changed[_HEADERS_COLUMN], changed[_TAGS_COLUMN] = labels
+    changed = row_sums.normalize_json(changed)
+    sums = (None, None) if None in row[row_sums.SUM_COLUMNS] else row_sums.row_checksums(changed)
     execute(_CHANGE, (*labels, *sums, row_id))
 
 

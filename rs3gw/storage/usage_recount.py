@@ -193,7 +193,11 @@ def _raised_estimates(span: int, found: Mapping[int, Tally]) -> dict[Place, Tall
     rows_before = cache(lambda stop: database.fetch_all(_COUNT_ROWS, (first, stop)))
     sums = {}
     for pk, last_id in lacking.filter(bucket__in=found).values_list("bucket", "last_id"):
-        known = [usage_sums.to_group(row[1:]) for row in rows_before(last_id + 1) if row[0] == pk]
+        known = [
+            usage_sums.to_group(values)
+            for bucket_id, *values in rows_before(last_id + 1)
+            if bucket_id == pk
+        ]
         added = found[pk] + usage_tally.negated(known)
         sums[pk, WHOLE] = add_up(usage_sums.read((pk, WHOLE)) + added)
     return sums

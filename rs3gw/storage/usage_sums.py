@@ -35,7 +35,8 @@ _SAVE = (
 
 def to_group(values: Sequence[Any]) -> Group:
     """Convert `GROUP_COLUMNS`, which may come from a damaged row."""
-    return Group(values[0].encode(errors="replace").decode(), *map(int, values[1:]))
+    origin, *numbers = values
+    return Group(origin.encode(errors="replace").decode(), *map(int, numbers))
 
 
 def parse(text: str | None) -> Tally:
@@ -84,7 +85,8 @@ def apply_changes() -> tuple[bool, set[int]]:
         for place in (bucket_id, span), (bucket_id, WHOLE):
             added[place].append(to_group(values))
     sums = {place: add_up(read(place) + groups) for place, groups in added.items()}
-    database.execute_many("DELETE FROM storage_usagechange WHERE id = %s", [r[:1] for r in changes])
+    applied = [(change_id,) for change_id, *_ in changes]
+    database.execute_many("DELETE FROM storage_usagechange WHERE id = %s", applied)
     save(sums, is_counted=not is_filling)
     wrong = {span for (_, span), tally in sums.items() if span != WHOLE and not is_possible(tally)}
     return CHANGES_PER_COMMIT in (len(changes), len(new)), set() if is_filling else wrong

@@ -63,7 +63,8 @@ def install(**_: object) -> None:
 def _definitions() -> Iterator[triggers.Trigger]:
     for source in SOURCES:
         new, old = (1, "NEW"), (-1, "OLD")
-        columns = ", ".join(["actor", "seq", *source.columns, *["bucket_id"] * source.has_bucket])
+        bucket_column = ["bucket_id"] if source.has_bucket else []
+        columns = ", ".join(["actor", "seq", *source.columns, *bucket_column])
         events = {"insert": [new], "delete": [old], f"update of {columns}": [old, new]}
         for event, rows in events.items():
             values = ", ".join(f"({sign}, {source.values(row)})" for sign, row in rows)

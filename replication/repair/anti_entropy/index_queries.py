@@ -92,12 +92,12 @@ def run_query(question: IndexQuery) -> dict[str, Any]:
         for actor, span in question.spans:
             first = span * SPAN_ENTRIES
             items += _read_items(through, _IN_SPAN, actor, first, first + SPAN_ENTRIES - 1)
-        return {"items": [(buckets[row[0]], *row[1:]) for row in items if row[0] in buckets]}
+        return {"items": [(buckets[pk], *item) for pk, *item in items if pk in buckets]}
     if question.keys:
         where = _OF_KEYS.format(", ".join(["%s"] * len(question.keys)))
         for bucket_id in buckets:
             items += _read_items(through, where, bucket_id, *question.keys)
-        return {"items": [row[1:] for row in items]}
+        return {"items": [tuple(item) for _bucket_id, *item in items]}
     return {"items": []}
 
 

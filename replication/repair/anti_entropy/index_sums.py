@@ -75,8 +75,8 @@ def section_sums(bucket_id: int = WHOLE_INDEX) -> list[Row]:
 def section_sums_by_bucket(bucket_ids: Sequence[int]) -> dict[int, list[Row]]:
     """Return the sorted (writer, section, sum) of up to a few hundred buckets."""
     found: dict[int, list[Row]] = {bucket_id: [] for bucket_id in bucket_ids}
-    for row in sorted(fetch_where_in(_SECTIONS, (), bucket_ids)):
-        found[row[0]].append(row[1:])
+    for bucket_id, actor, section, total in sorted(fetch_where_in(_SECTIONS, (), bucket_ids)):
+        found[bucket_id].append((actor, section, total))
     return found
 
 
@@ -84,7 +84,11 @@ def span_sums(sections: Iterable[Range], bucket_id: int = WHOLE_INDEX) -> list[R
     """Return the current (writer, span, sum) within some sections."""
     apply_pending_changes()
     bounds = ((a, n * SECTION_SPANS, (n + 1) * SECTION_SPANS - 1, bucket_id) for a, n in sections)
-    return [row[1:] for one in bounds for row in fetch_all(f"{_SPANS} AND bucket_id = %s", one)]
+    return [
+        (actor, span, total)
+        for parameters in bounds
+        for _, actor, span, total in fetch_all(f"{_SPANS} AND bucket_id = %s", parameters)
+    ]
 
 
 def update(*, recount_rows: int = 0) -> bool:
@@ -121,15 +125,19 @@ def apply_pending_changes() -> bool:
     while _has_time_left(ends_at):
         state = _state_row()
         records = fetch_all(_CHANGES, (FOLD_ROWS,))
-        changes = [row[1:] for row in records]
+        changes = [tuple(change) for _id, *change in records]
         buckets = _incarnations(changes)
         if records and not _add_to_sums(
             state, sum_by_span(changes, buckets), [row[0] for row in records]
         ):
             continue
         # The hash of an entry cannot be computed any more once its bucket's row is gone.
-        orphans = (one for one in changes if one[1] > 0 and one[1] not in buckets)
-        for actor, span in {(one[2], one[3] // SPAN_ENTRIES) for one in orphans}:
+        orphaned_spans = {
+            (actor, seq // SPAN_ENTRIES)
+            for _sign, bucket_id, actor, seq, _text in changes
+            if bucket_id > 0 and bucket_id not in buckets
+        }
+        for actor, span in orphaned_spans:
             _recount_spans(actor, span, span, warns=False)
         if len(records) < FOLD_ROWS:
             return True
@@ -155,8 +163,8 @@ def _recount_spans(actor: int, first: int, last: int, *, warns: bool) -> int | N
     state = _state_row()
     entries = fetch_all(_RECOUNT, (actor, first * SPAN_ENTRIES, (last + 1) * SPAN_ENTRIES - 1) * 4)
     errors = sum_by_span(entries, _incarnations(entries))
-    for row in fetch_all(_SPANS, (actor, first, last)):
-        errors[row[:3]] = errors.get(row[:3], 0) - row[3]
+    for bucket_id, writer, span, total in fetch_all(_SPANS, (actor, first, last)):
+        errors[bucket_id, writer, span] = errors.get((bucket_id, writer, span), 0) - total
     if not any(errors.values()):
         return len(entries) if _state_row().revision == state.revision else None
     if not _add_to_sums(state, errors):

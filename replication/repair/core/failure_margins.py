@@ -76,6 +76,8 @@ def _weakest(
 
 def _failures_to_lose(k: int, files_per_unit: Iterable[int]) -> int:
     """Return the smallest number of disks or nodes whose loss leaves fewer than `k` files."""
+    # At worst the units with the most files fail first. Each running total below is the number of
+    # files that are left just before one such failure.
     return sum(left >= k for left in accumulate(sorted(files_per_unit)))
 
 
@@ -87,6 +89,7 @@ def _per_drive(files: Mapping[str, int], sharing: Sharing) -> Iterator[int]:
     alone = set(files).difference(*sharing.drive_groups)
     for nodes in (*sharing.drive_groups, *({name} for name in alone)):
         counts = [files.get(name, 0) for name in nodes]
+        # The first drive has a file of each node, the second of each node with two, and so on.
         yield from (sum(count > drive for count in counts) for drive in range(max(counts)))
 
 

@@ -31,7 +31,7 @@ def files_of(plan: Plan, shard: int, *, is_large: bool) -> list[File]:
 def load_by_member(shards: Mapping[int, Load], plan: Plan, large_share: float) -> dict[str, Load]:
     found = {member.node_id: Load() for member in plan.members}
     for shard, is_large, load in _parts(shards, large_share):
-        files = Counter(one[:2] for one in files_of(plan, shard, is_large=is_large))
+        files = Counter((file.node_id, file.k) for file in files_of(plan, shard, is_large=is_large))
         for (node, k), count in files.items():
             own = Load(load.bodies, load.size_bytes * count // k)
             found[node] = found.get(node, Load()).plus(own)

@@ -2,8 +2,7 @@
 
 from functools import partial
 
-from django.db.models import CharField, Exists, OuterRef, Value
-from django.db.models.functions import Concat
+from django.db.models import Exists, OuterRef
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle
@@ -27,6 +26,7 @@ from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.common.prepared_query import prepared_exists
+from rs3gw.storage.disks import body_locations
 from rs3gw.storage.models import BodyLocation
 
 COUNT_SECONDS_MAX = 20.0
@@ -117,8 +117,7 @@ def _may_bring_sends() -> bool:
     now = cluster_selectors.snapshot()
     if leave_progress.unfinished_run() and now.peers and not now.is_closed_by_leave:
         return True
-    names = OuterRef("sha256"), Concat(OuterRef("sha256"), Value("z"), output_field=CharField())
-    is_here = Exists(BodyLocation.objects.filter(sha256__range=names))
+    is_here = Exists(BodyLocation.objects.filter(body_locations.is_file_of(OuterRef("sha256"))))
     checks = HealingItem.objects.filter(kind=ItemKind.CHECK)
     return (
         awaited_objects.is_any_only_here()

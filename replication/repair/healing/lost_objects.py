@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from django.db.models import CharField, Exists, OuterRef, QuerySet, Value
-from django.db.models.functions import Concat, NullIf, Substr
+from django.db.models.functions import NullIf, Substr
 
 from replication.models import RegionBody
 from rs3gw.bodies import body_queue, body_search, copy_counts, region_bodies, table_answers
@@ -167,10 +167,9 @@ def _versions_after(
     # Sorting the versions of millions of files takes minutes, so this goes along the index.
     rest = ObjectVersion.objects.filter(pk__gt=after).order_by("pk")
     last = rest.values_list("pk", flat=True)[SEARCH_ROWS:].first()
-    # The names of a body's pieces sort right after its hash. Without a hash, the range is empty.
-    first = NullIf(OuterRef("sha256"), Value(""), output_field=CharField())
-    end = Concat(first, Value("z"), output_field=CharField())
-    is_on_failed_disk = Exists(files.filter(sha256__gte=first, sha256__lt=end))
+    # A version with parts has no hash of its own. NULL in its place matches no file.
+    body_hash = NullIf(OuterRef("sha256"), Value(""), output_field=CharField())
+    is_on_failed_disk = Exists(files.filter(body_locations.is_file_of(body_hash)))
     is_there = is_on_failed_disk | Exists(unreadable.filter(sha256=OuterRef("sha256")))
     has_part = Exists(PartReference.objects.filter(is_there, version=OuterRef("pk")))
     searched = rest if last is None else rest.filter(pk__lte=last)

@@ -126,7 +126,11 @@ def _read_missing(failed_disks: tuple[str, ...]) -> list[Body]:
     coded = [pieces.hash_of(name) for name, _ in files if pieces.is_coded(name)]
     lost += indexed_sizes.read(coded).items()
     # Other fetches bring new or moving bodies, which have a source.
-    queued = (row[:2] for row in (*_most_tried(), *_first_in_queue()) if row[2] or row[3])
+    queued = (
+        (sha256, size_bytes)
+        for sha256, size_bytes, attempts, is_requested in (*_most_tried(), *_first_in_queue())
+        if attempts or is_requested
+    )
     return sorted({*queued, *lost})
 
 

@@ -89,7 +89,11 @@ def estimated_groups() -> dict[frozenset[str], Load]:
         nodes = frozenset(plan.holders(f"{shard:03x}", body_holders.replication_factor()))
         if plan.pieces:
             files = piece_loads.files_of(plan, shard, is_large=True)
-            held = {n: tuple((Piece(*f[1:]),) for f in files if f.node_id == n) for n, *_ in files}
+            # Each piece is taken to be on a disk of its own.
+            held = {
+                node: tuple((Piece(file.k, file.number),) for file in files if file.node_id == node)
+                for node, _k, _number in files
+            }
             nodes = holdings.group_of(held)
         groups[nodes] = groups.get(nodes, Load()).plus(load)
     return groups

@@ -37,7 +37,8 @@ def decide(now: PlanInputs) -> PlanInputs:
         return _first_decision(now)
     if not is_change(now, best := wanted(now)):
         return best
-    return (_is_counted(now) and first_that_fits(now)) or _as_it_is(now)
+    fitting = first_that_fits(now) if _is_counted(now) else None
+    return fitting or _as_it_is(now)
 
 
 def is_about_to_begin() -> bool:

@@ -36,9 +36,10 @@ def held_back(now: PlanInputs | None = None, rooms: NewRooms = None) -> str:
         rooms: The space of nodes that have not joined yet.
     """
     now = now or body_holders.current_inputs()
-    if now.admitted is None or not scheme_changes.is_change(
-        now, best := scheme_changes.wanted(now)
-    ):
+    if now.admitted is None:
+        return ""
+    best = scheme_changes.wanted(now)
+    if not scheme_changes.is_change(now, best):
         return ""
     if not (lack := plan_room.lack_of_room(best, now, rooms)):
         return ""
@@ -80,7 +81,9 @@ def _offer_fewer_nodes(now: PlanInputs, rooms: NewRooms) -> str:
 
 def _command_for(plan: PiecePlan) -> str:
     """Return the command, in backquotes, that sets a plan's number of nodes that may fail."""
-    flags = f"--nodes {plan.node_copies - 1}{' --copies-only' * plan.goal.copies_only}"
+    flags = f"--nodes {plan.node_copies - 1}"
+    if plan.goal.copies_only:
+        flags += " --copies-only"
     return f"`rs3gw protection set {flags}`"
 
 
@@ -111,7 +114,7 @@ def for_join(node_id: str, labels: Mapping[str, str]) -> str:
         after = scheme_changes.first_that_fits(after, rooms) or after
     change = _change_and_room(now.piece_plan(), after.piece_plan())
     text = f"{change} {held_back(after, rooms)}".strip()
-    return text and f"With {node_id} in the region: {text}"
+    return f"With {node_id} in the region: {text}" if text else ""
 
 
 def for_any_join() -> str:
@@ -126,7 +129,9 @@ def for_any_join() -> str:
     twin = NodeView(node_id="+", size_bytes=largest.size_bytes, disks=(*map(abs, largest.disks),))
     then = scheme_changes.wanted(_with_node(now, twin)).piece_plan()
     change = plan_texts.change(now.piece_plan(), then)
-    return change and (
+    if not change:
+        return ""
+    return (
         f"With a further node like {largest.node_id}: {change} A change that does not fit is held "
         "back. The new node prints what follows from its own disks when it asks to join."
     )

@@ -92,8 +92,14 @@ def _page_below(
         if owner and first_parts.get(owner, body.sha256) == body.sha256:
             found[owner] = body
         rows_read += 1
-        after = "~".join(map(str, (*body[:4], owner))).replace(" ", ",")
+        after = _format_position(body, owner)
     return DegradedObjects(_describe(found, tally), None)
+
+
+def _format_position(body: CountedBody, owner: int) -> str:
+    """Return the text with which a client asks for the page after this object of this body."""
+    nodes = body.nodes.replace(" ", ",")
+    return f"{body.live_copies}~{nodes}~{body.since_ms}~{body.sha256}~{owner}"
 
 
 def _parse_position(text: str) -> tuple[CountedBody, int]:

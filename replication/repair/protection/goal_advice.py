@@ -43,7 +43,8 @@ def for_unprotected_disks() -> Advice:
         ]
         return Advice(" ".join([*reasons, "Add a working disk on another drive first."]), ADD_DISK)
     obstacle = ""
-    for disks in (2, 1) if count >= DISKS_FOR_TWO_FAILURES else (1,):
+    failures_to_try = (2, 1) if count >= DISKS_FOR_TWO_FAILURES else (1,)
+    for disks in failures_to_try:
         obstacle = goal_changes.preview(goal_changes.goal_for(disks=disks)).obstacle
         if not obstacle:
             return Advice("", f"rs3gw protection set --disks {disks}")

@@ -80,17 +80,19 @@ def draw(plan: PiecePlan) -> list[DrawnNode]:
     """
     up = {node.node_id for node in (cluster.self_info(), *cluster.routable())}
     named, problems = _named_by_node(), disk_reports.problems_by_node()
-    nodes = [
-        DrawnNode(
-            node.node_id,
-            node.zone,
-            node.node_id in up,
-            node.node_id in plan.working_disks,
-            (node.disks and named.get(node.node_id))
-            or _from_gossip(node.disks, problems.get(node.node_id, ())),
+    nodes = []
+    for node in body_holders.current_inputs().nodes:
+        name = node.node_id
+        disks = named.get(name) if node.disks else None
+        nodes.append(
+            DrawnNode(
+                node_id=name,
+                zone=node.zone,
+                is_up=name in up,
+                takes_objects=name in plan.working_disks,
+                disks=disks or _from_gossip(node.disks, problems.get(name, ())),
+            )
         )
-        for node in body_holders.current_inputs().nodes
-    ]
     form = large_form(plan)
     files = ["data"] * form.k + ["parity"] * form.parity if plan.scheme else ["copy"] * form.pieces
     usable = (

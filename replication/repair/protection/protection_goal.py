@@ -50,7 +50,9 @@ def read_uncached(name: str = NAME) -> Goal | None:
     A restore calls this directly, because the cache does not know the restored rows yet.
     """
     found = GOALS.read(name)
-    return found and Goal(disks=found.disks, nodes=found.nodes, copies_only=found.copies_only)
+    if found is None:
+        return None
+    return Goal(disks=found.disks, nodes=found.nodes, copies_only=found.copies_only)
 
 
 _read = cache.cached_until_changed(read_uncached)

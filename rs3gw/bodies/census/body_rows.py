@@ -21,6 +21,7 @@ from rs3gw.bodies.core import holdings
 from rs3gw.bodies.core.body_facts import Use
 from rs3gw.bodies.core.holdings import Holding
 from rs3gw.common import clock, database
+from rs3gw.storage.core import pieces
 from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.core.pieces import WHOLE, Piece
 from rs3gw.storage.disks import body_locations
@@ -33,33 +34,6 @@ Reported = Mapping[str, Mapping[str, holdings.Report]]
 # on their way. After these ten minutes a missing copy counts as lost, even if this node never saw
 # that copy.
 NEW_BODY_MS_MAX = 600_000
-
-# Selects one row for each of the hashes that replace `{keys}`; `column1` is the hash. `_body_of`
-# names the columns. SQLite uses the partial index on sha256 only if a query repeats the index's
-# condition word for word.
-_ROWS = (
-    "SELECT column1, "
-    "COALESCE((SELECT CAST(size_bytes AS bigint) FROM storage_objectversion "
-    "WHERE sha256 = column1 AND NOT (sha256 = '') LIMIT 1), "
-    "(SELECT 0 FROM storage_partreference WHERE sha256 = column1 LIMIT 1)), "
-    "EXISTS (SELECT 1 FROM storage_uploadpart WHERE sha256 = column1), "
-    "EXISTS (SELECT 1 FROM storage_keptbody WHERE sha256 = column1), "
-    "EXISTS (SELECT 1 FROM replication_dropmark WHERE sha256 BETWEEN column1 AND column1 || 'z'), "
-    "EXISTS (SELECT 1 FROM replication_storageclass), "
-    "(SELECT length(data) FROM storage_inlinebody WHERE sha256 = column1), l.disk, l.size_bytes, "
-    "r.size_bytes, r.since_ms, r.nodes, r.holdings, r.is_needed, r.is_settled, "
-    "r.has_right_count, r.was_protected, r.had_object, "
-    "i.id, i.kind, i.is_requested, i.disk, i.job, i.live_copies, i.damaged_files, "
-    "(SELECT MIN(sha256) FROM storage_bodylocation WHERE sha256 > column1) < column1 || 'z' "
-    "FROM {keys} wanted "
-    "LEFT JOIN storage_bodylocation l ON l.sha256 = column1 "
-    "LEFT JOIN replication_regionbody r ON r.sha256 = column1 "
-    "LEFT JOIN replication_healingitem i ON i.sha256 = column1"
-)
-# Where in such a row the columns of the body itself, of its `Count` and of its `Item` are.
-_BODY_COLUMNS, _COUNT_COLUMNS, _ITEM_COLUMNS = slice(0, 11), slice(11, 18), slice(18, 25)
-# The column that says whether this node has files of the body besides a first whole copy.
-_HAS_FURTHER_FILES = 25
 
 
 class Count(NamedTuple):
@@ -159,6 +133,82 @@ class Body(NamedTuple):
     facts: Facts
 
 
+class _BodyColumns(NamedTuple):
+    """The first columns of the query `_ROWS`, in its order. SQLite gives 0 or 1 for a bool.
+
+    Attributes:
+        object_bytes: The size of an object with this body; 0 if the body is a part of an object,
+            and None if no object refers to the body.
+        is_kept: Whether the body is listed as kept, although it may have no object.
+        has_classes: Whether the region has any storage class, to which bodies can move.
+        inline_bytes: The body's size if it is stored in this node's database.
+        disk: The disk of this node's first whole copy, if it has one.
+        file_bytes: The size of that copy.
+        has_further_files: Whether this node has files of the body besides that copy.
+        counted_bytes: The size in the census's row; None if the census has no row.
+    """
+
+    sha256: str
+    object_bytes: int | None
+    has_upload: bool
+    is_kept: bool
+    is_marked: bool
+    has_classes: bool
+    inline_bytes: int | None
+    disk: str | None
+    file_bytes: int | None
+    has_further_files: bool | None
+    counted_bytes: int | None
+    since_ms: int
+
+
+class _Row(NamedTuple):
+    """A row of the query `_ROWS`, split into the columns of the body, its count and its item."""
+
+    body: _BodyColumns
+    last_count: Count | None
+    item: Item | None
+
+
+# Selects one row for each of the hashes that replace `{keys}`; `column1` is the hash. The columns
+# are the fields of `_BodyColumns`, of `Count` and of `Item`. SQLite uses the partial index on
+# sha256 only if a query repeats the index's condition word for word.
+_ROWS = (
+    "SELECT column1, "  # noqa: S608  (our own text)
+    "COALESCE((SELECT CAST(size_bytes AS bigint) FROM storage_objectversion "
+    "WHERE sha256 = column1 AND NOT (sha256 = '') LIMIT 1), "
+    "(SELECT 0 FROM storage_partreference WHERE sha256 = column1 LIMIT 1)), "
+    "EXISTS (SELECT 1 FROM storage_uploadpart WHERE sha256 = column1), "
+    "EXISTS (SELECT 1 FROM storage_keptbody WHERE sha256 = column1), "
+    f"EXISTS (SELECT 1 FROM replication_dropmark WHERE {pieces.sql_is_file_of('column1')}), "
+    "EXISTS (SELECT 1 FROM replication_storageclass), "
+    "(SELECT length(data) FROM storage_inlinebody WHERE sha256 = column1), l.disk, l.size_bytes, "
+    "(SELECT MIN(sha256) FROM storage_bodylocation WHERE sha256 > column1) "
+    f"< {pieces.sql_after_files_of('column1')}, "
+    "r.size_bytes, r.since_ms, "
+    f"{', '.join(f'r.{name}' for name in Count._fields)}, "
+    f"{', '.join(f'i.{name}' for name in Item._fields)} "
+    "FROM {keys} wanted "
+    "LEFT JOIN storage_bodylocation l ON l.sha256 = column1 "
+    "LEFT JOIN replication_regionbody r ON r.sha256 = column1 "
+    "LEFT JOIN replication_healingitem i ON i.sha256 = column1"
+)
+# Where the columns of `Count` and of `Item` begin in such a row.
+_COUNT_START = len(_BodyColumns._fields)
+_ITEM_START = _COUNT_START + len(Count._fields)
+
+
+def _split(values: Sequence[Any]) -> _Row:
+    """Name the columns of a row of `_ROWS`. A count or an item that is all NULL becomes None."""
+    body = _BodyColumns._make(values[:_COUNT_START])
+    has_count, has_item = body.counted_bytes is not None, values[_ITEM_START] is not None
+    return _Row(
+        body,
+        Count._make(values[_COUNT_START:_ITEM_START]) if has_count else None,
+        Item._make(values[_ITEM_START:]) if has_item else None,
+    )
+
+
 def read(names: Sequence[str], reported: Reported | None = None) -> list[Body]:
     """Read the bodies with these hashes from the database.
 
@@ -169,9 +219,11 @@ def read(names: Sequence[str], reported: Reported | None = None) -> list[Body]:
     """
     # A damaged row of the index may name anything.
     batches = body_queue.batches([name for name in names if is_hash(name) and name != EMPTY_SHA256])
-    rows = {row[0]: row for some in batches for row in database.fetch_for_each(_ROWS, some, ())}
+    selected = (values for some in batches for values in database.fetch_for_each(_ROWS, some, ()))
+    rows = {row.body.sha256: row for row in map(_split, selected)}
+    with_further_files = [name for name, row in rows.items() if row.body.has_further_files]
     disks: dict[str, dict[Piece, str]] = {}
-    for some in body_queue.batches([name for name, row in rows.items() if row[_HAS_FURTHER_FILES]]):
+    for some in body_queue.batches(with_further_files):
         disks |= body_locations.files_of(some)
     reported, old_before_ms = reported or {}, clock.now_ms() - NEW_BODY_MS_MAX
     bodies = {
@@ -191,7 +243,7 @@ def read(names: Sequence[str], reported: Reported | None = None) -> list[Body]:
 
 
 def _body_of(
-    row: Sequence[Any],
+    row: _Row,
     reports: Mapping[str, holdings.Report],
     all_disks: Mapping[Piece, str] | None,
     old_before_ms: int,
@@ -204,57 +256,43 @@ def _body_of(
             most one whole copy, whose disk the row itself names.
         old_before_ms: A body whose count dates from before this time is not a new write.
     """
-    (
-        sha256,
-        object_bytes,
-        has_upload,
-        is_kept,
-        is_marked,
-        has_classes,
-        inline_bytes,
-        disk,
-        file_bytes,
-        counted_bytes,
-        since_ms,
-    ) = row[_BODY_COLUMNS]
-    count, was_protected = None, False
-    if counted_bytes is not None:
-        count = Count._make(row[_COUNT_COLUMNS])
-        was_protected = bool(count.was_protected or (count.is_needed and since_ms < old_before_ms))
-    item = None if row[_ITEM_COLUMNS.start] is None else Item._make(row[_ITEM_COLUMNS])
-
-    has_object = object_bytes is not None
-    if has_object or has_upload:
-        is_only_in_class = has_classes and not tiered_bodies.is_needed_on_disk(sha256)
+    body, count = row.body, row.last_count
+    was_protected = count is not None and bool(
+        count.was_protected or (count.is_needed and body.since_ms < old_before_ms)
+    )
+    has_object = body.object_bytes is not None
+    if has_object or body.has_upload:
+        is_only_in_class = body.has_classes and not tiered_bodies.is_needed_on_disk(body.sha256)
         use = Use.KEPT if is_only_in_class else Use.NEEDED
     else:
-        use = Use.KEPT if is_kept else Use.UNUSED
-
+        use = Use.KEPT if body.is_kept else Use.UNUSED
     reported, reported_bytes = [], 0
     for node, report in reports.items():
         size_bytes, holding = holdings.from_report(report)
         reported.append((node, holding))
         reported_bytes = max(reported_bytes, size_bytes)
 
-    size_bytes = file_bytes or inline_bytes or reported_bytes or counted_bytes or 0
+    size_bytes = body.file_bytes or body.inline_bytes or reported_bytes or body.counted_bytes or 0
     if all_disks is not None:
         disks = tuple(all_disks.items())
     else:
-        disks = () if disk is None else ((WHOLE, disk),)
-        if not size_bytes and has_object and object_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES:
-            # Near enough until a member reports it: encryption adds little.
+        disks = () if body.disk is None else ((WHOLE, body.disk),)
+        object_bytes = body.object_bytes or 0
+        if not size_bytes and object_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES:
+            # The object's size is near enough until a member reports the body's size, because
+            # encryption adds little.
             size_bytes = object_bytes
 
     facts = Facts(
         use=use,
         has_object=has_object,
         is_small=False,
-        is_in_database=inline_bytes is not None,
-        is_marked=bool(is_marked),
+        is_in_database=body.inline_bytes is not None,
+        is_marked=bool(body.is_marked),
         was_protected=was_protected,
         disks=disks,
         reported=tuple(reported),
         last_count=count,
-        item=item,
+        item=row.item,
     )
-    return Body(sha256, size_bytes, counted_bytes or 0, since_ms or 0, facts)
+    return Body(body.sha256, size_bytes, body.counted_bytes or 0, body.since_ms or 0, facts)

@@ -178,10 +178,12 @@ class _Changes:
         """
         decision, step, item = verdict.decision, verdict.step, body.facts.item
         if body.facts.is_marked and not decision.present.here:
-            self._rows[UNMARK].append((body.sha256, f"{body.sha256}z"))
+            self._rows[UNMARK].append(pieces.name_range(body.sha256))
         job = self._job(body, decision, step, for_job)
         is_queued = step not in STEPS_WITHOUT_WORK and (step is not Step.WAIT or job != NO_JOB)
-        for ended in {for_job, item.job if item else NO_JOB} - {NO_JOB, job if is_queued else 0}:
+        former_jobs = {for_job, item.job if item else NO_JOB}
+        continuing_job = job if is_queued else NO_JOB
+        for ended in former_jobs - {NO_JOB, continuing_job}:
             self._done[ended] = self._done[ended].plus(Load(1, body.size_bytes))
         if not item and not is_queued:
             return
@@ -220,7 +222,8 @@ class _Changes:
         is_stopped = before != NO_JOB and before not in self._running_jobs
         if item and is_stopped and _is_other_work(item, decision, step):
             before = NO_JOB
-        if step is decision.body.requested is Step.FETCH and decision.body.place is Place.NOWHERE:
+        is_requested_fetch = step is Step.FETCH and decision.body.requested is Step.FETCH
+        if is_requested_fetch and decision.body.place is Place.NOWHERE:
             return before
         if step is Step.SEND:
             return self._view.jobs.get((JobKind.DRAIN, ""), before)
@@ -244,7 +247,7 @@ class _Changes:
         item = body.facts.item
         assert item is not None
         if fields != (item.disk, item.job, item.live_copies):
-            self._rows[_UPDATE_ITEM].append((*fields, *item[:3]))
+            self._rows[_UPDATE_ITEM].append((*fields, *_as_read(item)))
         count = body.facts.last_count
         has_other_files = count and not decision.body.held.items() <= count.held.items()
         if has_other_files or (item.damaged_files and decision.body.use is Use.UNUSED):
@@ -252,7 +255,8 @@ class _Changes:
         if item.kind != Step.FETCH or item.disk or decision.wanted.is_plain:
             return
         waits = decision.wanted.is_stopgap or decision.is_left_to_another
-        if not waits or fields[2] < item.live_copies:
+        _, _, live_copies = fields
+        if not waits or live_copies < item.live_copies:
             soon = self._now + timedelta(seconds=HEAD_START_SECONDS)
             self._rows[_END_WAIT].append((self._now, item.id, soon))
 
@@ -264,7 +268,7 @@ class _Changes:
         """
         item = body.facts.item
         assert item is not None
-        self._rows[_DELETE_ITEM].append(item[:3])
+        self._rows[_DELETE_ITEM].append(_as_read(item))
         if item.kind == Step.FETCH and decision.body.place in COUNTED_PLACES:
             self._rows[_REPAIRED].append((self._now, body.sha256))
         elif item.kind == Step.FETCH and step is not Step.CHECK:
@@ -298,6 +302,11 @@ class _Changes:
             has_readers = len(self._region.members) > 1 or self._view.plan.given_up
             kept = REPORTED_CHANGES_MAX if has_readers else 0
             database.execute(_TRIM_REPORTS, (position - kept,))
+
+
+def _as_read(item: Item) -> tuple[int, str, bool]:
+    """Return the values with which the condition `_UNCHANGED` matches a queue item."""
+    return item.id, item.kind, item.is_requested
 
 
 def _is_other_work(item: Item, decision: Decision, step: Step) -> bool:

@@ -61,7 +61,7 @@ def take_changes(view: View, finished: set[str]) -> bool:
     recording.look_at(jobs, view, reported=reported)
 
     def save_positions() -> None:
-        database.execute_many(_DELETE, [change[:1] for change in changes])
+        database.execute_many(_DELETE, [(change_id,) for change_id, _, _ in changes])
         for reading in readings:
             reading.save()
 

@@ -61,7 +61,7 @@ def start_for_map(view: View, job_for: Callable[[float, list[str]], int]) -> Non
         job_for: Gets their share of all shards, and the members that were given up just now.
     """
     basis = f"{view.region.factor} {view.plan.key()}"
-    if any(row[:2] == (MAP, basis) for row in member_tables.all_sweeps()):
+    if any(name == MAP and swept == basis for name, swept, _, _ in member_tables.all_sweeps()):
         return
     sums = [zlib.crc32(_layout_of(f"{shard:03x}", view).encode()) for shard in range(SHARDS)]
     last = BodySweep.objects.filter(name=MAP).first() or BodySweep(notes={"sums": sums})

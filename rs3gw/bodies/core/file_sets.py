@@ -79,8 +79,9 @@ def whole_copies(holding: Holding, further: int) -> list[Piece]:
     Additional copies that already exist on a disk of their own are preferred to new copies.
     """
     apart = [min(disk) for disk in holding if min(disk).k == 1 and WHOLE not in disk]
-    others = (Piece(1, number) for number in count(1) if Piece(1, number) not in apart)
-    return sorted([WHOLE, *[*apart, *islice(others, further)][:further]])
+    unused = (Piece(1, number) for number in count(1) if Piece(1, number) not in apart)
+    candidates = [*apart, *islice(unused, further)]
+    return sorted([WHOLE, *candidates[:further]])
 
 
 def pieces_on(slots: Sequence[str], k: int, held: Holdings) -> Files:
@@ -97,12 +98,15 @@ def pieces_on(slots: Sequence[str], k: int, held: Holdings) -> Files:
     """
     present = {node: pieces_in(held.get(node, ())) for node in set(slots)}
     free, chosen = [Piece(k, number) for number in range(len(slots))], dict[int, Piece]()
+    # The slots choose in four passes, each with a weaker condition: the piece with the slot's
+    # number if the node has it, any piece that the node has, the slot's number, and any piece.
     preferences: Sequence[Callable[[int, Piece], bool]] = (
         lambda slot, piece: piece.number == slot and piece in present[slots[slot]],
         lambda slot, piece: piece in present[slots[slot]],
         lambda slot, piece: piece.number == slot,
         lambda _slot, _piece: True,
     )
+    # The first two passes can find nothing if no node has a file yet.
     for suits in preferences if held else preferences[2:]:
         for slot in [slot for slot in range(len(slots)) if slot not in chosen]:
             if piece := next((piece for piece in free if suits(slot, piece)), None):
@@ -123,6 +127,8 @@ def domains_to_lose(files: Files, domain_of: Callable[[str], str] = str) -> int:
     """
     counts = Counter(domain_of(node) for node, own in files.items() for _ in own)
     k = min((piece.k for own in files.values() for piece in own), default=1)
+    # At worst the domains with the most files fail first. Each running total below is the number of
+    # files that are left just before one such failure.
     return sum(left >= k for left in accumulate(sorted(counts.values())))
 
 
@@ -152,7 +158,9 @@ class StandIns:
             only: The nodes whose pieces may be reassigned; None for all nodes.
         """
         for node, missing in missing_from(files, held).items():
-            for piece in missing if only is None or node in only else ():
+            if only is not None and node not in only:
+                continue
+            for piece in missing:
                 having = (
                     other
                     for other in self.candidates
@@ -171,7 +179,9 @@ class StandIns:
         """
         for node, missing in missing_from(files, held).items():
             too_many = min(len(missing), len(files[node]) - fitting(node))
-            for piece in missing[len(missing) - too_many :] if too_many > 0 else ():
+            if too_many <= 0:
+                continue
+            for piece in missing[-too_many:]:
                 with_room = [n for n in self.candidates if len(files.get(n, ())) < fitting(n)]
                 if (moved := self._moved(files, piece, node, with_room)) is None:
                     return None

@@ -183,7 +183,8 @@ class _Draft:
             for name in row:
                 ahead[name] -= 1
             if moves:
-                self._give(shard, *min(moves)[2:])
+                _, _, giver, taker = min(moves)
+                self._give(shard, giver, taker)
                 has_moved = True
         return has_moved
 

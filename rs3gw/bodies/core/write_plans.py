@@ -168,6 +168,7 @@ class WritePlanner:
         """
         assert self.plan.pieces is not None
         seated = file_sets.pieces_on(self.plan.pieces.slots(self.name), self.k, stored)
+        # The map gives the name "" for a piece for which it has no node.
         if "" in seated or not seated:
             return None
         stand_ins = StandIns(self._order, self._zones, self.plan.pieces.node_copies)
@@ -223,7 +224,8 @@ class WritePlanner:
         copies = (
             min(pieces.copies, sum(self._disks(node, 1) for node in order)) if pieces else nodes
         )
-        for fitting, needed in ((sum(map(bool, rooms)), nodes), (sum(rooms), copies)):
+        nodes_with_room = sum(1 for room in rooms if room)
+        for fitting, needed in ((nodes_with_room, nodes), (sum(rooms), copies)):
             if fitting < needed and not self.is_accepted:
                 raise NoRoom(fitting=fitting, needed=needed)
 
@@ -232,7 +234,9 @@ class WritePlanner:
 
         A node without disks of its own can keep one whole copy, and no pieces.
         """
-        return (self.plan.pieces and self.plan.pieces.disk_counts.get(node)) or int(k == 1)
+        if self.plan.pieces and (count := self.plan.pieces.disk_counts.get(node)):
+            return count
+        return 1 if k == 1 else 0
 
     def _with_room(self, node: str, k: int) -> int:
         """Return how many files a node has room for, if it were up and all its disks worked."""
@@ -312,7 +316,7 @@ class WritePlanner:
 def missing_copies(rule: CopyRule, zones: Mapping[str, str], nodes: AbstractSet[str]) -> int:
     """Return how many more copies a rule asks for, besides the copies on these nodes."""
     lacks_zone = rule.needs_two_zones and len(set(map(zones.get, nodes))) < 2
-    return max(rule.copies - len(nodes), int(lacks_zone))
+    return max(rule.copies - len(nodes), 1 if lacks_zone else 0)
 
 
 def only_here(own: str) -> Files:

@@ -6,6 +6,8 @@ these files, which depend on the hash. Bodies come from S3 uploads (`receive`), 
 regions and backups (`receive_stored`). Both functions return a *staged* body: the caller checks its
 digests, and then calls `install` to keep the body or `discard` to throw it away.
 
+The type `Body` is a pair of a body's hash and its size.
+
 A body is written in *segments* of about 2 MiB, and takes one of three ways:
 
 - A body of one segment stays in memory until its hash is known.
@@ -91,8 +93,8 @@ def receive(
     is_small = expected_bytes and key is None and body_reads.is_inline(expected_bytes)
     if is_small or _has_one_place():
         return stage()
-    if key is not None:
-        expected_bytes = expected_bytes and encrypted_bodies.encrypted_size(expected_bytes)
+    if key is not None and expected_bytes:
+        expected_bytes = encrypted_bodies.encrypted_size(expected_bytes)
     return Arrival(need, expected_bytes, "" if key else expected_sha256).stage(stage)
 
 
@@ -106,11 +108,12 @@ def receive_stored(body: Body, chunks: Iterable[bytes], *, is_accepted: bool) ->
         is_accepted: Whether an object already refers to the body, which is then not refused for
             lack of room.
     """
-    stage = partial(blobs.stage_raw, chunks, expected_bytes=body[1])
-    if (body[1] and body_reads.is_inline(body[1])) or _has_one_place():
+    sha256, size_bytes = body
+    stage = partial(blobs.stage_raw, chunks, expected_bytes=size_bytes)
+    if (size_bytes and body_reads.is_inline(size_bytes)) or _has_one_place():
         return stage()
     need = partial(planners.need_without_client, is_accepted=is_accepted)
-    return Arrival(need, body[1], body[0]).stage(stage)
+    return Arrival(need, size_bytes, sha256).stage(stage)
 
 
 def restore(body: Body, chunks: Iterable[bytes], *, is_accepted: bool = True) -> None:
@@ -212,7 +215,7 @@ class Arrival:
             for some in self._gatherer.add(chunk):
                 self._send(some)
                 del some
-            # The next one may take long to arrive.
+            # Free the chunk now, because the next chunk may take long to arrive.
             del chunk
 
     def _send(self, chunks: Sequence[Block]) -> None:
@@ -259,8 +262,11 @@ class Arrival:
             if not (files := self.placer.next_files(planner)):
                 break
             is_final = self._can_stream(files, planner)
-            if not (files := files if is_final else self._place_for_spool(planner)):
+            if not is_final:
+                files = self._place_for_spool(planner)
+            if not files:
                 break
+            # A spool from which pieces are made at once is deleted before it needs to be on disk.
             is_passing = not is_final and self.placer.need.waits and planner.k > 1
             self._stream = stream = self.placer.open_stream(
                 files,
@@ -323,7 +329,7 @@ class Arrival:
     def _refusal(self) -> Exception:
         """Return the error that says why the body cannot be stored, or raise `RegionFull`."""
         planner = self._planner(self._sha256 or "0" * 64)
-        # It raises the error for a full region.
+        # This call raises `RegionFull` if lack of room is the cause.
         self.placer.next_files(planner)
         return self.placer.refusal(planner)
 
@@ -336,11 +342,14 @@ class Arrival:
         if self._stream is not None:
             # The members may have changed during a long upload.
             placer.need = self._need()
-            if not self._spool or WHOLE in placer.next_files(placer.planner(*body)).get(
-                placer.own, ()
-            ):
+            if not self._spool or self._wants_copy_here(body):
                 self._finish(self._stream, sha256)
         placer.complete(body, partial(self.read, sha256))
+
+    def _wants_copy_here(self, body: Body) -> bool:
+        """Return whether the plan has a whole copy on this node, which the spool then becomes."""
+        files = self.placer.next_files(self.placer.planner(*body))
+        return WHOLE in files.get(self.placer.own, ())
 
     def _finish(self, stream: FileStream, sha256: str) -> None:
         """Send the last segment, so that the nodes sync their files and move them into place.

@@ -140,7 +140,9 @@ def _decode_one(head: Mapping[str, Any], rest: memoryview) -> SegmentWrite:
     if not is_whole or list(map(block_sums.crc, parts)) != head["sums"]:
         raise ValueError("the bytes do not match their checksums")
     names = list(map(_parse_piece, head["pieces"]))
-    parts *= len(names) if names[0].k == 1 else 1
+    if names[0].k == 1:
+        # The bytes of whole copies were sent only once, and are written to each copy.
+        parts *= len(names)
     terms = Terms(
         name=str(head["name"]),
         file_bytes=int(head["file_size"]),

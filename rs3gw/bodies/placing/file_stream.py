@@ -157,7 +157,7 @@ class FileStream:
 
     def _write(self, segment: Segment) -> None:
         """Start sending a segment to the other nodes, and meanwhile write this node's share."""
-        own = None
+        own_share = own_request = None
         for share in (share for share in self.shares if share.pieces):
             data = {piece: segment.data[piece] for piece in share.pieces}
             lost = len(share.asked) - len(share.pieces)
@@ -169,14 +169,14 @@ class FileStream:
                 disk_priority.is_background.get(),
             )
             if share.node_id == self._own:
-                own = share, request
+                own_share, own_request = share, request
             else:
                 is_patient = self._may_give_up is None
                 sent = member_files.start_write(share.node_id, request, is_patient=is_patient)
                 share.under_way.append(sent)
-        if own:
+        if own_share and own_request:
             began_at = clock.monotonic()
-            own[0].take(own_files.write(own[1]))
+            own_share.take(own_files.write(own_request))
             self._excuse(self.shares, clock.monotonic() - began_at)
 
     def _wait(self, allowed: Callable[[str], int], size_bytes: int) -> None:

@@ -191,7 +191,8 @@ def _client(node_id: str) -> transport.PeerClient:
     if node is None:
         raise PeerUnreachable(f"{node_id} is no longer a member.")
     database.release_connections()
-    # Files say nothing about this node's database.
+    # A request about files reveals nothing of this node's database, so it need not wait for the
+    # database to be synced.
     return transport.PeerClient(
         node.address, node_id=node_id, level=node.level, waits_for_sync=False
     )

@@ -144,7 +144,7 @@ def lasting_among(names: Collection[str]) -> set[str]:
     for name in present:
         blobs.reset_age(name)
     doubtful = copy_proofs.doubtful_among(present)
-    # Again, because a file may have been marked, dropped and unmarked meanwhile.
+    # The disk is asked again, because a file may have been marked, dropped and unmarked meanwhile.
     return {name for name in present if name not in doubtful and blobs.is_on_disk(name)}
 
 

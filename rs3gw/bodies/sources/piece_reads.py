@@ -62,7 +62,7 @@ def read_each(body: Body, chosen: Sequence[StoredPiece]) -> Iterator[dict[int, B
 
 def is_intact(body: Body, stored: StoredPiece) -> bool:
     stripes = Stripes(stored.piece.k, body[1]).all
-    return 0 < len(stripes) == sum(1 for _ in read_each(body, [stored]))
+    return len(stripes) > 0 and len(stripes) == sum(1 for _ in read_each(body, [stored]))
 
 
 def _start(stored: StoredPiece, body: Body, stripes: range) -> Reading:

@@ -14,6 +14,7 @@ from rs3gw.bodies.steps.batch_pacing import first_to_prove
 from rs3gw.bodies.steps.body_locks import body_locks
 from rs3gw.common import clock, database
 from rs3gw.storage import commit
+from rs3gw.storage.core import pieces
 from rs3gw.storage.disks import body_locations, body_upkeep, collector_lock
 from rs3gw.storage.errors import StorageError
 
@@ -32,7 +33,7 @@ def run(items: Sequence[HealingItem]) -> None:
         marks = [DropMark(sha256=name, marked_at=clock.utcnow()) for name in names]
 
         def unmark() -> None:
-            database.execute_many(recording.UNMARK, [(name, f"{name}z") for name in hashes])
+            database.execute_many(recording.UNMARK, [pieces.name_range(name) for name in hashes])
 
         def mark() -> None:
             # A drop that has crashed may have marked other files.

@@ -163,7 +163,7 @@ def is_miscoded(body: Body, piece: Piece) -> bool:
     right = _compute(body, piece, piece_reads.read(Span(*body, 0, body[1]), others))
     with suppress(BodyMismatch, ValueError):
         pairs = zip(right, piece_reads.read_each(body, checked), strict=True)
-        # To the end, where the hash of the other form is checked.
+        # `sum` reads all stripes, unlike `any`. Only at the end is the other form's hash checked.
         return sum(_different(*pair) for pair in pairs) > 0
     return False
 

@@ -14,6 +14,7 @@ from replication.models import StorageClass
 from rs3gw.common import triggers
 from rs3gw.s3.models import ClassCheck, NotedBody
 from rs3gw.storage import commit, short_transactions
+from rs3gw.storage.core import pieces
 
 FILES = ""
 PAGE_ROWS = 100
@@ -23,9 +24,9 @@ NOTES_MAX = 10_000_000
 SPARE_NOTES_MAX = 10_000
 _NOTE = "INSERT INTO s3_notedbody (place, sha256) "
 _IF_FILE_IS_HERE = (
-    "SELECT '', substr(OLD.sha256, 1, 64) WHERE EXISTS (SELECT 1 FROM replication_storageclass) "
+    "SELECT '', substr(OLD.sha256, 1, 64) WHERE EXISTS (SELECT 1 FROM replication_storageclass) "  # noqa: S608
     "AND OLD.sha256 <> '' AND EXISTS (SELECT 1 FROM storage_bodylocation "
-    "WHERE sha256 BETWEEN OLD.sha256 AND OLD.sha256 || 'z')"
+    f"WHERE {pieces.sql_is_file_of('OLD.sha256')})"
 )
 _OF_DELETED_VERSION = (
     "SELECT c.uid, COALESCE(p.sha256, OLD.sha256, '') FROM storage_versionattribute a "

@@ -20,6 +20,7 @@ from rs3gw.common import clock, database, hlc, identity
 from rs3gw.notifications import capture
 from rs3gw.s3.tiers.core.copies import Copy
 from rs3gw.storage import clock_shards, commit, rows, version_attributes
+from rs3gw.storage.core import pieces
 from rs3gw.storage.core.attribute_merging import TIER, Attribute, TierMark
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import Dot
@@ -32,10 +33,10 @@ _MARK_OF_LIVE = (
     "WHERE a.actor = %s AND a.seq = %s AND a.name = 'tier' AND v.state = 'live'"
 )
 _WITH_FILES = (
-    "SELECT body FROM (SELECT COALESCE(p.sha256, v.sha256) AS body FROM storage_objectversion v "
+    "SELECT body FROM (SELECT COALESCE(p.sha256, v.sha256) AS body FROM storage_objectversion v "  # noqa: S608
     "LEFT JOIN storage_partreference p ON p.version_id = v.id "
     "WHERE v.actor = %s AND v.seq = %s) own WHERE body <> '' AND EXISTS "
-    "(SELECT 1 FROM storage_bodylocation WHERE sha256 BETWEEN body AND body || 'z')"
+    f"(SELECT 1 FROM storage_bodylocation WHERE {pieces.sql_is_file_of('body')})"
 )
 _LIVE = ObjectVersion.objects.filter(state=ObjectState.LIVE)
 _ITS_VERSION = _LIVE.filter(actor=OuterRef("actor"), seq=OuterRef("seq"))

@@ -22,6 +22,10 @@ MAGIC = int.from_bytes(b"rs3gwp1\n", "little")
 HEADER = struct.Struct("<QQ")
 SUM_BYTES = 8
 _FILE_NAME = re.compile(r"[0-9a-f]{64}(\.1\.[1-9][0-9]?|\.[2-4]\.(1[01]|[0-9]))?")
+# The name of each file of a body is the body's hash, alone or followed by a suffix such as ".4.2".
+# In any collation, all these names sort before the hash followed by this letter, and the names of
+# the next body sort after it. So one range of an index finds all files of a body.
+AFTER_ALL_SUFFIXES = "z"
 Block = bytes | memoryview
 
 
@@ -59,6 +63,30 @@ def hash_of(file_name: str) -> str:
 
 def piece_of(file_name: str) -> Piece:
     return Piece.parse(file_name[HASH_CHARS + 1 :]) if len(file_name) > HASH_CHARS else WHOLE
+
+
+def after_files_of(sha256: str) -> str:
+    """Return a text that sorts after the names of all files of a body, and before the next body."""
+    return sha256 + AFTER_ALL_SUFFIXES
+
+
+def name_range(sha256: str) -> tuple[str, str]:
+    """Return the two bounds between which the names of all files of a body sort."""
+    return sha256, after_files_of(sha256)
+
+
+def sql_after_files_of(hash_sql: str) -> str:
+    """Return `after_files_of` as SQL, for the body whose hash is the SQL expression `hash_sql`."""
+    return f"{hash_sql} || '{AFTER_ALL_SUFFIXES}'"
+
+
+def sql_is_file_of(hash_sql: str) -> str:
+    """Return the SQL condition that the column `sha256` names any file of a body.
+
+    Args:
+        hash_sql: An SQL expression for the body's hash, such as the name of another column.
+    """
+    return f"sha256 BETWEEN {hash_sql} AND {sql_after_files_of(hash_sql)}"
 
 
 def is_coded(file_name: str) -> bool:

@@ -18,6 +18,9 @@ from zlib import crc32
 BUCKET_UNIT = 2**33
 # Places of JSON in a row of the index.
 JSON_COLUMN_INDEXES = (7, 13, 14, 15, 16, 18, 22)
+# The places of `is_latest`, and of the two checksums, in such a row.
+_IS_LATEST_COLUMN = 20
+SUM_COLUMNS = slice(24, 26)
 _encode = json.JSONEncoder(ensure_ascii=False).encode
 
 
@@ -63,7 +66,7 @@ def row_checksums(row: Sequence[Any]) -> tuple[int, int]:
     # fmt: off
     (_, bucket_id, key, version_id, actor, seq, hlc, context, state, etag, sha256, size_bytes,
      content_type, headers, metadata, tags, checksums, checksum_type, parts, origin_node,
-     is_latest, origin_region, settles, placing) = row[:24]
+     is_latest, origin_region, settles, placing, *_sums) = row
     # fmt: on
     # Hot path: `mismatched_keys` and `history_checksum` are inlined here.
     listed = f"{key}\0{state}\0{etag}\0{size_bytes}\0{hlc}\0{headers}\0{checksums}\0{checksum_type}"
@@ -110,7 +113,7 @@ def history_checksum(key: str, values: Sequence[Any]) -> int:
 
 def is_intact(row: Sequence[Any]) -> bool:
     """Return whether a row of `ENTRY_COLUMNS` matches its checksums, or has none."""
-    sums = (row[24], row[25])
+    sums = tuple(row[SUM_COLUMNS])
     if None in sums:
         return True
     try:
@@ -133,5 +136,6 @@ def normalize_json(row: Sequence[Any]) -> list[Any]:
 
 def has_wrong_latest_flag(row: Sequence[Any]) -> bool:
     """Return whether `is_latest` is the only damaged column of a row."""
-    other = [*row[:20], not row[20], *row[21:]]
-    return None not in (row[24], row[25]) and not is_intact(row) and is_intact(other)
+    flipped = list(row)
+    flipped[_IS_LATEST_COLUMN] = not row[_IS_LATEST_COLUMN]
+    return None not in row[SUM_COLUMNS] and not is_intact(row) and is_intact(flipped)

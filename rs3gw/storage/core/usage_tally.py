@@ -46,7 +46,8 @@ def add_up(groups: Iterable[Group]) -> Tally:
     for origin, kind, versions, size_bytes, hlc in groups:
         count, size, first = sums.get((origin, kind), (0, 0, hlc))
         sums[origin, kind] = count + versions, size + size_bytes, min(first, hlc)
-    return sorted(Group(*name, *values) for name, values in sums.items() if any(values[:2]))
+    totals = (Group(*name, *values) for name, values in sums.items())
+    return sorted(group for group in totals if group.versions or group.size_bytes)
 
 
 def negated(tally: Tally) -> Tally:
@@ -58,7 +59,12 @@ def is_possible(tally: Tally) -> bool:
 
 
 def have_same_sums(first: Tally, second: Tally) -> bool:
-    return [one[:4] for one in first] == [one[:4] for one in second]
+    """Return whether two tallies are equal, apart from the times of their oldest rows."""
+
+    def sums(tally: Tally) -> list[tuple[str, int, int, int]]:
+        return [(group.origin, group.kind, group.versions, group.size_bytes) for group in tally]
+
+    return sums(first) == sums(second)
 
 
 def contents_of(tally: Tally, region: str) -> Contents:

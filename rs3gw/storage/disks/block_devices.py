@@ -54,7 +54,9 @@ def request_counts(drive: Drive) -> tuple[str, ...]:
     Callers only compare two results, to see whether the drive was in use between them.
     """
     counters = _read(SYSFS / "class/block" / Path(drive.device).name / "stat").split()
-    return (*counters[:1], *counters[4:5])
+    # These are the first and the fifth number. Slices also work if the file could not be read.
+    reads, writes = counters[:1], counters[4:5]
+    return (*reads, *writes)
 
 
 def _volumes(device: int, source: str) -> list[Path]:

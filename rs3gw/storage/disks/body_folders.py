@@ -29,7 +29,8 @@ T = TypeVar("T")
 DATA_DIRECTORY_ID = "data"
 PREFIXES = tuple(f"{number:02x}" for number in range(256))
 # For first whole copies, and for all other pieces. Release 0.3.0 would delete those in `blobs`.
-DIRECTORIES = ("blobs", "pieces")
+_FIRST_COPIES, _PIECES = "blobs", "pieces"
+DIRECTORIES = (_FIRST_COPIES, _PIECES)
 SLOW_SECONDS = 2.0
 # Even a busy disk moves this much; larger calls get more time before they count as slow.
 BYTES_PER_SECOND_MIN = 10 * 2**20
@@ -102,7 +103,8 @@ class Folder:
 
     def file_name(self, sha256: str) -> str:
         """Like `file_path`, for the data path, where a `Path` costs too much."""
-        return f"{self.root}/{DIRECTORIES[len(sha256) > HASH_CHARS]}/{sha256[:2]}/{sha256}"
+        directory = _PIECES if len(sha256) > HASH_CHARS else _FIRST_COPIES
+        return f"{self.root}/{directory}/{sha256[:2]}/{sha256}"
 
     def open_file(self, name: str, wait: Wait = Wait.FULLY) -> "BodyFile":
         """A file in the trash is still whole, and the collector may be about to put it back."""

@@ -14,6 +14,8 @@ from functools import partial
 
 from django.conf import settings
 from django.db import DatabaseError, connection
+from django.db.models import CharField, Expression, F, Q, Value
+from django.db.models.functions import Concat
 
 from rs3gw.common import database, node_confirmation
 from rs3gw.common.commit_detection import cached_while_quiet
@@ -52,8 +54,7 @@ _IN_RANGE = (
     "WHERE disk = %s AND sha256 BETWEEN %s AND %s"
 )
 _DISKS = "SELECT sha256, disk FROM storage_bodylocation WHERE sha256 IN"
-# The names of a body's pieces sort right after its hash, in any collation.
-_OF_BODY = "storage_bodylocation WHERE sha256 BETWEEN column1 AND column1 || 'z'"
+_OF_BODY = f"storage_bodylocation WHERE {pieces.sql_is_file_of('column1')}"
 _FILES = {
     "sqlite": f"SELECT sha256, disk FROM {{keys}} wanted CROSS JOIN {_OF_BODY}",  # noqa: S608
     # Without a limit, it expects a ninth of the table for each key.
@@ -63,6 +64,12 @@ _FILES = {
 _UNFILLED = "SELECT disk, prefixes FROM storage_locationfill WHERE prefixes <> ''"
 # The hash of a body and its size in bytes.
 Body = tuple[str, int]
+
+
+def is_file_of(body_hash: Expression | F) -> Q:
+    """Return the filter for the rows of all files of the body whose hash this expression gives."""
+    end = Concat(body_hash, Value(pieces.AFTER_ALL_SUFFIXES), output_field=CharField())
+    return Q(sha256__range=(body_hash, end))
 
 
 def row_of(sha256: str) -> tuple[str, int]:
@@ -257,7 +264,7 @@ def record(disk_id: str, sha256: str, size_bytes: int) -> str:
     """Record where a body is, and return where it was. For a folder, hold the `BodyLock`."""
     before = row_of(sha256)[0]
     _commit(disk_id, _UPSERT, [(sha256, disk_id, size_bytes)])
-    if before == ENDPOINT_ID != disk_id:
+    if before == ENDPOINT_ID and disk_id != ENDPOINT_ID:
         s3_bodies.mark_unused(sha256)
     return before
 

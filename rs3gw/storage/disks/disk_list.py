@@ -121,5 +121,5 @@ def _log_changes(before: Iterable[Disk], after: Iterable[Disk]) -> None:
     for disk in after:
         if disk.problem and disk.state != states.get(disk.id):
             logger.error("the disk %s is %s: %s", disk.path or disk.id, disk.state, disk.problem)
-        elif disk.state == DiskState.OK != states.get(disk.id):
+        elif disk.state == DiskState.OK and states.get(disk.id) != DiskState.OK:
             logger.info("the disk %s works", disk.path)

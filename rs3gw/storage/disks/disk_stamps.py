@@ -61,7 +61,12 @@ class Expectations(dict[str, Expected]):
 
 def expectations() -> Expectations:
     """Read from the database which generation each disk should have."""
-    return Expectations({row[0]: Expected(*row[1:]) for row in database.fetch_all(_ROWS, ())})
+    return Expectations(
+        {
+            disk_id: Expected(written, issued, noticed, contents)
+            for disk_id, written, issued, noticed, contents in database.fetch_all(_ROWS, ())
+        }
+    )
 
 
 _cached_expectations = cached_while_quiet(expectations)
@@ -273,9 +278,9 @@ def _has_changed(folder_id: str) -> bool:
 
 @cached_while_quiet
 def _contents_of(folder_id: str) -> str:
-    """Return a fingerprint that changes with a folder's files, and when the node gets company.
+    """Return a fingerprint that changes whenever a folder needs a new stamp.
 
-    The second part is whether the region has other nodes, because the stamp records that too.
+    It covers the folder's files, and whether the region has other nodes, which a stamp records.
     """
     return f"{disk_totals.change_mark(folder_id)} {has_other_members()}"
 

@@ -85,7 +85,8 @@ def _compare_data_directory() -> None:
 
 def _all_ids() -> list[str]:
     ids = [disk.id for disk in disk_list.all_disks() if disk.has_marker]
-    return [*ids, *[ENDPOINT_ID] * (settings.RS3GW_BODY_ENDPOINT is not None), DATA_DIRECTORY_ID]
+    endpoint = [] if settings.RS3GW_BODY_ENDPOINT is None else [ENDPOINT_ID]
+    return [*ids, *endpoint, DATA_DIRECTORY_ID]
 
 
 def _plan_first_fill() -> None:

@@ -76,11 +76,11 @@ def note(place: str, unused: Iterable[Found]) -> None:
     store = _store_of(place)
     error_seconds = 0.0 if store == FOLDERS else ENDPOINT_ERROR_SECONDS
     rows = (
-        _row(store, found, period)
-        for found in unused
-        if period.covers(found[2], clock.now(), error_seconds) and len(found[0]) <= NAME_CHARS_MAX
+        _row(store, (name, size_bytes, written_at), period)
+        for name, size_bytes, written_at in unused
+        if period.covers(written_at, clock.now(), error_seconds) and len(name) <= NAME_CHARS_MAX
         # A new or restored index has missed all of the past, so it trusts no mark.
-        if not (period.since and _is_marked(place, found))
+        if not (period.since and _is_marked(place, name))
     )
     _keep(rows)
 
@@ -97,20 +97,20 @@ def note_uncommitted(place: str, unrecorded: Sequence[Found]) -> None:
     beginnings = blind_periods.beginnings() if unrecorded else []
     known_until = blind_periods.known_until() if unrecorded else 0.0
     rows = [
-        _row(_store_of(place), found, Period(since, since))
-        for found in unrecorded
-        if found[2] > known_until
+        _row(_store_of(place), (name, size_bytes, written_at), Period(since, since))
+        for name, size_bytes, written_at in unrecorded
+        if written_at > known_until
         for since in beginnings
-        if 0 <= since - found[2] <= commit.COMMIT_TIMEOUT_SECONDS and not is_referenced(found[0])
-        if not _is_marked(place, found)
+        if 0 <= since - written_at <= commit.COMMIT_TIMEOUT_SECONDS and not is_referenced(name)
+        if not _is_marked(place, name)
     ]
     if rows:
         _keep(iter(rows))
 
 
-def _is_marked(place: str, found: Found) -> bool:
+def _is_marked(place: str, name: str) -> bool:
     """Return whether a file on a disk has a mark, which shows that its write never finished."""
-    return _store_of(place) == FOLDERS and file_marks.mark_for(place, found[0]).exists()
+    return _store_of(place) == FOLDERS and file_marks.mark_for(place, name).exists()
 
 
 def _store_of(place: str) -> str:

@@ -75,9 +75,10 @@ def delete_due(
     cutoff, retry_seconds = now - grace_seconds, min(RETRY_SECONDS, max(1.0, grace_seconds))
     with try_collector_lock(heeds_region=has_room) as may_delete:
         if not may_delete:
-            # That may take hours, while deletes pile up.
-            is_long = has_room and backup_holds.holds_all_bodies()
-            return dict.fromkeys(names, max(retry_seconds, is_long * min(grace_seconds, 3600.0)))
+            if has_room and backup_holds.holds_all_bodies():
+                # Such a backup may take hours while deletes pile up, so they are retried rarely.
+                retry_seconds = max(retry_seconds, min(grace_seconds, 3600.0))
+            return dict.fromkeys(names, retry_seconds)
         # A recovery must not bring back an object whose body is deleted now.
         database.wait_for_sync()
         disks = body_locations.disks_of(names)

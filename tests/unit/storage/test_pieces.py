@@ -96,3 +96,13 @@ def test_unequal_disks_are_full_of_pieces_together(sizes):
 def disk_with(name, free_bytes):
     working = {"use": DiskUse.IN_USE, "state": DiskState.OK}
     return Disk(id=name, path=name, device=int(name), free_bytes=free_bytes, **working)
+
+
+def test_name_range_has_all_files_of_a_body_and_none_of_its_neighbours():
+    before, own, after = ("a" * 63 + digit for digit in "789")
+    files = [pieces.WHOLE, pieces.Piece(1, 99), pieces.Piece(2, 0), pieces.Piece(4, 11)]
+    first, end = pieces.name_range(own)
+
+    names = [piece.file_name(sha256) for sha256 in (before, own, after) for piece in files]
+
+    assert [name for name in names if first <= name <= end] == [p.file_name(own) for p in files]
