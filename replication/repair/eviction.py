@@ -49,14 +49,21 @@ _first_skips = prepared(SkippedEvent.objects.order_by("pk")[:SKIPS_SENT_MAX])
 _ended = prepared(Eviction.objects.exclude(ended_at=None).values_list("node_id", "incarnation"))
 HISTORY_MAX = 1000
 REASON_CHARS_MAX = 255
-# By node: the incarnation under which it was evicted, and why.
+# For each evicted node, by its name: the incarnation under which it was evicted, and the reason.
 Evictions = dict[str, tuple[int, str]]
-# By node, or "" for all: the writer, first and last number of changes that are never sent.
+# The ranges of changes that will never be sent, by the name of their destination ("" for all
+# nodes). A range is the ID of a writer, and its first and last sequence number.
 SkippedRanges = dict[str, list[tuple[int, int, int]]]
 
 
 class Stability(member_progress.ReportedProgress, total=False):
-    """`rejoined` is the incarnation under which the sender last came back from an eviction."""
+    """What a member tells the others by gossip about its progress and about evictions.
+
+    Attributes:
+        evicted: The members that the sender knows to be evicted.
+        rejoined: The incarnation under which the sender last came back from an eviction.
+        skipped: The changes that the sender will never send.
+    """
 
     evicted: Evictions
     rejoined: int
@@ -92,7 +99,7 @@ def evict_by_limit(node: NodeInfo, reason: str) -> bool:
     """Evict a member that exceeds a limit, unless this node must not decide that alone."""
     now = cluster_selectors.read_fresh_snapshot()
     if not now.has_vote:
-        # Its log may be from an old copy of its data.
+        # This node has not joined yet, so its log may be from an old copy of its data.
         return False
     decides = may_evict(
         registered=len(now.registered),
@@ -143,6 +150,7 @@ def end_obsolete_evictions() -> None:
 
 
 def _own_stability() -> Stability:
+    """Build this node's section of a gossip message."""
     own = cluster_selectors.self_info()
     # Read the membership first: a node that is a member has taken over what it copied.
     own_progress = member_progress.own_progress()
@@ -173,6 +181,7 @@ def _skipped_ranges() -> SkippedRanges:
 
 
 def _apply_stability(node_id: str, section: Stability) -> None:
+    """Apply the section that a member has sent. The progress of an evicted member is ignored."""
     node = cluster_selectors.member(node_id)
     if node is None or node.is_self:
         return
@@ -201,6 +210,7 @@ def _end_evictions_on_rejoin(node: NodeInfo, incarnation: int) -> None:
 
 
 def _apply_evictions(sender: NodeInfo, evicted: Evictions) -> None:
+    """Adopt the evictions that a member reports, unless the evicted node has come back since."""
     if not sender.is_member:
         return
     for node_id, (incarnation, reason) in evicted.items():
@@ -246,6 +256,7 @@ def evict_self_if_removed(node_id: str) -> None:
 
 
 def _record_own_eviction(own: NodeInfo, reason: str, sender: NodeInfo) -> None:
+    """Record that this node was evicted, and how far its own log had come by then."""
     # The node was evicted under its current incarnation or an earlier one.
     notice = {
         "actor": own.actor,
@@ -256,7 +267,7 @@ def _record_own_eviction(own: NodeInfo, reason: str, sender: NodeInfo) -> None:
         "own_frontier": {str(a): s for a, s in ClockShard.objects.values_list("actor", "seq")},
         "own_log_id": ReplicationEventRecord.objects.aggregate(last=Max("pk"))["last"] or 0,
     }
-    # Several members may tell it at once.
+    # Several members may report the eviction at the same time.
     Eviction.objects.get_or_create(node_id=own.node_id, ended_at=None, defaults=notice)
 
 

@@ -1,14 +1,17 @@
 """Deletes events, tombstones and related rows that no node needs any more.
 
-A tombstone is deleted once it is settled (`core.applied_by_all`), so the object cannot
-come back. Writes that have lost to a tombstone, attributes of deleted versions, deleted buckets,
-old register values and gaps in the applied ranges are cleaned up too.
+A *tombstone* is the row that records the delete of an object's version. A *lane* is the position up
+to which one shard of the event log was sent to one destination.
+
+A tombstone is deleted once it is settled (`core.applied_by_all`), so the object cannot come back.
+Writes that have lost to a tombstone, attributes of deleted versions, deleted buckets, old register
+values and gaps in the applied ranges are cleaned up too.
 
 An event is deleted when every lane of its shard has passed it, none of its deliveries is open, no
-paused rule and no search for missed notifications needs it, every registered member has applied
-it, and it is older than the retention. Age alone is never enough. If a destination's backlog grows
-too large, `enforce_limits` drops it: a member is evicted, and a remote region gets a full copy when
-it returns.
+paused rule and no search for missed notifications needs it, every registered member has applied it,
+and it is older than the retention. Age alone is never enough. If a destination's backlog grows too
+large, `enforce_limits` drops it: a member is evicted, and a remote region gets a full copy when it
+returns.
 """
 
 import json
@@ -114,6 +117,7 @@ ENTRIES_PER_BATCH = 500
 EVENTS_PER_BATCH = 500
 OPEN_STATES = (DeliveryState.RETRY, DeliveryState.PARKED)
 SKIPS_KEPT = timedelta(days=30)
+# For up to this long after this node's start, no member is evicted for the age of its backlog.
 START_GRACE_SECONDS = 3600
 
 
@@ -311,7 +315,7 @@ def _purge_buckets(common: CommonProgress) -> int:
     deleted = Bucket.objects.filter(state=BucketState.DELETED, delete_hlc__isnull=False)
     removed = 0
     for bucket in deleted.order_by("pk")[:BUCKETS_MAX]:
-        # Stored before 0.5.0: objects whose deletes came after that of their bucket.
+        # Stored before 0.5.0: a deleted bucket may still have objects whose deletes came later.
         if bucket_rows.live_versions(bucket).exists():
             commit.run(partial(bucket_state.recompute_bucket_rows, bucket_state.base_name(bucket)))
         step, is_new = BucketFarewell.objects.get_or_create(
@@ -467,7 +471,10 @@ def _exceeded_limit(kind: str, link: Sequence[LaneStatus]) -> str:
 
 
 def _has_just_started(limits: BacklogLimits) -> bool:
-    """Return whether old changes may have waited for this node, and not for the other one."""
+    """Return whether this node's state in the cluster has changed recently, as it does at a start.
+
+    Old changes may then have waited because this node was down, and not because their receiver was.
+    """
     grace = timedelta(seconds=min(START_GRACE_SECONDS, limits.age_seconds))
     latest = cluster_selectors.transitions(cluster_selectors.self_info().node_id, limit=1)
     return any(clock.utcnow() - one.created_at < grace for one in latest)

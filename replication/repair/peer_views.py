@@ -71,7 +71,10 @@ def _reject_if_evicted(caller: Caller) -> None:
 
 
 def _require_vote() -> None:
-    """Until it has joined, this node may lack writes, and have objects that were deleted."""
+    """Raise `NotVotingMember` unless this node has finished joining its region.
+
+    Until then, the node may lack writes, and may have objects that were deleted.
+    """
     if not cluster_selectors.has_vote():
         raise NotVotingMember
 
@@ -181,7 +184,7 @@ def read_registers(caller: Caller, query: RegisterQuery) -> ControlSnapshot:
         _require_vote()
     reader = cluster_selectors.member(caller.node_id)
     if reader is not None and not reader.is_member:
-        # A node that was alone has kept its logins to itself. The new one needs them once ready.
+        # A node that was alone has not published its logins. The joining node will need them.
         copy_on_join.publish_people()
     return copy_on_join.control_snapshot(query.get("bucket", ""))
 

@@ -71,7 +71,7 @@ def renew_writer_id() -> int:
     outdated = identity.load()
     with shared_state.locked(identity.path().with_suffix(".lock")):
         identity.load.cache_clear()
-        # Several messages of peers may call for it at once.
+        # Several messages from peers may ask for a new ID at once. Only the first one gets it.
         if identity.load() != outdated:
             return identity.load().actor
         node = Identity(node_id=outdated.node_id, actor=ids.new_actor())

@@ -1,8 +1,11 @@
-"""Finds the unused files of this node whose object is still on its way from a running member.
+"""Finds the files that look unused on this node, but that a running member still needs.
 
-A body may be stored here long before its event comes, and may have no other copy until then.
-The pieces of a body are of use only together, so all stay while any member or its backup needs it.
-`absent_writers` does the same for members that are down.
+A *body* is the stored bytes of an object, named by their SHA-256. A body may be stored here long
+before the event that creates its object arrives, and may have no other copy until then. So before
+this node deletes a body that nothing refers to, it asks the other members of its region.
+
+The pieces of an erasure-coded body are of use only together, so all of them stay while any member
+or its backup needs the body. `absent_writers` does the same job for members that are down.
 """
 
 from collections.abc import Collection, Sequence
@@ -30,24 +33,34 @@ REFERENCED_BODIES = Endpoint(
     answer=json_of(list[str]),
     timeout_seconds=10.0,
 )
+# Selects the bodies whose objects were all deleted.
 _DELETED = (
     "SELECT sha256 FROM replication_regionbody WHERE had_object AND NOT is_needed AND sha256 IN"
 )
 _NEVER_USED = RegionBody.objects.filter(had_object=False).values_list("pk", flat=True)
+# The members are asked about bodies that never had an object, and about bodies with pieces or
+# further copies, which the column `nodes` writes with a "/".
 _ASKED_ABOUT = _NEVER_USED | RegionBody.objects.filter(nodes__contains="/").values_list(
     "pk", flat=True
 )
 
 
 class BackupNeeds(NamedTuple):
-    """The bodies that backups of members may need; not certain if a member has not answered."""
+    """The bodies that the backups of other members may need.
+
+    Attributes:
+        is_certain: False if a member has not answered. `hashes` then has all bodies asked about.
+    """
 
     hashes: set[str]
     is_certain: bool
 
 
 def among(names: Collection[str]) -> set[str]:
-    """Return those of a batch of unused bodies that a running member needs, or may need."""
+    """Return the hashes of those unused bodies that a running member needs, or may need.
+
+    If any member does not answer, all bodies that it was asked about count as needed.
+    """
     peers = body_requests.reachable_peers()
     if not peers or not (new := list(_ASKED_ABOUT.filter(pk__in=names))):
         return set()
@@ -56,9 +69,10 @@ def among(names: Collection[str]) -> set[str]:
 
 
 def needed_by_backups(hashes: Sequence[str]) -> BackupNeeds:
-    """Return those of a batch of unused bodies whose pieces a running member's backup may need.
+    """Return the unused bodies whose pieces the backup of a running member may need.
 
-    Call it after `among`: a backup may begin as long as the member has the object.
+    Call this after `among`, because a backup may begin as long as the member has the object. A body
+    with a file on a nearly full disk is not kept for the backups of others.
     """
     if not (body_holders.current_plan().pieces and (peers := body_requests.reachable_peers())):
         return BackupNeeds(set(), is_certain=True)
@@ -68,7 +82,7 @@ def needed_by_backups(hashes: Sequence[str]) -> BackupNeeds:
         for sha256, files in body_locations.file_names(hashes).items()
         if (piece := next(filter(pieces.is_coded, files), ""))
         and full.isdisjoint(files.values())
-        # This node's own hold wakes the delete when it ends.
+        # If this node's own backup holds the body, the delete is tried again when that hold ends.
         and not backup_holds.is_held(sha256)
     ]
     claimed = _claimed_by(peers, asked) if asked else set()
@@ -83,13 +97,14 @@ def _claimed_by(peers: Sequence[NodeInfo], names: list[str]) -> set[str] | None:
 
 
 def is_any_only_here() -> bool:
+    """Return whether this node has the only copy of an unused body that a member may need."""
     unused = HealingItem.objects.filter(kind=ItemKind.DELETE).values("sha256")
     names = list(_NEVER_USED.filter(pk__in=unused, nodes=identity.load().node_id))
     return any(map(among, body_queue.batches(names)))
 
 
 def expect(names: Collection[str]) -> None:
-    """Record that a new object will use these files, even if a deleted one had the same bytes."""
+    """Record that new objects will use these bodies, even if deleted objects had the same bytes."""
     if deleted := [row[0] for row in database.fetch_where_in(_DELETED, (), list(names))]:
         rows = RegionBody.objects.filter(pk__in=deleted, is_needed=False)
         commit.run(partial(rows.update, had_object=False))
@@ -97,8 +112,14 @@ def expect(names: Collection[str]) -> None:
 
 @serve(REFERENCED_BODIES)
 def handle_reference_request(_: Caller, names: list[str]) -> list[str]:
+    """Return those of the names that this node needs.
+
+    A plain hash asks whether the index refers to the body. The name of a piece asks whether a
+    backup needs that piece.
+    """
     names = list(filter(pieces.is_file_name, names[: body_queue.BATCH_ROWS]))
-    # Before the holds: a backup sets its hold, and then ends its pause.
+    # A backup first pauses all deletes, then records the files that it holds, and then ends the
+    # pause. So the pause must be read before the holds.
     is_paused = not all(map(is_hash, names)) and collector_lock.is_paused()
     return [
         name

@@ -1,4 +1,10 @@
-"""The endpoints with which nodes exchange bodies."""
+"""Declares the HTTP endpoints with which nodes exchange bodies, and the types of their messages.
+
+A *body* is the stored bytes of an object, named by their SHA-256. A sender first *offers* bodies,
+and the receiver answers which of them it wants. Bodies travel as *spans*, which are ranges of their
+bytes. A *member* is a node of the same region, and a *paired region* is another region that
+replicates with this one.
+"""
 
 from typing import NotRequired, TypedDict
 

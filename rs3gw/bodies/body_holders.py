@@ -1,4 +1,12 @@
-"""Chooses the members that keep a body, from the stored map and the members as seen here."""
+"""Computes the placement plan, which says which members of the region keep each body.
+
+A *body* is the stored bytes of an object. The region keeps it as whole copies, or as the *pieces*
+of an erasure code, of which any `k` restore it. The members that should keep a body are its
+*holders*. Each node derives the plan by itself from the region's stored placement map, from the
+protection *goal* (how many disks and nodes may fail), and from the members as this node sees them.
+This module collects these inputs and caches the result; the pure functions in `core` do the
+computing.
+"""
 
 import threading
 from collections.abc import Collection
@@ -37,7 +45,7 @@ from rs3gw.common import cache, clock
 from rs3gw.common.environment import env
 from rs3gw.common.slots import Slot
 
-# All are registers, read through `cache`.
+# These slots return settings that the whole region shares (registers), read through `cache`.
 stored_map: Slot[[], StoredMap | None] = Slot()
 stored_piece_map: Slot[[], StoredMap | None] = Slot()
 protection_goal: Slot[[], Goal | None] = Slot()
@@ -63,18 +71,22 @@ class PlanInputs:
 
     @property
     def admitted(self) -> Admitted | None:
+        """The nodes and the replication factor for which the region has found room, if stored."""
         return self.stored_pieces.admitted
 
     @property
     def factor_in_force(self) -> int:
+        """The replication factor that applies now; a higher one may still wait for room."""
         return admissions.factor_in_force(self.admitted, self.factor)
 
     @property
     def waiting_nodes(self) -> tuple[str, ...]:
+        """The new nodes that get no bodies yet, because the region has not admitted them."""
         goal = self.goal or BY_FACTOR
         return admissions.waiting_nodes(self.admitted, self.nodes, goal, self.factor_in_force)
 
     def plan(self) -> Plan:
+        """Compute the placement of whole copies, and also of pieces if a goal is set."""
         (nodes, ranked), factor = self._ranked(), self.factor_in_force
         if self.goal is None:
             plan = apply_map(ranked, nodes, self.stored, factor)
@@ -83,11 +95,15 @@ class PlanInputs:
         return replace(apply_map(ranked, nodes, self.stored, pieces.factor), pieces=pieces)
 
     def piece_plan(self) -> PiecePlan:
-        """Return `plan().pieces`, or without a goal, the copies of the factor in the same terms."""
+        """Compute the plan for the protection goal, which is `plan().pieces` if a goal is set.
+
+        Without a goal, the result describes the copies that the replication factor asks for.
+        """
         (nodes, ranked), goal = self._ranked(), self.goal or BY_FACTOR
         return apply_goal(goal, nodes, ranked.given_up, self.stored_pieces, self.factor_in_force)
 
     def _ranked(self) -> tuple[list[NodeView], Plan]:
+        """Return the nodes, with no weight for waiting nodes, and their plan without a map."""
         wait_seconds, waiting = settings.RS3GW_REBUILD_AFTER_SECONDS, self.waiting_nodes
         nodes = [replace(one, weight=0.0) if one.node_id in waiting else one for one in self.nodes]
         nodes = backdate_given_up(nodes, self.stored, clock.now() - wait_seconds - 1)
@@ -117,7 +133,7 @@ def current_plan() -> Plan:
 
 
 def plan_if_alone(node_id: str, goal: Goal, piece_map: StoredMap | None) -> Plan:
-    """Return the plan of this node's disks alone, without a table of members."""
+    """Return the plan for a region that has only this node, without reading the list of members."""
     own = NodeView(node_id=node_id, disks=disk_labels.parse(conf.disks_label()))
     factor = settings.RS3GW_REPLICATION_FACTOR
     return PlanInputs((own,), StoredMap(), factor, goal, piece_map or StoredMap()).plan()

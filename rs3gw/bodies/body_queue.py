@@ -1,7 +1,11 @@
-"""The queue of this node's work on bodies: at most one item for each, the least protected first.
+"""The queue of this node's repair work, such as fetching, checking, moving or deleting files.
 
-The census adds, changes and removes items as `body_steps` decides. Errors and jobs `request`
-them. Whoever carries an item out calls `finish` or `postpone`.
+A *body* is the stored bytes of an object, named by their SHA-256. The queue has at most one item
+for each body, and the least protected bodies come first.
+
+The *census*, which counts the copies of each body in the region, adds, changes and removes items as
+`body_steps` decides. Errors and jobs ask for items with `request`. The worker that carries an item
+out calls `finish` or `postpone`.
 """
 
 import itertools
@@ -132,7 +136,10 @@ def suspects() -> QuerySet[HealingItem]:
 
 
 def lost_items() -> QuerySet[HealingItem]:
-    """Return the bodies that no source had in `ATTEMPTS_MAX` attempts, or to mend their damage."""
+    """Return the queue items of the bodies that count as lost.
+
+    Either no source had the body in `ATTEMPTS_MAX` attempts, or a check could not repair its files.
+    """
     is_missing = Q(kind=ItemKind.FETCH, attempts__gte=ATTEMPTS_MAX)
     is_damaged = Q(kind=ItemKind.CHECK, damaged_files__isnull=False)
     return HealingItem.objects.filter(is_missing | is_damaged)

@@ -1,4 +1,9 @@
-"""Reads an object's bytes: joins its parts and decrypts them. `sources` finds each body."""
+"""Reads the bytes of an object: joins its parts, and decrypts them if they are encrypted.
+
+An object has one *body*, or one for each part of a multipart upload. A body is stored bytes, named
+by their SHA-256. The package `sources` finds each body on this node or elsewhere. An `Entry` is one
+version of an object in the index.
+"""
 
 import logging
 from collections.abc import Callable, Collection, Iterator, Mapping

@@ -1,4 +1,9 @@
-"""Asks the disks whether this region can read bodies. No node may have a whole copy of one."""
+"""Finds out whether this region can read bodies, by asking the disks and not the database.
+
+A *body* is the stored bytes of an object. The region keeps it as whole copies, or as the *pieces*
+of an erasure code, of which any `k` restore it. So a body may be readable although no node has a
+whole copy of it.
+"""
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence

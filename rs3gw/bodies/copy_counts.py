@@ -1,4 +1,10 @@
-"""What the census has counted. The cost of these answers does not grow with the bodies."""
+"""Reports how many copies the region's bodies have, from the totals of the census.
+
+A *body* is the stored bytes of an object, named by their SHA-256. The *census* is this node's count
+of the files that each member has of each body. It keeps totals for each *group*, which is all
+bodies that have their files on the same nodes. So the cost of these answers does not grow with the
+number of bodies.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

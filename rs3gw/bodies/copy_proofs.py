@@ -1,4 +1,10 @@
-"""Members read their copies of bodies before another node lets its own go."""
+"""Has other members prove that they have intact files of a body, before a node deletes its own.
+
+A *body* is the stored bytes of an object. The region keeps it as whole copies, or as the *pieces*
+of an erasure code, of which any `k` restore it. A member proves a file by reading it from its disk
+and checking its checksums. This module has both sides of the request: `ask_targets` sends it, and
+`prove` answers it.
+"""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
@@ -27,13 +33,19 @@ SECONDS_PER_BODY = 0.2
 
 
 class ProofRequest(TypedDict):
-    """The names and sizes of files. With `only_look`, another node reads them."""
+    """The names and sizes of the files that a member is to prove.
+
+    With `only_look`, the member only checks that each file exists with the right size, because
+    another node reads the files.
+    """
 
     bodies: list[tuple[str, int]]
     only_look: NotRequired[bool]
 
 
 class ProvenBodies(TypedDict):
+    """The names of the files that are intact, and of those among them that the index needs."""
+
     intact: list[str]
     needed: list[str]
 
@@ -53,7 +65,14 @@ PROVE_BODIES = Endpoint(
 def ask_targets(
     targets: Mapping[Body, Collection[str]], *, reads: bool = True
 ) -> dict[str, BodyInventory]:
-    """Ask some members for each body; one that does not answer is left out."""
+    """Ask members to prove their files, and return the answers by the member's name.
+
+    A member that does not answer is left out.
+
+    Args:
+        targets: For each file, given as its name and size, the members that should have it.
+        reads: If False, the members only check that the files exist with the right size.
+    """
     answers = {}
     for node in body_requests.reachable_peers():
         if bodies := [body for body, names in targets.items() if node.node_id in names]:
@@ -63,6 +82,7 @@ def ask_targets(
 
 
 def _ask(node: NodeInfo, bodies: Sequence[Body], *, reads: bool) -> BodyInventory:
+    """Send one request for proofs, with a timeout that grows with the amount to read."""
     reading_seconds = sum(SECONDS_PER_BODY + size / BYTES_PER_SECOND_MIN for _, size in bodies)
     seconds = PROVE_BODIES.timeout_seconds + reading_seconds
     request = ProofRequest(bodies=list(bodies), only_look=not reads)
@@ -72,14 +92,21 @@ def _ask(node: NodeInfo, bodies: Sequence[Body], *, reads: bool) -> BodyInventor
 
 @serve(PROVE_BODIES)
 def handle_proof_request(_: Caller, request: ProofRequest) -> ProvenBodies:
+    """Answer a member's request for proofs; names that are not names of files are ignored."""
     sizes = dict(one for one in request["bodies"][:FILES_MAX] if pieces.is_file_name(one[0]))
     return prove(sizes, reads=not request.get("only_look"))
 
 
 def prove(sizes: Mapping[str, int], *, reads: bool = True) -> ProvenBodies:
-    """Read some of this node's files, given with their sizes; or else only look for them."""
+    """Return which of some files of this node are intact and will stay here.
+
+    Args:
+        sizes: The expected size of each file, by its name.
+        reads: If False, a file counts as intact if it exists with the right size.
+    """
     is_leaving = cluster_selectors.read_fresh_snapshot().own.lifecycle == Lifecycle.LEAVING
-    # Before the disk, or a copy could count that was marked, dropped and unmarked in between.
+    # The marks must be read before the disk. Otherwise a copy could count that was marked, dropped
+    # and unmarked between the two reads.
     doubtful = sizes.keys() if is_leaving else doubtful_among(list(sizes))
     staying = {name: size for name, size in sizes.items() if name not in doubtful}
     intact = _intact_among(staying, _is_intact if reads else _is_in_place)
@@ -97,7 +124,11 @@ def doubtful_among(names: Sequence[str]) -> set[str]:
 
 
 def _intact_among(sizes: Mapping[str, int], is_intact: Callable[[str, int], bool]) -> list[str]:
-    """After one slow read, the other files of that disk wait for the next request."""
+    """Return the names of the files that pass the test `is_intact`.
+
+    Of several files of one body on the same device, only one is returned. After one slow read, the
+    other files of that disk are left for the next request.
+    """
     disks, slow, devices = dict[str, str](), set[str | None](), disk_devices.by_disk()
     for names in body_queue.batches(list(sizes)):
         disks |= body_locations.disks_of(names)
@@ -112,6 +143,7 @@ def _intact_among(sizes: Mapping[str, int], is_intact: Callable[[str, int], bool
 
 
 def _is_in_place(name: str, size_bytes: int) -> bool:
+    """Return whether a file exists with this size on a working disk, without reading it."""
     with suppress(OSError, StorageError):
         has_size = body_locations.confirm(name, searches=False) == size_bytes
         return has_size and body_locations.locate(name).is_working
@@ -119,6 +151,7 @@ def _is_in_place(name: str, size_bytes: int) -> bool:
 
 
 def _is_intact(sha256: str, size_bytes: int) -> bool:
+    """Read a file, and return whether it is intact. Any damage is reported to the repair queue."""
     with suppress(OSError, StorageError):
         if body_locations.confirm(sha256, searches=False) is None:
             return rows.read_inline(sha256) is not None

@@ -13,7 +13,8 @@ from rs3gw.storage.errors import RegionFull
 # The code of a member's refusal. Its status is 503, because a 507 would open the link's breaker.
 NO_ROOM = "NoRoom"
 REFUSAL_KEPT_SECONDS = 3.0
-# With less room than either, a member may be full before this node hears of it.
+# A member with less free space than this fraction of its size, or than this many bytes, may be full
+# before this node hears of it.
 MARGIN_FRACTION = 0.01
 MARGIN_BYTES = 512 * 2**20
 # The size of the body that each member has last refused, and until when that counts.
@@ -56,6 +57,7 @@ def require_room(size_bytes: int) -> None:
 
 
 def require_enough(takers: Collection[str], full: set[str]) -> None:
+    """Raise `RegionFull` if too few of the nodes in `takers` have room for the copies of a body."""
     if not full:
         return
     needed, full = copies_needed(takers), set(filter(has_its_disks, full.intersection(takers)))
@@ -64,7 +66,10 @@ def require_enough(takers: Collection[str], full: set[str]) -> None:
 
 
 def has_its_disks(node_id: str) -> bool:
-    """A member whose disks have failed or are being changed counts as down, not as full."""
+    """Return whether a member has working disks, and is not under maintenance.
+
+    A member whose disks have failed or are being changed counts as down, and not as full.
+    """
     is_maintained = node_id in body_holders.current_plan().maintained
     return not is_maintained and member_room.room_of(node_id).total_bytes > 0
 

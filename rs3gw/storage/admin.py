@@ -53,6 +53,7 @@ class KeyPrefixSearch(ReadOnlyModelAdmin):
 
 
 def _bucket_number(row_id: str) -> int | None:
+    """Return the primary key of the bucket that an ID from a URL names; None if there is none."""
     bucket = row_ids.find(Bucket.objects.all(), row_id, is_change=False) if row_id else None
     return bucket.pk if bucket else None
 

@@ -11,7 +11,7 @@ from rs3gw.storage.models import (
 )
 
 POSTGRESQL_SHARDS = 4
-# It orders the changes that belong to no bucket.
+# This shard orders the changes that belong to no bucket.
 CONTROL_SHARD = 0
 
 

@@ -67,8 +67,9 @@ def run(change: Callable[[], T], *, then: AfterCommit = None, may_wait: bool = F
     """Run `change` in a transaction and return its result once it is durable.
 
     Args:
-        change: Must touch nothing but the database, and may run more than once. So it makes its
-            new rows itself: a row that is saved again keeps an ID that another may have by then.
+        change: Must touch nothing but the database, and may run more than once. So it must
+            create new model instances itself: an instance that is saved again keeps an ID that
+            another row may have by then.
         then: Called as soon as others can read the change, which may be before its sync. Changes
             of one transaction share a call.
         may_wait: Its commit may wait for `returning_writers`. Any other change ends that wait.

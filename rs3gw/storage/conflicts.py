@@ -36,6 +36,7 @@ from rs3gw.storage.models import (
 from rs3gw.storage.version_attributes import VersionDot
 
 BATCH_ROWS = 200
+# The `holder` of a `KeptBody` row begins with this if a conflict keeps the body.
 HOLDER_PREFIX = "conflict:"
 _HOLDERS = "SELECT holder FROM storage_keptbody WHERE sha256 = %s ORDER BY id LIMIT %s"
 
@@ -306,7 +307,7 @@ def read_entry(value: ConflictValue) -> Entry | None:
 
 
 def entries_with_body(sha256: str) -> list[Entry]:
-    """Return the writes that conflicts keep with these bytes, also those that were replaced."""
+    """Return the versions in conflict records that have this body, even if they were replaced."""
     holders = database.fetch_all(_HOLDERS, (sha256, BATCH_ROWS))
     identities = [holder.removeprefix(HOLDER_PREFIX) for (holder,) in holders]
     if not identities:

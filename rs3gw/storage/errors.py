@@ -133,7 +133,7 @@ class DiskError(Rs3gwError):
 
 
 class DiskNotMounted(DiskError):
-    """A person may confirm that the folder is meant as it is."""
+    """A folder does not seem to be a mounted disk. A person may confirm that it is meant so."""
 
     code = "DiskNotMounted"
 

@@ -472,7 +472,7 @@ def _finish_key(page: Page[E], scan: _Scan[E], delimiter: str, last: E) -> tuple
 
 
 def first_position(prefix: str, delimiter: str, start_after: str) -> tuple[str, bool]:
-    """Return the key at which a page begins, and whether that key itself is on it."""
+    """Return the key at which a page begins, and whether the page may include that key."""
     group = common_prefix(start_after, prefix, delimiter) if start_after else None
     if group is not None and start_after.startswith(prefix):
         # An earlier page has listed the marker's group; continue after it.

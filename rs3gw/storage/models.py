@@ -378,7 +378,7 @@ class LocationFill(models.Model):
         prefixes: The directories to compare with the table, separated by spaces.
         digits: Those of `DiskTotal` that must be counted.
         blind_until: The end of the last blind period that `prefixes` has taken into account.
-        returned_ms: Likewise, the last return of the disk.
+        returned_ms: The time of the disk's last return that `prefixes` has taken into account.
     """
 
     disk = models.CharField(primary_key=True, max_length=16)
@@ -395,7 +395,10 @@ class LocationFill(models.Model):
 
 
 class DiskStamp(models.Model):
-    """What this index expects of the stamp on a disk: see `generations.Expected`."""
+    """The generation number that this index expects to find stamped on a disk.
+
+    Another number shows that the disk is older or newer than the index; see `generations.Expected`.
+    """
 
     disk = models.CharField(primary_key=True, max_length=16)
     written = models.BigIntegerField()
@@ -683,7 +686,7 @@ class RowChange(models.Model):
 
 
 class JournalNote(models.Model):
-    """A changed row that the journal on the disks needs: see `rs3gw.backup.journal.notes`."""
+    """Names a changed row that must be copied to the journal: see `rs3gw.backup.journal.notes`."""
 
     source = models.TextField()
     row_key = models.TextField()

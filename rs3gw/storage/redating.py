@@ -56,6 +56,7 @@ def redate_index(after_hlc: int, redate: Redate) -> None:
 
 
 def _keys_with_other_values(found: QuerySet[ObjectVersion]) -> set[tuple[int, str]]:
+    """Return the bucket ID and key of each of these rows whose key has further rows."""
     same_key = ObjectVersion.objects.filter(bucket=OuterRef("bucket"), key=OuterRef("key"))
     has_others = Exists(same_key.exclude(pk=OuterRef("pk")))
     return set(found.filter(has_others).order_by().values_list("bucket_id", "key"))

@@ -162,16 +162,21 @@ def observe_clock(shard: int, remote_hlc: int) -> None:
 
 
 def observe_all_clocks(remote_hlc: int) -> None:
+    """Advance the clock of every shard of the log to at least this timestamp."""
     for shard in range(shard_count()):
         observe_clock(shard, remote_hlc)
 
 
 def lock_shard(shard: int) -> None:
-    """Keep other changes out of a shard until commit. Lock shards before the rows they order."""
+    """Keep other changes out of a shard of the log until this transaction ends.
+
+    Lock a shard before locking any of the rows whose changes it orders.
+    """
     execute(_OBSERVE, (0, 0, shard))
 
 
 def lock_all_shards() -> None:
+    """Keep other changes out of all shards of the log until this transaction ends."""
     observe_all_clocks(0)
 
 

@@ -86,7 +86,7 @@ def write_entry(
 
     Args:
         inline: Its small body, if the caller has it in memory.
-        seen: Further changes that it replaces, although this node does not hold them.
+        seen: Further changes that the entry replaces, although this node does not hold them.
         siblings: All values of its key, or its heads for this version, if they were just read.
         stays_kept: Whether it keeps its `KeptMark`; a client's copy is a new object without one.
     """

@@ -150,7 +150,7 @@ def compare(turn: Turn[Comparison]) -> None:
         if turn.is_halted():
             raise TransferInterrupted
         if not cluster_selectors.has_vote():
-            # It may have objects whose deletes the others have forgotten.
+            # A joining node may have objects whose deletes the other nodes have forgotten.
             raise ControlError("This node is still joining. Compare again when it is active.")
 
     repairs_max = 0 if job.is_dry_run else settings.RS3GW_COMPARE_REPAIRS_MAX

@@ -41,6 +41,7 @@ def _read_entries_hash() -> str:
 
 
 def _read_current_entries_hash() -> str:
+    """Return the hash of the index if its sums are up to date, and otherwise ""."""
     return entries_hash() if index_sums.is_current() else ""
 
 
@@ -50,7 +51,7 @@ def _read_settings_hash() -> str:
 
 
 entries_hash = cached_while_quiet(_read_entries_hash, is_lasting=bool)
-# The same without any work on the sums, which may take seconds.
+# Unlike `entries_hash`, this never updates the sums, which may take seconds.
 current_entries_hash = cached_while_quiet(_read_current_entries_hash)
 _settings_hash = cached_while_quiet(_read_settings_hash)
 

@@ -1,4 +1,8 @@
-"""Says in words what a protection aims at, how it keeps objects, and what it lacks."""
+"""Builds the sentences that describe a protection goal: its aim, its form, and what it lacks.
+
+The *goal* says how many disks and nodes may fail. A `PiecePlan` says with which whole copies, or
+pieces of an erasure code, the region reaches the goal.
+"""
 
 from collections.abc import Iterator
 
@@ -14,7 +18,10 @@ def counted(number: int, noun: str) -> str:
 
 
 def protection(plan: PiecePlan) -> str:
-    """Name the protection that a plan aims at. Only `may_fail_answer` says what holds."""
+    """Return a headline for the protection that a plan aims at.
+
+    The protection that holds at present may be lower; `may_fail_answer` describes that.
+    """
     return f"Protection against {plan_texts.failures(plan)}" if plan.copies > 1 else "No protection"
 
 

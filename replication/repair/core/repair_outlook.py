@@ -1,4 +1,8 @@
-"""Says when missing copies will be back, or what prevents that."""
+"""Predicts when missing copies of objects will be rebuilt, or says what prevents that.
+
+A `Tally` says how many *bodies* (the stored bytes of objects) have how many copies, and on which
+nodes. These functions are pure; `protection_status` collects the facts for them.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -47,7 +51,7 @@ class RepairFacts:
     """What the repair depends on.
 
     Attributes:
-        bytes_per_second: The rate of the repairs that are getting further; 0 if none is.
+        bytes_per_second: The total rate of the repairs that make progress; 0 if there are none.
         down: The members that are down.
         rebuilds_at: When those of them that are still waited for will be given up.
         can_rebuild: Whether the others can hold all copies, and will ever give them up.
@@ -89,6 +93,7 @@ def predict_repair(tally: Tally, facts: RepairFacts) -> Outlook:
 
 
 def _running_repair(tally: Tally, facts: RepairFacts) -> Outlook:
+    """Estimate the end of a running repair from the missing bytes and the present rate."""
     if not facts.bytes_per_second:
         return Outlook(RepairState.RUNNING, _NOT_MOVING)
     wanted = tally.wanted_copies

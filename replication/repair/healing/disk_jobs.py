@@ -69,7 +69,8 @@ def replace(
 
 
 def _start_spreading(disk: Disk, limit_bytes_per_second: int, author: str) -> HealingJob:
-    # The next page must not ask for the disk that has just come.
+    """Start the job that moves a new disk's share of the files onto it."""
+    # Clear the jobs' complaints now, or the admin's next page would still ask for a new disk.
     open_jobs().filter(kind=JobKind.REFILL).update(phase=0, last_error="")
     cluster.invalidate_cache()
     fields = {"disk": disk.id, "limit_bytes_per_second": limit_bytes_per_second}
@@ -159,7 +160,7 @@ def disk_round() -> bool:
         # This commit wakes the census, also if it is just ending a round with the old states.
         body_queue.note_changes([EMPTY_SHA256])
         queue_jobs.retry_given_up()
-        # Disks may have come onto one drive, and no commit would wake the task that announces them.
+        # Two disks may now share a drive. No commit wakes the task that tells the other nodes.
         own_weight.announce_if_changed()
         _last_states[:] = [states]
     if not has_changed and not open_jobs().exists():

@@ -1,4 +1,9 @@
-"""Describes this node's disks for people, and tells the other nodes by gossip what is wrong."""
+"""Describes this node's disks for people, and tells the other nodes by gossip what is wrong.
+
+A `DiskReport` has all details of one disk of this node. A `DiskProblem` is the short form of a
+failure or a warning, which travels to the other nodes. A *disk* is a folder that stores the bytes
+of objects (*bodies*), and a *drive* is the hardware beneath it.
+"""
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -41,7 +46,7 @@ DATA_DIRECTORY_FULL = "data_directory_full"
 
 @dataclass(frozen=True, slots=True)
 class DriveReport:
-    """A drive beneath a disk, as it was when it last worked."""
+    """A drive beneath a disk, with the details from the last time that the disk worked."""
 
     device: str
     model: str
@@ -108,7 +113,7 @@ def _report(disk: Disk, disks: Sequence[Disk], job: HealingJob | None) -> DiskRe
 
 
 def seconds_left(job: HealingJob) -> float | None:
-    """Return the time left; None for a job that stands still, or only retries."""
+    """Estimate the seconds until a job ends; None if the job stands still or only retries."""
     if not job.is_advancing or job.phase == disk_moves.RETRYING:
         return None
     return estimate_seconds_left(
@@ -176,11 +181,15 @@ def local_problems() -> list[DiskProblem]:
 
 
 def needs_attention(report: DiskReport) -> bool:
-    """Return whether a disk has failed. Once it is given up, only its missing files matter."""
+    """Return whether a disk is to be reported as a failure.
+
+    A disk that was replaced is reported only as long as objects are at risk because of it.
+    """
     return report.has_failed and (report.use != DiskUse.REPLACED or report.objects_at_risk > 0)
 
 
 def _failure(report: DiskReport) -> DiskProblem:
+    """Convert the report on a failed disk into the problem that other nodes are told."""
     left = report.seconds_left
     return DiskProblem(
         path=report.path or report.former_path or report.id,
@@ -209,6 +218,7 @@ def _also_on_drive(disk_id: str) -> list[str]:
 
 
 def _warnings(disks: Sequence[Disk]) -> Iterator[DiskProblem]:
+    """Yield a warning for each disk problem short of a failure, and for a full data directory."""
     for disk in disks:
         if is_being_read(disk):
             # The other nodes tell this warning from that of a slow disk by `is_being_read`.
@@ -243,7 +253,10 @@ def problems_by_node() -> dict[str, list[DiskProblem]]:
 
 
 def failure_at(node_id: str, path: str) -> DiskProblem | None:
-    """Return a node's failed disk at a path; one that was given up only if there is no other."""
+    """Return the problem of a node's failed disk at a path; None if there is none.
+
+    A replaced disk is returned only if no other failed disk has the same path.
+    """
     failed = (one for one in problems_by_node().get(node_id, ()) if one["has_failed"])
     found = (one for one in failed if one["path"] == path)
     return min(found, key=lambda one: one["kind"] == DiskUse.REPLACED, default=None)
@@ -274,6 +287,7 @@ def _has_many_bodies(disk_id: str) -> bool:
 
 
 def _store_problems(node_id: str, problems: list[DiskProblem]) -> None:
+    """Store the disk problems that a member has sent by gossip, if they have changed."""
     row = cluster.snapshot().rows.get(node_id)
     if row is not None and (row.disk_problems or []) != problems[:PROBLEMS_MAX]:
         Node.objects.filter(pk=row.pk).update(disk_problems=problems[:PROBLEMS_MAX])

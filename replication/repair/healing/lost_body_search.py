@@ -1,4 +1,8 @@
-"""Asks backups and paired regions again for bodies that were given up: they may have been away."""
+"""Searches backups and paired regions again for bodies whose repair was given up.
+
+A *body* is the stored bytes of an object, named by their SHA-256. A backup or a region that did not
+have a body may only have been unreachable.
+"""
 
 import math
 from collections.abc import Sequence
@@ -27,6 +31,7 @@ _search = process_state.resettable(_Search())
 
 
 def is_needed() -> bool:
+    """Return whether any bodies are lost, and a source outside the region may have them."""
     return outside_copies.may_exist() and body_queue.lost_items().exists()
 
 
@@ -48,9 +53,10 @@ def queue_found() -> None:
 
 
 def _retry_backed_up(items: Sequence[HealingItem]) -> None:
-    """Give one more attempt to the items that a backup's catalog has.
+    """Schedule one more attempt for each given-up item whose body a backup's catalog lists.
 
-    The backup may be damaged, and reading it may cost money. So each wait doubles an item's age.
+    The backup may be damaged, and reading it may cost money. So an item waits as long as its age,
+    up to a day, which doubles the wait with each attempt.
     """
     waiting = {item.sha256: item for item in items if item.next_attempt_at >= body_queue.NEVER}
     for name in backup_bodies.find(list(waiting)):

@@ -1,4 +1,8 @@
-"""The jobs that stand for work in the queue: a reason, a progress bar, and a switch to pause it."""
+"""Manages the healing jobs that stand for work in the repair queue.
+
+The queue has an item for each *body* (the stored bytes of an object) that needs work. A job groups
+such items for the operator, and gives them a reason, a progress bar, and a switch to pause them.
+"""
 
 import threading
 from collections.abc import Mapping, Sequence
@@ -115,16 +119,22 @@ def has_work(job: HealingJob) -> bool:
 
 
 def end_long_waits(job: HealingJob) -> None:
-    """Stop waiting for files that other nodes do not make: one of their disks may be full.
+    """Remove a job's waiting items if the job has made no progress for `WAIT_SECONDS_MAX`.
 
-    The spare files here stay until those exist, and then go without a job.
+    These items wait for other nodes to make files, which may never happen if a disk there is full.
+    This node's spare files stay until those files exist, and are then deleted without a job.
     """
     if (clock.utcnow() - (job.advanced_at or job.started_at)).total_seconds() > WAIT_SECONDS_MAX:
         delete_in_batches(HealingItem.objects.filter(kind=ItemKind.WAIT, job=job.pk))
 
 
 def record_time(job: HealingJob, *, has_waited: bool = False) -> None:
-    """Add the last round to a job's time. Days of waiting for a disk must not lower its rate."""
+    """Add the time since the last round to the time that a job has worked.
+
+    Args:
+        has_waited: Whether the job only waited in this round. That time is not added, so that days
+            of waiting for a disk do not lower the job's rate.
+    """
     now = clock.utcnow()
     seconds = (now - (job.worked_at or job.started_at)).total_seconds()
     is_work = 0 < seconds < ROUND_SECONDS_MAX and not has_waited

@@ -184,7 +184,7 @@ def _purge_quarantine() -> None:
         if row.repaired_at is not None or not (row.is_needed or _is_last_copy(row.sha256)):
             body_upkeep.delete_from_quarantine(Path(row.path).name)
             row.delete()
-    # A restore or a recovery brings no record of these files back.
+    # After a restore or a recovery, the quarantine may have files that the database does not list.
     recorded = {Path(path).name for path in DamagedBody.objects.values_list("path", flat=True)}
     for name, sha256 in body_upkeep.quarantined_before(clock.to_ms(cutoff)):
         if name not in recorded and not _is_last_copy(sha256):
@@ -192,7 +192,10 @@ def _purge_quarantine() -> None:
 
 
 def _is_last_copy(sha256: str) -> bool:
-    """Return whether an object needs this body, or an unknown one may, and no other file has it."""
+    """Return whether a quarantined file must be kept, because nothing has replaced it.
+
+    That applies if an object needs the body, or if an object that the index has missed may need it.
+    """
     return unused_bodies.must_stay(sha256) and not _has_replacement(sha256)
 
 

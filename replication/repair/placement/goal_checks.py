@@ -1,4 +1,9 @@
-"""Whether the nodes and disks that stay give the region's protection, and hold its objects."""
+"""Checks whether the region can do without a node or a disk.
+
+The remaining nodes and disks must be enough for the protection goal (how many disks and nodes may
+fail), and must have room for all objects. A `PiecePlan` says with which copies, or pieces of an
+erasure code (its `scheme`), the region reaches that goal.
+"""
 
 from collections.abc import Collection
 from dataclasses import replace
@@ -42,6 +47,10 @@ def without_disk(now: PiecePlan, disk_id: str) -> RoomCheck:
 
 
 def _check_change(now: PiecePlan, inputs: PlanInputs, disk_id: str = "") -> RoomCheck:
+    """Check the region as `inputs` describe it, and say what would change from the plan `now`.
+
+    If the erasure code would change, there must also be room for the conversion.
+    """
     after = inputs.piece_plan()
     found = check(after, disk_id=disk_id)
     if after.scheme != now.scheme and (lack := plan_room.lack_of_room(inputs, disk_id=disk_id)):
@@ -59,7 +68,10 @@ def _unless_down(found: RoomCheck, plan: PiecePlan) -> RoomCheck:
 
 
 def check(plan: PiecePlan, down: Collection[str] = (), *, disk_id: str = "") -> RoomCheck:
-    """Check a plan without some nodes, or a disk of this one. Its bytes are those of objects."""
+    """Check whether all objects fit under a plan, without the nodes `down` or one local disk.
+
+    The sizes in the result are bytes of objects, not bytes on the disks.
+    """
     total_bytes, share = move_previews.total_load().size_bytes, copy_counts.large_share()
     is_coded = bool(total_bytes and share)
     if lack := plan_texts.lack(plan, *piece_room.lack(plan, down, is_coded=is_coded)):

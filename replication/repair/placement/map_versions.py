@@ -1,8 +1,10 @@
-"""Stores a new version of the map when the members, their sizes or the factor have changed.
+"""Stores a new version of the placement map when its inputs have changed.
 
-No node waits for that: each derives the same plan from the version before. Storing it makes the
-next change start from where the bodies are. Only a change of scheme waits for the map, because one
-node has to decide whether it fits.
+The map says which members keep which *bodies* (the stored bytes of objects). Its inputs are the
+members, their sizes and the replication factor. No node waits for a new version, because each node
+derives the same plan from the previous version. Storing the map makes the next change start from
+where the bodies are. Only a change of the erasure code waits for the map, because one node has to
+decide whether the change fits.
 """
 
 import logging
@@ -63,6 +65,7 @@ def store_if_changed() -> bool:
 
 
 def store_piece_map(decided: PlanInputs, author: str = "") -> None:
+    """Store the map for the pieces of erasure-coded bodies, unless a newer map has arrived."""
     before, after = stored_piece_map() or StoredMap(), decided.stored_pieces
     if decided.goal:
         after = stored_pieces.with_plan(after, decided.piece_plan())
@@ -86,6 +89,7 @@ def _lasting_sizes(now: PlanInputs) -> dict[str, int]:
 
 
 def why_not_changeable() -> str:
+    """Return why this node cannot change the map now, as a sentence; "" if it can."""
     if old := [node.node_id for node in cluster.too_old_members()]:
         return f"Upgrade {', '.join(old)} first: the release there is too old for this node."
     if not cluster.is_quorum_available() or not cluster.has_vote():

@@ -1,4 +1,4 @@
-"""What a change of the members or of the map would move."""
+"""Previews how much data a change of the members or of the placement map would move."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -72,12 +72,14 @@ def plan_with_weight(node_id: str, *, weight: float) -> Plan:
 
 
 def plan_without(node_id: str) -> Plan:
+    """Return the placement plan that the region would have without a node."""
     if current_plan().pieces is None:
         return core.without_member(current_plan(), node_id)
     return inputs_without(node_id).plan()
 
 
 def inputs_without(node_id: str) -> PlanInputs:
+    """Return the inputs of the plan without a node, with the best erasure code for the rest."""
     now = current_inputs()
     nodes = tuple(one for one in now.nodes if one.node_id != node_id)
     return replace(now, nodes=nodes).with_best_scheme()
@@ -92,6 +94,7 @@ def shares_of(plan: Plan) -> Mapping[str, float]:
 
 @lru_cache(maxsize=16)
 def _shares_of_pieces(plan: Plan, large_share: float) -> Mapping[str, float]:
+    """Return each member's bytes on disk per byte of objects, under a protection goal."""
     total = Load(SHARDS, 2**40)
     loads = piece_loads.load_by_member(_spread_evenly(total), plan, large_share)
     return {name: load.size_bytes / total.size_bytes for name, load in loads.items()}
@@ -99,6 +102,7 @@ def _shares_of_pieces(plan: Plan, large_share: float) -> Mapping[str, float]:
 
 @lru_cache(maxsize=16)
 def _shares_of_copies(plan: Plan, factor: int) -> Mapping[str, float]:
+    """Return the fraction of all bodies of which each member keeps a copy."""
     loads = core.load_by_member(dict.fromkeys(range(SHARDS), Load(1, 0)), plan, factor)
     return {name: load.bodies / SHARDS for name, load in loads.items()}
 

@@ -1,4 +1,9 @@
-"""Lists the objects that have fewer copies than wanted, from the census. No disk is asked."""
+"""Lists the objects that have fewer copies than wanted, page by page.
+
+The list comes from the *census*, this node's count of the files that each member has of each *body*
+(the stored bytes of an object or of a part). No disk is asked. The *owner* of a body is the ID of a
+version, or the negated ID of an open upload.
+"""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -72,13 +77,14 @@ def page(after: str = "", limit: int = PAGE_ROWS) -> DegradedObjects:
 
 
 def unreadable(tally: Tally, limit: int) -> list[DegradedObject]:
-    """Return the first objects of which the live members have no copy, and too few pieces."""
+    """Return the first objects of which the running members have no copy and too few pieces."""
     return _page_below(tally, 1, "", _parse_position(""), limit).results if tally.is_counted else []
 
 
 def _page_below(
     tally: Tally, copies: int, after: str, start: tuple[CountedBody, int], limit: int
 ) -> DegradedObjects:
+    """Return a page of the objects that have fewer than `copies` copies, from `start` on."""
     selection = Selection.of(tally, tally.below(copies))
     found: dict[int, CountedBody] = {}
     first_parts: dict[int, str] = {}
@@ -140,7 +146,10 @@ def _first_part(owner: int, selection: Selection) -> tuple[str, int]:
 
 
 def _pieces_in(group: holdings.Group, tally: Tally) -> tuple[int, int]:
-    """Return the live pieces of a body and how many a read needs; zeros if copies keep it best."""
+    """Return how many pieces of a body are on running members, and how many a read needs.
+
+    Both numbers are 0 if whole copies protect the body better than its pieces.
+    """
     forms = (
         (sum(count for node, count in by_node.items() if node in tally.live), k)
         for k, by_node in holdings.counts_in(group).items()

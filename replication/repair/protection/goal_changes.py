@@ -1,4 +1,8 @@
-"""Previews and makes a change of the protection. All interfaces go through here."""
+"""Previews and makes a change of the protection goal, for the admin, REST and the command line.
+
+The *goal* says how many disks and nodes may fail without a loss of objects. A `PiecePlan` says with
+which whole copies, or pieces of an erasure code, the region reaches a goal.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -76,6 +80,7 @@ def check_numbers(goal: Goal) -> None:
 
 
 def preview(goal: Goal) -> ProtectionChange:
+    """Return what setting a goal would change and cost, and what prevents it; change nothing."""
     check_numbers(goal)
     before, after = body_holders.current_inputs(), scheme_changes.for_goal(goal)
     now, then, bodies = before.piece_plan(), after.piece_plan(), plan_room.stored()
@@ -110,6 +115,7 @@ def change(goal: Goal, *, author: str, allow_lowering: bool = False) -> Protecti
 
 
 def lowering_warning(found: ProtectionChange) -> str:
+    """Return the warning for a change that lowers the protection."""
     return (
         f"This lowers the protection, and deletes copies or pieces. Wanted now: "
         f"{found.before.headline.lower()}. Wanted then: {found.after.headline.lower()}."
@@ -130,6 +136,7 @@ def _seconds(plan: PiecePlan, bodies: Stored) -> float:
 
 
 def _notes(plan: PiecePlan) -> Iterator[str]:
+    """Yield remarks on how a plan may differ from what a person expects."""
     yield from goal_words.remarks(plan)
     yield from drive_words.shared(disk_list.all_disks())
     yield from drive_sharing.remarks(member_drives.current())
@@ -140,6 +147,7 @@ def _notes(plan: PiecePlan) -> Iterator[str]:
 
 
 def _obstacle(after: PlanInputs, bodies: Stored) -> str:
+    """Return why a new goal cannot be set now, as a sentence; "" if it can."""
     plan = after.piece_plan()
     if reason := map_versions.why_not_changeable():
         return reason

@@ -1,7 +1,9 @@
-"""Follows the bodies that were stored at some moment until all are in their final form.
+"""Reports how far the region is from having all stored bodies in the form that its goal asks for.
 
-Each member answers from its own census, because only it knows its latest writes. Nothing is stored:
-the caller brings back a mark of each member, which keeps later writes out of the count.
+A *body* is the stored bytes of an object, and its form is a number of whole copies or an erasure
+code. Each member answers from its own *census* (its count of all files), because only that member
+knows its latest writes. Nothing is stored: the caller passes back a *mark* from each member, which
+keeps later writes out of the count.
 """
 
 import re

@@ -1,4 +1,8 @@
-"""The protection that is wanted, what it costs, and what it does not cover."""
+"""Describes the wanted protection: what it is, what it costs, and what it does not cover.
+
+The protection *goal* says how many disks and nodes may fail. A `PiecePlan` says with which whole
+copies, or pieces of an erasure code, the region reaches the goal.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -24,6 +28,8 @@ from rs3gw.storage.disks import disk_devices, disk_list
 
 
 class IndexBackup(Protocol):
+    """The state of the copies of this node's index (its database of objects) on its own disks."""
+
     @property
     def is_current(self) -> bool: ...
 
@@ -38,7 +44,10 @@ index_backup: Slot[[], IndexBackup | None] = Slot()
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WantedProtection:
-    """The failures that the region is to survive, and what that costs. Less may hold."""
+    """The failures that the region is meant to survive, and what that costs.
+
+    The protection that holds at present may be lower.
+    """
 
     headline: str
     detail: str
@@ -63,20 +72,26 @@ def current() -> WantedProtection:
 
 
 def current_plan() -> PiecePlan:
+    """Return the present plan. Without a goal, the plan describes the replication factor."""
     return body_holders.current_plan().pieces or body_holders.current_inputs().piece_plan()
 
 
 def plan_for(goal: Goal) -> PiecePlan:
+    """Return the plan that the region would have with another goal."""
     return scheme_changes.for_goal(goal).piece_plan()
 
 
 @cached_while_quiet
 def has_pieces_without_goal() -> bool:
-    """That happens when an index from before the goal is restored beside the disks."""
+    """Return whether the region has erasure-coded pieces although no goal is set.
+
+    That happens when an index from before the goal is restored beside the disks.
+    """
     return protection_goal.current() is None and copy_counts.has_pieces()
 
 
 def describe(inputs: PlanInputs, bodies: Stored) -> WantedProtection:
+    """Describe the protection that these inputs ask for, given the sizes of the stored bodies."""
     plan = inputs.piece_plan()
     return WantedProtection(
         headline=goal_words.protection(plan),
@@ -101,6 +116,7 @@ def describe(inputs: PlanInputs, bodies: Stored) -> WantedProtection:
 
 
 def _not_covered(plan: PiecePlan) -> Iterator[str]:
+    """Yield a sentence for each kind of failure against which a plan does not protect."""
     now = current_layout()
     if backup := index_backup():
         yield from backup.not_covered()

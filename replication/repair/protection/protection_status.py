@@ -1,4 +1,8 @@
-"""How many objects have fewer copies than wanted, since when, and when that will be mended."""
+"""Reports how many objects have fewer copies than wanted, since when, and when that will end.
+
+The figures come from a `Tally`, which counts the *bodies* (the stored bytes of objects) by the
+nodes that have their copies or pieces.
+"""
 
 from collections import Counter
 from dataclasses import asdict, dataclass, replace
@@ -76,6 +80,7 @@ class CountedProtection(Protection):
 
 
 def current() -> CountedProtection:
+    """Count the copies, and return the present state of the protection."""
     tally = copy_counts.tally()
     return CountedProtection(**asdict(_from_tally(tally)), tally=tally)
 

@@ -40,7 +40,7 @@ def _read_progress() -> Progress:
     )
 
 
-# A job can come to a standstill without a commit.
+# A rate above 0 is not cached, because a job can come to a standstill without a commit.
 _own_progress = cached_while_quiet(_read_progress, is_lasting=lambda p: not p["bytes_per_second"])
 recent_progress = Expiring(_own_progress, FRESH_SECONDS).get
 SECTION = Section("repairs", Progress, for_members=recent_progress, is_kept=True)

@@ -169,7 +169,8 @@ def read_next(table: MemberTable, node: NodeInfo | None) -> Reading:
 
 
 def _status_now() -> TableStatus:
-    # Both can change without a commit.
+    """Return the status of this node's table of files, which gossip sends to the members."""
+    # The failed disks and the completeness can change without a commit, so they are read each time.
     return _own_status(member_tables.failed_disks(), body_locations.is_whole())
 
 
@@ -184,6 +185,7 @@ def _announced() -> dict[str, object]:
 
 
 def _store_status(node_id: str, status: TableStatus) -> None:
+    """Store the status that a member has announced by gossip, if the status has changed."""
     if _announced().get(node_id, status) != status:
         MemberTable.objects.filter(node_id=node_id).update(announced=status)
 

@@ -1,4 +1,9 @@
-"""What a node knows when it decides about a body, and the steps that it can take."""
+"""What a node knows when it decides about a body, and the steps that it can take.
+
+A *body* is the stored bytes of an object. The region keeps it as whole copies, or as the *pieces*
+of an erasure code, of which any `k` restore it. `body_steps` uses these facts to choose the next
+repair step for a body.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -91,19 +96,20 @@ class OwnFile(NamedTuple):
     place: Place
 
 
-# Not frozen: the census makes one for each write.
+# This class is not frozen, because that would slow down the census, which makes one for each write.
 @dataclass(slots=True, kw_only=True)
 class BodyState:
     """What a node knows about a body.
 
     Attributes:
-        held: What the tables have on working disks, for this node too.
-        files: This node's, also on failed disks.
+        held: The files that each node has on working disks, including this node.
+        files: This node's files of the body, including files on failed disks.
         order: The members that take bodies: its holders in the map, then their stand-ins.
         slots: The node for each piece; empty if the body is to be kept as copies.
         is_small: Whether it belongs in the database of every node.
         was_protected: Whether it has had all its copies, so that a new one is a rebuild or a move.
-        requested: What an error or a job has asked for, for the file on `requested_disk`.
+        requested: The step that an error or a job has asked for.
+        requested_disk: The disk of the file for which that step was requested.
     """
 
     size_bytes: int
@@ -129,9 +135,10 @@ class BodyState:
 
     @property
     def has_only_first_copies(self) -> bool:
+        """Whether no node has a piece of the body, or more than one whole copy of it."""
         return self.files.keys() <= {WHOLE} and are_plain(self.held)
 
     @property
     def is_inline(self) -> bool:
-        """Whether this node has it in its database, or should have."""
+        """Whether this node keeps the body in its database and not in a file, or should do so."""
         return (self.is_small or self.place is Place.DATABASE) and self.files.keys() <= {WHOLE}

@@ -1,4 +1,8 @@
-"""Decides which members keep a body."""
+"""Decides which members of a region keep whole copies of a body.
+
+A *body* is the stored bytes of an object, named by their SHA-256. The result is a `Plan`. These
+functions are pure: `body_holders` gives them the members as this node sees them.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -68,6 +72,7 @@ class Plan:
 
     @cached_property
     def zones(self) -> Mapping[str, str]:
+        """The failure domain of each member, by the member's name."""
         return {member.node_id: member.failure_domain for member in self.members}
 
     def key(self) -> str:

@@ -23,7 +23,7 @@ class Tally:
             whole bodies may be missing there.
         doubtful: How many copies each member may have lost that `groups` still has.
         under_way: Bodies of the last moments, whose copies or reports have not all arrived.
-        has_unread: Whether changes of files wait to be counted.
+        has_unread: Whether there are changes of files that the census has not counted yet.
         asked: The nodes of those bodies in `groups` for which the members were asked directly.
     """
 

@@ -1,7 +1,12 @@
-"""Which copies and pieces of a body the members have, and how many failures they survive.
+"""Describes which files of a body the members have, and how many failures the body survives.
 
-The strength of a body is counted in *copies*: the disks that must fail before it is lost. Six
-pieces of which four are needed are as good as three copies.
+A *body* is the stored bytes of an object. The region keeps it as whole copies, or as the *pieces*
+of an erasure code, of which any `k` restore it. A node's *holding* is its files of one body,
+grouped by disk. The census, which counts the files of all bodies, stores them as a `Group`: a set
+with one word for each file that counts.
+
+The strength of a body is counted in *copies*: the number of disks that must fail before the body is
+lost. Six pieces of which four are needed are as good as three copies.
 """
 
 from collections import Counter, defaultdict
@@ -37,7 +42,7 @@ def disks_with(holding: Holding, wanted: Collection[Piece]) -> int:
 
 
 def disks_with_code(holding: Holding, k: int) -> int:
-    """Return how many disks have a piece with this k; with 1, a whole copy."""
+    """Return how many of a node's disks have a piece with this `k`; k = 1 means a whole copy."""
     return sum(any(piece.k == k for piece in disk) for disk in holding)
 
 
@@ -74,16 +79,21 @@ def are_plain(held: Holdings) -> bool:
 
 
 def to_row(held: Holdings, up: Collection[str] = ()) -> tuple[str, str]:
-    """Return the `nodes` and `holdings` of the census."""
+    """Return the texts for the columns `nodes` and `holdings` of a body's row in the census.
+
+    Args:
+        up: The members that are running.
+    """
     text = " ".join(f"{node}={_format(holding)}" for node, holding in sorted(held.items()))
     group = group_of(_without_absent_twins(held, up))
     return " ".join(sorted(group)), "" if are_plain(held) else text
 
 
 def _without_absent_twins(held: Holdings, up: Collection[str]) -> Holdings:
-    """A piece counts for one member only, so it must count for one that is up.
+    """Leave out the pieces of members that are down, if a running member has the same pieces.
 
-    The table of a dead member still has the pieces on the disks that another has taken over.
+    A piece counts for one member only, and that should be a member that is up. The case arises when
+    a node has taken over the disks of a dead member, whose table still lists their pieces.
     """
     if all(node in up for node in held):
         return held
@@ -163,6 +173,7 @@ def is_coded(word: str) -> bool:
 
 
 def has_whole_copy(group: Group) -> bool:
+    """Return whether any file in a group is a whole copy, and not a coded piece."""
     return 1 in counts_in(group)
 
 

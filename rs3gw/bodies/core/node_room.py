@@ -11,7 +11,11 @@ UNREPORTED_BYTES_MIN = 128 * 1024
 
 
 def client_share(k: int) -> float:
-    """Return the part of a disk that the queue leaves to clients when it makes such a file."""
+    """Return the fraction of a disk that background work must leave free for clients' writes.
+
+    Args:
+        k: 1 if the work makes a whole copy, and more if it makes a piece of an erasure code.
+    """
     return CLIENT_SHARE if k == 1 else CLIENT_SHARE_BESIDE_PIECES
 
 

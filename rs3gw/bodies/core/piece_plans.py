@@ -24,7 +24,8 @@ class PiecePlan:
         machines: The nodes that take bodies, with their failed disks, and also while they are down.
         working_disks: How many disks of each work.
         scheme: None if all bodies are kept as copies.
-        best_scheme: The one for these machines; `scheme` is another until there is room to change.
+        best_scheme: The best erasure code for these machines. `scheme` differs from it until the
+            region has room for the change.
     """
 
     goal: Goal
@@ -51,7 +52,7 @@ class PiecePlan:
 
     @cached_property
     def disk_counts(self) -> Mapping[str, int]:
-        """How many disks each machine has, with those that have failed."""
+        """The number of disks of each machine, including failed disks."""
         return {machine.node_id: len(machine.disks) for machine in self.machines}
 
     def slots(self, sha256: str) -> list[str]:

@@ -25,7 +25,8 @@ def lack(plan: PiecePlan, without: Collection[str] = (), *, is_coded: bool) -> t
     """Return the working disks and the nodes that are missing for all files of a body."""
     machines = working(plan, without)
     disks, nodes = schemes.shortfall(plan.copies - 1, plan.node_copies - 1, machines)
-    # Machines that are too few for any scheme keep the last one, but need not be enough for that.
+    # A region whose machines are too few for any erasure code keeps its last code. The disks and
+    # nodes that this code would need are then not reported as missing.
     are_too_few = any(schemes.shortfall(plan.copies - 1, plan.node_copies - 1, plan.machines))
     if is_coded and not are_too_few and (scheme := plan.scheme):
         seats = sum(min(scheme.per_node, len(one.disks)) for one in machines)

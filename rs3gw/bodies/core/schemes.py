@@ -32,7 +32,7 @@ class Goal:
         return max(self.disks, nodes), nodes
 
 
-# What a region does until a person sets a goal.
+# The goal until a person sets one: whole copies, as many as the replication factor says.
 BY_FACTOR = Goal(copies_only=True)
 
 
@@ -66,6 +66,7 @@ class Scheme:
         return Fraction(self.pieces, self.k)
 
     def survives(self, disks: int, nodes: int) -> bool:
+        """Return whether a body stays readable if this many disks, or this many nodes, fail."""
         return self.parity >= max(disks, nodes * self.per_node)
 
 
@@ -111,6 +112,7 @@ def _codes(disks: int, nodes: int, machines: Sequence[Machine]) -> Iterator[Sche
 
 
 def fits(scheme: Scheme, disks: int, nodes: int, machines: Sequence[Machine]) -> bool:
+    """Return whether a scheme survives these failures, and can be stored on these machines."""
     return scheme.survives(disks, nodes) and capacity_bytes(scheme, nodes, machines) > 0
 
 

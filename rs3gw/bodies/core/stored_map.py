@@ -32,8 +32,9 @@ class StoredMap:
         former: See `ShardMap`.
         scheme: In the map of pieces, whose `takers` are seats.
         disks: In that map, the disks of each member, for one that comes back and names none yet.
-        admitted: In that map, once the region has enough bodies that a change may not fit. From
-            then on, `scheme` too changes only with the map.
+        admitted: The nodes and the replication factor for which the region has found room. It is
+            set in the map of pieces once the region has so many bodies that a change may not fit.
+            From then on, `scheme` also changes only with a new version of the map.
     """
 
     version: int = 0

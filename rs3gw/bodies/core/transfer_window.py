@@ -1,9 +1,12 @@
-"""Decides how many bytes of bodies are on their way to a peer at once, and in how many requests.
+"""Controls how many bytes of object data are in flight to a peer, and in how many requests.
 
-The window grows with each round of requests that are answered quickly. When they take longer,
-bytes only queue up somewhere, in front of small changes too, and it shrinks. Lost packets also make
-requests slow, but there many connections help. So it keeps enough bytes to use all of them, unless
-requests come near their timeout.
+This is congestion control, like a TCP window. The window grows with each round of requests that are
+answered quickly. When requests take longer, the bytes only queue up somewhere and delay small
+changes too, so the window shrinks. Lost packets also make requests slow, but against those, many
+connections help. So the window stays large enough to use all connections, unless requests come near
+their timeout.
+
+A *body* is the stored bytes of an object. A large body is divided among several requests.
 """
 
 from dataclasses import dataclass
@@ -22,8 +25,8 @@ REQUEST_BYTES_MAX = 8 * MIB
 # On an idle line, a transfer is divided into requests of this many bytes. One connection carries
 # about 3 MiB in a round trip, so even a request of half as much again crosses the line at once.
 SPREAD_BYTES = MIB
-# A body costs both ends less whole than in pieces. So while a line answers quickly, requests for
-# large objects may have this many bytes, which lets bodies of up to 3 MiB stay whole.
+# A body costs both ends less work in one request than in several. So while a line answers quickly,
+# requests for large objects may have this many bytes, which lets bodies of up to 3 MiB stay whole.
 WHOLE_BODY_REQUEST_BYTES = 2 * MIB
 ALL_CONNECTIONS_BYTES = CONNECTIONS_MAX * REQUEST_BYTES_MIN
 # A request is quick if it takes no more than this time and these round trips.
@@ -41,7 +44,7 @@ class TransferWindow:
     """The requests in flight to one peer.
 
     Attributes:
-        connections_min: Higher for nodes with many disks.
+        connections_min: The least number of connections to use; higher for nodes with many disks.
         prefers_whole_bodies: Whether requests grow early, as long as the line answers quickly.
         is_quick: Whether the last request was answered quickly.
     """
@@ -83,8 +86,9 @@ class TransferWindow:
     def request_bytes_max(self, transfer_bytes: int) -> int:
         """Return the size of the largest request for a transfer that begins now.
 
-        A transfer that has the line to itself ends soonest on many connections. Beside others it
-        does not, and its receiver has less work with whole bodies.
+        A transfer that has the line to itself ends soonest if it is spread over many connections.
+        If other requests are in flight, spreading gains nothing, and whole bodies are less work for
+        the receiver.
         """
         if self.requests_in_flight:
             return REQUEST_BYTES_MAX

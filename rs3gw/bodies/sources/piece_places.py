@@ -67,6 +67,7 @@ class StoredPiece:
 def _read_here(
     folder: Folder, name: str, body_bytes: int, stripes: range, wait: Wait
 ) -> list[Block]:
+    """Read blocks of a piece from a local disk; return no blocks if the file is gone or damaged."""
     try:
         return piece_files.read_blocks(folder, name, body_bytes, stripes, wait)
     except FileNotFoundError:

@@ -61,6 +61,7 @@ def read_each(body: Body, chosen: Sequence[StoredPiece]) -> Iterator[dict[int, B
 
 
 def is_intact(body: Body, stored: StoredPiece) -> bool:
+    """Return whether every block of a stored piece can be read and matches its checksum."""
     stripes = Stripes(stored.piece.k, body[1]).all
     return len(stripes) > 0 and len(stripes) == sum(1 for _ in read_each(body, [stored]))
 

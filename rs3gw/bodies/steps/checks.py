@@ -1,4 +1,8 @@
-"""Looks at bodies that may be damaged or missing, and puts damaged ones into quarantine."""
+"""Checks the files of bodies that may be damaged or missing, and quarantines damaged files.
+
+A *body* is the stored bytes of an object, named by their SHA-256. A body with a *check* item in the
+repair queue is called a *suspect*.
+"""
 
 import logging
 from collections.abc import Sequence
@@ -48,7 +52,7 @@ def read(items: Sequence[HealingItem]) -> None:
 
 
 def _check_files(item: HealingItem) -> str:
-    """Check all files of a body on this node; return why it stays a suspect, if it does."""
+    """Check all files of a body on this node; return why it is still a suspect, if it is."""
     problems = {name: _check(name, item) for name in _files_of(item)}
     damaged = [name for name, problem in problems.items() if problem not in ("", MISPLACED)]
     body_queue.record_damaged_files(item.sha256, damaged)
@@ -100,7 +104,8 @@ def _rewrite(name: str, item: HealingItem) -> bool:
 def stat(items: Sequence[HealingItem]) -> None:
     """Ask a disk for files, and count those that are missing or have a wrong size as damaged."""
     indexed_sizes.correct(items)
-    # An unused file that is in use again comes here. Its object may be deleted the next moment.
+    # A file that was unused and has an object again gets such a check. Note now that the file is
+    # known, because its object may be deleted the next moment.
     unknown_files.forget_referenced_among([item.sha256 for item in items])
     asked, damaged = 0, 0
     try:

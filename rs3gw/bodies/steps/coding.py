@@ -1,4 +1,13 @@
-"""The worker for those fetches whose files this node has to make itself."""
+"""The worker that computes this node's missing files of a body, where no node can send them.
+
+A *body* is the stored bytes of an object. The region keeps it as whole copies, or as the *pieces*
+of an erasure code, of which any `k` restore it. A missing file is a *fetch* item in the repair
+queue. `fetches` copies a whole body from another node where that is enough, and assigns the other
+items to this worker. The worker has `piece_making` read the body and write the missing pieces or
+copies.
+
+The files of the body's old form are deleted later, by *drop* items.
+"""
 
 from bisect import bisect
 from collections.abc import Callable, Collection, Sequence
@@ -19,16 +28,24 @@ from rs3gw.bodies.transfers.body_transfers import Paced
 from rs3gw.common import clock
 from rs3gw.storage.core.pieces import WHOLE
 
+# This name stands in the column `disk` of the queue items that belong to this worker.
 WORKER = "coding"
+# A new body that has waited this long for its pieces is overdue; see `has_overdue_writes`.
 OVERDUE_SECONDS = 30.0
+# A job pauses while this many bodies, or bytes, still have old files that wait to be dropped.
 UNDROPPED_BODIES_MAX, UNDROPPED_BYTES_MAX = 4000, 4 * 2**30
-# Of the free room. New files take up to three times their bodies, and clients need the rest.
+# Those bytes are also limited to this fraction of the node's free space. New files take up to three
+# times the size of their bodies, and clients need the rest.
 UNDROPPED_ROOM_SHARE = 0.125
 DROP_WAIT_SECONDS = 1.0
 
 
 def is_needed(decision: Decision, region: RegionState) -> bool:
-    """A lost body is first searched for as a whole, and a single copy is fetched as it is."""
+    """Return whether this worker must make a body's missing files, and a plain fetch will not do.
+
+    A plain fetch handles a body without any live copy, for which it searches all sources. It also
+    handles a first whole copy that a running member can send as it is.
+    """
     if decision.wanted.is_plain or not decision.present.live_copies:
         return False
     is_only_copy = not decision.body.files and decision.to_make == [WHOLE]
@@ -36,14 +53,18 @@ def is_needed(decision: Decision, region: RegionState) -> bool:
 
 
 def next_items(turn: int) -> list[HealingItem]:
-    """Every other turn goes round the jobs, so that new writes need not wait for a long one."""
+    """Return the next batch of queue items for this worker.
+
+    Every second turn takes the items of one job, and these turns go round the jobs. So new writes
+    need not wait until a long job has ended.
+    """
     jobs = body_queue.running_jobs()
     due = partial(body_queue.due, ItemKind.FETCH, WORKER)
     return (due(jobs=[jobs[turn // 2 % len(jobs)]]) if turn % 2 else []) or due()
 
 
 def has_overdue_writes() -> bool:
-    """Return whether new bodies have waited so long that coding no longer steps back."""
+    """Return whether new bodies have waited so long that coding stops giving way to clients."""
     return HealingItem.objects.filter(
         kind=ItemKind.FETCH,
         disk=WORKER,
@@ -54,7 +75,11 @@ def has_overdue_writes() -> bool:
 
 
 def _waits_for_drops(job: int, decisions: Collection[Decision]) -> bool:
-    """Coding frees no room until the copies are dropped, so it must not run far ahead of that."""
+    """Return whether a job must pause, because too many of its old files wait to be deleted.
+
+    Coding frees no room until the old copies are dropped, so it must not run far ahead of the
+    drops.
+    """
     drops = HealingItem.objects.filter(kind=ItemKind.DROP, attempts=0, job=job).order_by()
     sizes = drops.values_list("size_bytes", flat=True)[:UNDROPPED_BODIES_MAX]
     if not job or not decisions or not all(one.spare for one in decisions):
@@ -63,10 +88,19 @@ def _waits_for_drops(job: int, decisions: Collection[Decision]) -> bool:
 
 
 def _undropped_bytes_max() -> float:
+    """Return how many bytes of bodies may exist in both their old and their new form."""
     return min(UNDROPPED_BYTES_MAX, UNDROPPED_ROOM_SHARE * member_room.own_room().free_bytes)
 
 
 def run(items: Sequence[HealingItem], finish: Callable[[Sequence[HealingItem]], None]) -> None:
+    """Make the missing files for a batch of queue items; a failed item is tried again later.
+
+    Items that no longer need coding are handed back to `fetches`.
+
+    Args:
+        finish: Called with the items that are done.
+    """
+    # Take as many items as fit into the limit together, but at least one.
     fitting = bisect(list(accumulate(item.size_bytes for item in items)), _undropped_bytes_max())
     batch = Batch(first_to_prove(items[: max(1, fitting)]), gives_way=False)
     with body_locks(batch.items) as ours:

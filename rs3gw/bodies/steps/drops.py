@@ -1,4 +1,9 @@
-"""Deletes spare copies and pieces, after the nodes that keep the bodies have read theirs."""
+"""Deletes this node's spare files of a body, after other nodes have proven that they keep it.
+
+A *body* is the stored bytes of an object. The region keeps it as whole copies, or as the *pieces*
+of an erasure code, of which any `k` restore it. A file is *spare* if the placement plan no longer
+wants it here. The nodes that should keep the body prove their files by reading them.
+"""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -18,14 +23,19 @@ from rs3gw.storage.core import pieces
 from rs3gw.storage.disks import body_locations, body_upkeep, collector_lock
 from rs3gw.storage.errors import StorageError
 
-# While a backup of this node reads its files.
+# Drops are postponed by this time while a backup of this node reads its files.
 PAUSED_SECONDS = 10.0
 NOT_PROVEN = "it stays here, because a node that should have it has not read an intact copy"
 NOT_DELETED = "its spare copy could not be deleted"
 
 
 def run(items: Sequence[HealingItem]) -> None:
-    """See `rs3gw.bodies.core.body_steps` for why the marks come first."""
+    """Mark the spare files of a batch of queue items, collect the proofs, and delete the files.
+
+    A marked file does not count as a proof for other nodes. The marks are committed first, so that
+    two nodes never both delete a file because the other has one. `rs3gw.bodies.core.body_steps` has
+    the full argument.
+    """
     with body_locks(first_to_prove(items)) as ours:
         hashes, view = [item.sha256 for item in ours], body_states.current_view()
         bodies = body_states.read(hashes, view)
@@ -53,10 +63,12 @@ def run(items: Sequence[HealingItem]) -> None:
 
 
 def _spare_files(body: Known, region: RegionState) -> list[str]:
+    """Return the names of this node's files of a body that the plan no longer wants."""
     return [piece.file_name(body.sha256) for piece in Decision(body.state, region).spare]
 
 
 def _drop_marked(items: Sequence[HealingItem], marked: set[str], *, marked_at: float) -> None:
+    """Ask for proofs, and delete the marked files that are still spare after the answers."""
     decisions = body_states.still_wanted(items, body_states.current_view())
     indexed_sizes.correct(decisions)
     proven = file_proofs.confirm({(i.sha256, i.size_bytes): one for i, one in decisions.items()})
@@ -77,6 +89,7 @@ def _drop_marked(items: Sequence[HealingItem], marked: set[str], *, marked_at: f
 
 
 def _drop_file(name: str, marked_at: float) -> bool:
+    """Delete one file unless it was written after it was marked; return whether it was deleted."""
     if body_upkeep.drop(name, older_than=marked_at):
         return True
     # It may be gone, or in the trash since a crash.

@@ -1,8 +1,12 @@
-"""Fetches the bodies that this node should have, from the first source that has each.
+"""Fetches the bodies that this node should have, each from the first source that has it.
 
-A new item has no `disk`. It gets that of the member from which it will be read, or `OTHER_SOURCES`,
-and is then fetched by the worker of that name. So a slow source delays only its own files.
-Pieces, and copies that no member can send as they are, go to `coding.WORKER`.
+A *body* is the stored bytes of an object. The region keeps it as whole copies, or as the *pieces*
+of an erasure code, of which any `k` restore it. Each missing body is an item in the repair queue,
+and the item's column `disk` names the worker that fetches it.
+
+A new item has no `disk`. It is assigned to the disk of the member from which it will be read, or to
+`OTHER_SOURCES`. So a slow source delays only its own files. Pieces, and copies that no member can
+send as they are, go to `coding.WORKER`.
 """
 
 import math
@@ -55,6 +59,7 @@ OTHER_SOURCES = "other"
 # A large region has more disks than one node can keep busy.
 BATCHES_MAX = 32
 SLOT_WAIT_SECONDS = 10.0
+# A fetch is postponed by this time if members have pieces that they have not reported yet.
 UNREPORTED_SECONDS = 10.0
 # By the number of copies, so that no batch waits for a less urgent one.
 _slots = [threading.BoundedSemaphore(BATCHES_MAX) for _ in range(body_queue.COPIES_MAX + 1)]

@@ -106,12 +106,16 @@ class _File(NamedTuple):
 
 
 def _file_to_move(item: HealingItem, decision: Decision) -> _File | None:
+    """Return the file that a queue item is to move off its disk; None if there is no such file.
+
+    For a piece, this also changes `item.size_bytes` from the size of the body to that of the file.
+    """
     if decision.wanted.is_plain:
         return _File(item.sha256, item.size_bytes)
     if (piece := decision.to_move) is None or decision.body.files[piece].disk != item.disk:
         return None
     free, _ = decision.devices_for(piece)
-    # Its job counts the bytes of files.
+    # The progress of the item's job is counted in bytes of files, not of bodies.
     item.size_bytes = Stripes(piece.k, item.size_bytes).file_bytes
     return _File(piece.file_name(item.sha256), item.size_bytes, free, client_share(piece.k))
 

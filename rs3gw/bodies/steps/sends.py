@@ -1,4 +1,9 @@
-"""Hands the bodies of a leaving node over to the nodes that stay."""
+"""Hands the bodies of a leaving node over to the nodes that stay.
+
+A *body* is the stored bytes of an object. The region keeps it as whole copies, or as the *pieces*
+of an erasure code, of which any `k` restore it. The leaving node sends whole copies. For pieces it
+only waits, because the other nodes compute them.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -17,7 +22,10 @@ NO_PIECES = "the nodes that stay do not have all its pieces yet. They must be up
 
 
 def run(items: Sequence[HealingItem]) -> None:
-    """An item is finished when all of its targets have read their copies."""
+    """Hand over a batch of bodies.
+
+    An item is finished when all the nodes that take its body have read their copies.
+    """
     batch, view = Batch(first_to_prove(items)), body_states.current_view()
     decisions = body_states.still_wanted(batch.items, view)
     indexed_sizes.correct(decisions)
@@ -48,7 +56,10 @@ def run(items: Sequence[HealingItem]) -> None:
 
 
 def _await_pieces(decisions: Mapping[HealingItem, Decision]) -> None:
-    """The nodes that stay make their pieces themselves."""
+    """Finish the items whose pieces the staying nodes have proven, and retry the others later.
+
+    Nothing is sent, because the nodes that stay make their pieces themselves.
+    """
     confirmed = file_proofs.confirm(
         {(i.sha256, i.size_bytes): one for i, one in decisions.items() if one.wanted.are_present}
     )

@@ -1,4 +1,12 @@
-"""Asks another region which bodies it needs, and sends those. New bodies are sent at once."""
+"""Sends bodies to another region, after asking which of them it needs.
+
+A *body* is the stored bytes of an object, named by their SHA-256. An *offer* is a request that
+lists the hashes and sizes of bodies. The peer answers which of them it wants, and which ranges it
+still lacks after an interrupted transfer. A `Push` then sends the bytes. Bodies that were just
+written are pushed without an offer, which saves a round trip.
+
+The type `Body` is a pair of a body's hash and its size.
+"""
 
 import contextlib
 import math
@@ -24,10 +32,14 @@ from rs3gw.bodies.transfers.transfer_runs import Pacing
 from rs3gw.common import clock
 from rs3gw.storage.disks.body_locations import Body
 
+# The largest number of bodies in one offer.
 OFFERED_MAX = 1000
+# The timeout of an offer.
 OFFER_SECONDS = 30.0
-# A nearly full node deletes a file that nothing refers to after a minute.
+# A long transfer repeats its offer at this interval, because a nearly full node deletes a file that
+# nothing refers to after a minute.
 RENEW_SECONDS = 20.0
+# Creates the transfer of some bodies to a peer, given the peer's answer to their offer.
 NewPush = Callable[[PeerClient, Sequence[Body], WantedBodies], Push]
 
 
@@ -45,9 +57,10 @@ def send_bodies(
     A body that this region no longer has is left out: the peer will answer that it needs it.
 
     Args:
-        are_new: The peer cannot have the bodies yet, so they are sent without an offer. Only those
-            that the peer has not stored then are offered.
-        carried: The batch of these bodies. It gets its results if the peer has applied it.
+        are_new: Whether the bodies were just written. They are then sent without an offer, and only
+            the bodies that the peer has not stored after that are offered.
+        carried: The batch of events that refers to these bodies, to be sent along with them. If
+            the peer applies the batch, the results are stored in this object.
 
     Raises:
         PeerError: The peer does not answer, or refuses them.
@@ -77,7 +90,11 @@ def _peer_key(client: PeerClient, pacing: Pacing) -> tuple[str, bool]:
 
 
 def _renewing(client: PeerClient, files: Sequence[Body], pacing: Pacing) -> Pacing:
-    """Offer bodies again now and then, so that the first are kept until the last has arrived."""
+    """Return a pacing that also repeats the offer of these bodies every `RENEW_SECONDS`.
+
+    The repeated offer makes the peer keep the first bodies until the last body has arrived. It is
+    started from `must_end`, because a transfer calls that function regularly.
+    """
     due_at = clock.monotonic() + RENEW_SECONDS
 
     def renew() -> None:
@@ -98,7 +115,10 @@ def _renewing(client: PeerClient, files: Sequence[Body], pacing: Pacing) -> Paci
 
 
 def _offers(files: Sequence[Body]) -> list[tuple[Sequence[Body], tuple[int, int]]]:
-    """Split bodies into groups, each with the bytes of those before and after it."""
+    """Split bodies into groups that fit into one offer each.
+
+    Each group comes with the total bytes of the groups before it, and of the groups after it.
+    """
     groups = _groups(files, OFFERED_MAX)
     totals = [sum(size_bytes for _, size_bytes in group) for group in groups]
     return [(group, (sum(totals[:i]), sum(totals[i + 1 :]))) for i, group in enumerate(groups)]
@@ -107,6 +127,7 @@ def _offers(files: Sequence[Body]) -> list[tuple[Sequence[Body], tuple[int, int]
 def _offer_group(
     client: PeerClient, group: Sequence[Body], other_bytes: tuple[int, int]
 ) -> WantedBodies:
+    """Send one offer, and return the peer's answer. `other_bytes` comes from `_offers`."""
     question = OfferedBodies(bodies=list(group), take=[])
     if any(other_bytes):
         question["other_bytes"] = other_bytes
@@ -121,6 +142,10 @@ def _push(
     new_push: NewPush,
     other_bytes: tuple[int, int],
 ) -> SentBytes:
+    """Offer one group of bodies, and send those that the peer wants.
+
+    A body that another transfer is sending to the same peer is left for a later round of the loop.
+    """
     peer, sent = _peer_key(client, pacing), SentBytes()
     while offered:
         peer_threads.release_database()
@@ -139,9 +164,11 @@ def _push(
 def _without_proven(
     client: PeerClient, offered: Sequence[Body], answer: WantedBodies, pacing: Pacing
 ) -> WantedBodies:
-    """Prove the bodies that the peer has already; return its answer without those it accepts.
+    """Return the peer's answer without the bodies for which the peer accepts a proof.
 
-    A transfer that has begun goes on without a proof, which may have failed in another process.
+    If the peer already stores a body, a digest that proves that this region has the bytes too can
+    replace the transfer. A transfer that has begun continues without a proof, because the proof may
+    have failed in another process.
     """
     begun = (answer.get("missing", {}), *answer.get("missing_at", {}).values())
     provable = set(answer.get("provable", ())).difference(*begun)
@@ -150,6 +177,7 @@ def _without_proven(
 
 
 def _run(pushes: Sequence[Push], pacing: Pacing) -> SentBytes:
+    """Carry out transfers side by side, and return the bytes sent; raise the first error."""
     transfer_runs.run(pushes, pacing)
     sent = SentBytes()
     for push in pushes:
@@ -176,11 +204,17 @@ def _pushes(
 def offer(
     client: PeerClient, offered: Sequence[Body], must_take: Collection[str] = ()
 ) -> WantedBodies:
+    """Ask a peer which of these bodies it wants, without sending any.
+
+    Args:
+        must_take: The hashes of the bodies that the peer has to keep itself.
+    """
     question = OfferedBodies(bodies=list(offered), take=sorted(must_take))
     return call(client, WANTED_BODIES, question)
 
 
 def _distinct_files(offered: Sequence[Body]) -> list[Body]:
+    """Return each body once, without the small bodies that are stored in the database."""
     return [body for body in dict(offered).items() if not body_reads.is_inline(body[1])]
 
 

@@ -1,5 +1,7 @@
-"""The bodies that are to be pushed to one peer or pulled from it, and the requests that do that.
+"""The state of a transfer of bodies to or from one peer, and the HTTP requests that it makes.
 
+A *body* is the stored bytes of an object, named by their SHA-256. A request carries one or more
+*spans*, which are ranges of bodies. A `Push` sends bodies, and a `Pull` fetches them.
 `transfer_runs.run` carries a transfer out.
 """
 
@@ -122,7 +124,7 @@ class Transfer(ABC):
 
 
 class Push(Transfer):
-    """Sends bodies.
+    """A transfer that sends bodies to a peer.
 
     Args:
         answer: Says what the peer has of the bodies from an interrupted transfer. It is None if
@@ -148,6 +150,7 @@ class Push(Transfer):
             self._carried.results = results.get("batch_results", "")
 
     def _target_of(self, spans: Sequence[Span]) -> str:
+        """Return the path and query of a request, with the batch of events if that fits into it."""
         target = _path_of(spans) if self._is_offered else f"{_path_of(spans)}&unoffered=1"
         if self._carried is None:
             return target

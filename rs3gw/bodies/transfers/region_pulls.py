@@ -21,6 +21,8 @@ BUSY_SECONDS_MAX = 120.0
 
 
 class RegionPull(Pull):
+    """A transfer that fetches bodies from a paired region, and retries while it is busy."""
+
     def __init__(self, source: RegionCopies, wanted: Sequence[Body], final: FinalForm) -> None:
         super().__init__(source.client, wanted)
         self._keys, self._final = list(link_keys(source.region)), final

@@ -1,7 +1,8 @@
-"""Writes the spans of a request into a stream, and stores those of a stream that arrives.
+"""Encodes ranges of bodies as the stream of a request, and stores the ranges of such a stream.
 
-Each span is a run of frames of its own. If its sender cannot read it, that run ends early, so one
-lost body does not hold up the others.
+A *body* is the stored bytes of an object, named by their SHA-256. A *span* is a range of a body, or
+all of it. In the stream, each span is a run of frames of its own. If the sender cannot read a span,
+that run ends early, so one lost body does not hold up the others.
 """
 
 from collections import deque
@@ -30,13 +31,20 @@ ReadSpan = Callable[[Span], Iterable[bytes]]
 
 @dataclass(frozen=True, slots=True)
 class FinalForm:
-    """Stores some bodies as all their files, in place of one whole copy here."""
+    """Stores arriving bodies as all their copies or pieces in the region, not as one copy here.
+
+    Attributes:
+        applies: Returns whether a body is to be stored in this way.
+        stage: Reads a body, and returns it ready to be installed.
+        is_stored: Returns whether the region has a body already.
+    """
 
     applies: Callable[[Body], bool]
     stage: Callable[[Body, Iterable[bytes]], blobs.StagedBody]
     is_stored: Callable[[Body], bool]
 
     def store(self, body: Body, chunks: Iterable[bytes]) -> None:
+        """Store a body; raise `BodyMismatch` if its bytes have another hash."""
         checked(body[0], self.stage(body, chunks)).install()
 
 
@@ -80,7 +88,9 @@ def store(
     """Store what `encode` wrote. If the stream fails, what has arrived is kept.
 
     Args:
-        sent_by: The paired region that pushes the spans. Its complete bodies are marked as shown.
+        final: How to store the bodies that are not to become one whole copy on this node.
+        sent_by: The paired region that pushes the spans. For each complete body, `shown_bodies`
+            records that this region has shown that it has the bytes.
 
     Raises:
         BrokenStream: It was changed or cut off.
@@ -127,7 +137,10 @@ def _store_span(
     final: FinalForm | None,
     sent_by: str,
 ) -> bool:
-    """Return whether the body is complete now. Add it to `arrived` if it still needs a row."""
+    """Store one span, and return whether its body is complete now.
+
+    A body that still needs its row in the table of files is added to `arrived`.
+    """
     final = final if final and final.applies(span.body) else None
     if span.is_whole and final:
         final.store(span.body, chunks)
@@ -157,6 +170,7 @@ def store_whole(sha256: str, chunks: Iterable[bytes], *, expected_bytes: int = 0
 
 
 def checked(sha256: str, staged: blobs.StagedBody) -> blobs.StagedBody:
+    """Return a staged body if it has this hash; otherwise discard it and raise `BodyMismatch`."""
     if staged.sha256_hex != sha256:
         staged.discard()
         raise BodyMismatch

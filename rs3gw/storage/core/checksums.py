@@ -118,6 +118,7 @@ def multipart_etag(part_md5s_hex: Sequence[str]) -> str:
 
 
 def md5_of(chunks: Iterable[bytes]) -> str:
+    """Return the MD5 of a stream of chunks, in hexadecimal digits."""
     digest = hashlib.md5(usedforsecurity=False)
     for chunk in chunks:
         digest.update(chunk)
@@ -125,7 +126,7 @@ def md5_of(chunks: Iterable[bytes]) -> str:
 
 
 def gives_etag(md5s_hex: Sequence[str], etag: str) -> bool:
-    """Return whether the MD5 of an object, or those of its parts, give an entity tag."""
+    """Return whether an entity tag matches the MD5 of an object, or the MD5s of its parts."""
     return etag == multipart_etag(md5s_hex) if "-" in etag else [etag] == list(md5s_hex)
 
 

@@ -1,4 +1,10 @@
-"""The disks of a node: what each may be used for, and what a probe of its path says about it."""
+"""Describes the disks of a node, and derives the state of each disk from a probe of its path.
+
+A *disk* is a folder in which the node stores the bytes of objects (*bodies*), usually the mount
+point of a file system. A *drive* is the hardware beneath it, which several disks may share. A
+*marker* is a small file in the folder that names the disk and its node. A *probe* is the result of
+one check of a path. These functions are pure; `disks.disk_probes` makes the probes.
+"""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -58,21 +64,21 @@ class Disk:
     Attributes:
         id: Stands in the disk's marker, and stays the same if the disk gets another path.
         path: Where it was last seen; "" once it was replaced.
-        former_path: Where it was before it was replaced.
+        former_path: The disk's path before it was replaced.
         problem: Why the state is not `OK`, for operators.
         since_ms: When the state began.
         problem_ms: When it was last seen slow or with errors.
         recovered_ms: When it last stopped hanging or failing.
         relapses: How often in a row it has failed soon after it had recovered.
-        free_bytes: What is free besides `kept_bytes`.
-        kept_bytes: The room that it keeps for the index, in case the index's own drive dies.
+        free_bytes: The free space, not counting `kept_bytes`.
+        kept_bytes: The space that is kept free for the index, in case the index's own drive dies.
         device: The number of its file system or ZFS pool. Disks that share one have the same.
-            It tells who shares free space; `by_drive` tells who fails together.
+            It tells which disks share free space; `by_drive` tells which disks fail together.
         dataset: The number of its ZFS dataset, whose total leaves out what the others use.
-        drives: What its file system was on when it last answered; none if that cannot be seen.
+        drives: The drives beneath the disk when it last answered; empty if they are unknown.
         is_indexed: False while the database may not know all of its files.
-        taken_ms: When this index took it over with the files that it had; 0 if it came empty.
-        returned_ms: When it last came back, or turned out to be older or newer than the index.
+        taken_ms: When this index took the disk over with files on it; 0 if the disk came empty.
+        returned_ms: When the disk last came back, or proved to be older or newer than the index.
     """
 
     id: str
@@ -111,7 +117,7 @@ class Disk:
 
     @property
     def can_be_listed(self) -> bool:
-        """Whether its directories tell what it has."""
+        """Whether a listing of the disk's directories reliably shows the files that it has."""
         return self.is_working or (self.has_marker and self.state == DiskState.READ_ONLY)
 
     @property
@@ -120,24 +126,26 @@ class Disk:
 
     @property
     def is_assumed_separate(self) -> bool:
-        """Whether it could share hardware with another disk without the node seeing that."""
+        """Whether the disk could share hardware with another disk without the node seeing that."""
         return not self.drives or any(drive.is_virtual for drive in self.drives)
 
     @property
     def drive_warning(self) -> str:
-        """Why SMART expects one of its drives to fail; "" if it does not."""
+        """Why SMART expects one of the disk's drives to fail; "" if SMART does not expect that."""
         if len(self.drives) == 1:
             return self.drives[0].warning
         return " ".join(f"{one.device}: {one.warning}" for one in self.drives if one.warning)
 
     def describe_drives(self) -> str:
-        """Return device, model and serial of its drives; "" if they are not known."""
+        """Return the device, model and serial number of each drive; "" if they are unknown."""
         return " and ".join(drive.describe() for drive in self.drives)
 
     def with_state(self, state: DiskState, problem: str, now_ms: int) -> "Disk":
+        """Return a copy of this disk with a new state, and with the times of changes updated."""
         disk = self
         if self.has_marker and self.since_ms and not self.is_working and state in WORKING_STATES:
-            # Meanwhile it may have lost files, and the table may have forgotten others.
+            # While it was away, the disk may have lost files, and the database may have forgotten
+            # others.
             disk = replace(disk, is_indexed=False, returned_ms=now_ms)
         if self.state in _FAULTY_STATES and state in WORKING_STATES:
             disk = replace(disk, recovered_ms=now_ms)
@@ -239,7 +247,10 @@ def apply_probes(
 
 
 def _with_lost_names(disks: Sequence[Disk]) -> list[Disk]:
-    """Mark the drives of failed disks whose names would now make a person pull a healthy one."""
+    """Mark the drives of failed disks whose device names now belong to other, working drives.
+
+    A person who went by such a name would pull out a healthy drive.
+    """
     owners = {one.device: one.key for disk in disks if disk.is_working for one in disk.drives}
 
     def marked(drive: Drive) -> Drive:
@@ -271,7 +282,11 @@ def _apply_probe(
 
 
 def _with_drives(disk: Disk, probe: Probe) -> Disk:
-    """The kernel forgets a dead drive while its file system still answers from the cache."""
+    """Return a disk with the drives that a probe has found, if the probe can be trusted.
+
+    The kernel forgets a dead drive while its file system still answers from the cache. The disk
+    then keeps its known drives, so that a person can still find the dead drive.
+    """
     has_moved = probe.total_bytes and probe.device != disk.device
     is_healthy = probe.drives and probe.state in WORKING_STATES
     if has_moved or is_healthy or not disk.drives:
@@ -334,12 +349,14 @@ def space_of(disks: Sequence[Disk]) -> tuple[int, int]:
 
 
 def by_drive(disks: Sequence[Disk]) -> list[list[Disk]]:
-    """Group the disks that count as one: they share a drive or file system, or a third joins them.
+    """Group the disks that can fail together, and so count as one disk.
 
-    Groups and their members keep the order of `disks`.
+    Two disks are in one group if they share a drive or a file system, or if a third disk shares
+    something with both. The groups and their members keep the order of `disks`.
     """
     groups: list[tuple[set[object], list[int]]] = []
     for place, disk in sorted(enumerate(disks), key=lambda one: one[1].use not in _KEEPING_BODIES):
+        # A group is the keys of its hardware, and the positions of its disks in `disks`.
         parts, places = _parts_of(disk), [place]
         touched = [group for group in groups if not parts.isdisjoint(group[0])]
         if touched and disk.use not in _KEEPING_BODIES:
@@ -355,7 +372,11 @@ def by_drive(disks: Sequence[Disk]) -> list[list[Disk]]:
 
 
 def _parts_of(disk: Disk) -> set[object]:
-    """The number of a failed disk's file system says little: another may have taken it since."""
+    """Return keys for the drives and the file system of a disk, to compare with other disks.
+
+    The number of a failed disk's file system may since have gone to another file system. So it is
+    used only if no drives are known, and never matches the number of a working disk.
+    """
     parts: set[object] = {drive.key for drive in disk.drives}
     if disk.is_working or not parts:
         parts.add((disk.is_working, disk.device))
@@ -363,7 +384,7 @@ def _parts_of(disk: Disk) -> set[object]:
 
 
 def sharing_drive(disks: Sequence[Disk]) -> list[list[Disk]]:
-    """Return the groups of several working disks that count as one."""
+    """Return the groups of two or more working disks that can fail together."""
     groups = (
         [disk for disk in group if disk.is_working and disk.use != DiskUse.DRAINED]
         for group in by_drive(disks)
@@ -372,7 +393,7 @@ def sharing_drive(disks: Sequence[Disk]) -> list[list[Disk]]:
 
 
 def sum_by_file_system(disks: Sequence[Disk], bytes_of: Callable[[Disk], int]) -> int:
-    """Add up a figure of these disks, counting each file system once."""
+    """Add up `bytes_of` over these disks, counting each file system only once."""
     return sum({disk.device: bytes_of(disk) for disk in disks}.values())
 
 

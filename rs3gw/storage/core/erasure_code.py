@@ -1,6 +1,9 @@
-"""Codes one stripe at a time with ISA-L's Reed-Solomon code, by way of pyeclib.
+"""Encodes and decodes one stripe at a time with ISA-L's Reed-Solomon code, through pyeclib.
 
-The library decodes damaged blocks without an error: give it only checked ones.
+A *stripe* is a section of an object's bytes. The code splits it into `k` data blocks, numbered from
+0, and computes parity blocks with the numbers from `k` on. Any `k` blocks restore the stripe.
+
+The library decodes damaged blocks without an error, so give it only blocks that were checked.
 """
 
 import hashlib
@@ -30,13 +33,18 @@ def encode(k: int, stripe: bytes, numbers: Collection[int]) -> dict[int, Block]:
 
 
 def encode_checked(k: int, stripe: bytes, numbers: Collection[int]) -> dict[int, Block]:
-    """Like `encode`, but raise `CodeBroken` unless the parity among these gives the stripe back."""
+    """Encode a stripe like `encode`, and verify each parity block by decoding the stripe again.
+
+    Raises:
+        CodeBroken: The parity blocks do not restore the stripe.
+    """
     size_bytes = -(-len(stripe) // k)
     padded = memoryview(stripe.ljust(k * size_bytes, b"\0"))
     blocks: dict[int, Block] = {n: padded[n * size_bytes : (n + 1) * size_bytes] for n in range(k)}
     parity = [number for number in numbers if number >= k]
     blocks |= encode(k, stripe, parity) if parity else {}
     for first in range(0, len(parity), k):
+        # Decode from up to k parity blocks at a time, filled up to k with data blocks.
         chosen = [*parity[first : first + k], *range(k)][:k]
         if decode(k, {number: blocks[number] for number in chosen}, len(stripe)) != stripe:
             raise CodeBroken(
@@ -72,6 +80,7 @@ def self_test() -> None:
 
 
 def works() -> bool:
+    """Return whether the library is installed and passes its self-test."""
     try:
         self_test()
     except CodeBroken:

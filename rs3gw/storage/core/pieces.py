@@ -1,7 +1,11 @@
-"""The names and the format of pieces; `docs/internals/piece-format.md` describes both.
+"""The names and the file format of the pieces of a body; see `docs/internals/piece-format.md`.
 
-Any `k` different pieces give a body, and the bytes of a piece follow from its name. With k = 1, a
-piece is a whole copy: its number only tells the copies of one node apart.
+A *body* is the stored bytes of an object, named by their SHA-256. An erasure code turns a body into
+*pieces*. Any `k` different pieces restore the body, and the bytes of a piece follow from its name.
+With k = 1, a piece is a whole copy, and its number only tells the copies on one node apart.
+
+A body is cut into *stripes*, and each stripe gives one *block* to each piece. The file of a coded
+piece has a header, and then each block followed by its checksum.
 """
 
 import re
@@ -30,6 +34,13 @@ Block = bytes | memoryview
 
 
 class Piece(NamedTuple):
+    """Identifies one of the files of a body.
+
+    Attributes:
+        k: How many different pieces restore the body; 1 for a whole copy.
+        number: The position of the piece in the erasure code, or the number of the copy.
+    """
+
     k: int
     number: int
 
@@ -42,6 +53,7 @@ class Piece(NamedTuple):
         return cls(int(k), int(number))
 
     def file_name(self, sha256: str) -> str:
+        """Return the name of this piece's file, for the body with this hash."""
         return sha256 if self == WHOLE else f"{sha256}.{self}"
 
 
@@ -50,10 +62,11 @@ WHOLE = Piece(1, 0)
 
 
 class PieceDamaged(ValueError):
-    pass
+    """The file of a piece has the wrong size, or does not match its checksums."""
 
 
 def is_file_name(name: str) -> bool:
+    """Return whether a text is a valid name for a whole copy or a piece of a body."""
     return _FILE_NAME.fullmatch(name) is not None
 
 
@@ -90,11 +103,12 @@ def sql_is_file_of(hash_sql: str) -> str:
 
 
 def is_coded(file_name: str) -> bool:
+    """Return whether a file is a piece of an erasure code, and not a whole copy."""
     return piece_of(file_name).k > 1
 
 
 def are_enough(found: Iterable[Piece]) -> bool:
-    """Return whether these pieces of a body give it."""
+    """Return whether these pieces of a body are enough to restore it."""
     return any(count >= k for k, count in Counter(piece.k for piece in set(found)).items())
 
 
@@ -106,13 +120,16 @@ class Stripes(NamedTuple):
 
     @property
     def all(self) -> range:
+        """The numbers of all stripes of the body."""
         return self.covering(0, self.body_bytes)
 
     def covering(self, start: int, length: int) -> range:
+        """Return the numbers of the stripes that hold `length` bytes from `start` on."""
         step = self.k * BLOCK_BYTES
         return range(start // step, -(-(start + length) // step))
 
     def start_of(self, stripe: int) -> int:
+        """Return the offset in the body at which a stripe begins."""
         return min(self.body_bytes, stripe * self.k * BLOCK_BYTES)
 
     def stripe_bytes(self, stripe: int) -> int:
@@ -128,6 +145,7 @@ class Stripes(NamedTuple):
 
     @property
     def file_bytes(self) -> int:
+        """The size of the file of one piece, with its header and checksums."""
         return self.file_offset(len(self.all))
 
     def slices(self, stripe: int, start: int, end: int) -> dict[int, slice]:
@@ -146,25 +164,34 @@ def stripes_of(file_name: str, body_bytes: int) -> Stripes:
 
 
 def seed_of(file_name: str, body_bytes: int) -> int:
-    """Return the value with which the checksums of a piece begin, if its header is plain."""
+    """Return the *plain* seed of a piece, which follows from its name and its body's size.
+
+    A seed is the start value of the checksums of all blocks of a piece.
+    """
     return crc(f"{file_name} {body_bytes} ".encode())
 
 
 def header_for(file_name: str, body_bytes: int, seed: int) -> bytes:
-    """Return the header of a piece whose checksums began with this seed.
+    """Return the header for a piece whose checksums were computed with this seed.
 
-    A writer that streams knows the name only at the end. The header then ties its seed to the name.
+    A writer that streams learns the file's name only at the end, so it cannot use the plain seed.
+    The header then records the seed that it used, combined with the plain seed.
     """
     return HEADER.pack(MAGIC ^ seed ^ seed_of(file_name, body_bytes), body_bytes)
 
 
 def seed_in(header: bytes, file_name: str, body_bytes: int) -> int:
+    """Return the seed that `header_for` has recorded in a header."""
     first_word: int = HEADER.unpack(header.ljust(HEADER.size))[0]
     return first_word ^ MAGIC ^ seed_of(file_name, body_bytes)
 
 
 def block_sum(seed: int, stripe: int, block: Block) -> bytes:
-    """The sum covers seed and position, so a block of another piece or place counts as damage."""
+    """Return the checksum of a block, as it is stored in the file.
+
+    The checksum covers the seed and the stripe's number, so a block from another piece or another
+    position counts as damage.
+    """
     return crc(block, crc(b"%d\n" % stripe, seed)).to_bytes(SUM_BYTES, "little")
 
 
@@ -176,7 +203,7 @@ def split_blocks(
     The sums of a whole copy are not in its file, so its node has to check them.
 
     Args:
-        seed: That of the file's header; by default, that of a plain header.
+        seed: The seed in the file's header; by default, the plain seed.
     """
     layout, blocks = stripes_of(file_name, body_bytes), list[Block]()
     first = layout.file_offset(stripes.start)
@@ -196,7 +223,7 @@ def split_blocks(
 def with_plain_sums(
     file_name: str, body_bytes: int, stripes: range, blocks: Iterable[Block]
 ) -> bytes:
-    """Return checked blocks as a file with a plain header has them; that is how nodes send them."""
+    """Join checked blocks, each with its checksum for the plain seed, as nodes send them."""
     if not is_coded(file_name):
         return b"".join(blocks)
     seed = seed_of(file_name, body_bytes)

@@ -254,7 +254,7 @@ def overtaking_values(siblings: Iterable[Sibling], write: Sibling) -> list[Sibli
 
     Args:
         siblings: All values of the key; the write may have been replaced.
-        write: Only its stamp and its context count.
+        write: The write to compare with. Only its stamp and its context are read.
     """
     return [
         value

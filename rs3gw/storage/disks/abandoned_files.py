@@ -22,7 +22,7 @@ from rs3gw.storage.disks.waiting_deletes import GRACE_SECONDS_MAX
 
 # The names of the marks of `shown_bodies` begin with this.
 SHOWN_PREFIX = "shown-"
-# Any process may go on with these, also after a restart.
+# Any process may continue to use files with these prefixes, even after a restart.
 _RESUMABLE = ("pieces-", SHOWN_PREFIX)
 _NEW_NAME = re.compile(r"new-[0-9a-f]{16}-[0-9a-f]{16}")
 # Tells the files of one process apart. A random number would cost a system call for each file.
@@ -35,6 +35,7 @@ def new_name() -> str:
 
 
 def is_new_name(name: str) -> bool:
+    """Return whether a name has the form that `new_name` gives to temporary files."""
     return _NEW_NAME.fullmatch(name) is not None
 
 
@@ -49,6 +50,7 @@ def _own_token(*_: object) -> str:
 
 
 def has_live_writer(name: str) -> bool:
+    """Return whether the process that has created a temporary file is still running."""
     lock = NamedLock(LOCK_NAME, name.rpartition("-")[0])
     is_free = lock.acquire()
     lock.release()
@@ -70,7 +72,8 @@ def delete(folder: Folder, *, partial_before: float, others_before: float) -> No
             if not (status := folder.stat(path, Wait.BRIEFLY)):
                 continue
             is_old = status.st_mtime < (partial_before if is_resumable else others_before)
-            # A transfer that a wrong clock has dated would not get old. It can begin anew.
+            # A file that a wrong clock has dated in the future would never get old. So it is
+            # deleted, and its transfer can begin again.
             is_misdated = is_resumable and status.st_mtime > clock.now() + GRACE_SECONDS_MAX
             if not (is_old or is_misdated):
                 continue

@@ -33,10 +33,12 @@ def hold(holder: str, packed_names: bytes) -> None:
 
 
 def holders() -> set[str]:
+    """Return the names of the holders that keep any files."""
     return {path.stem for path in _files()}
 
 
 def release_except(kept: Collection[str]) -> None:
+    """Release the files of all holders except those in `kept`, so that deletes can proceed."""
     for path in _files():
         if path.stem not in kept:
             path.unlink(missing_ok=True)

@@ -1,13 +1,17 @@
-"""The times in which files may have been written that this node's index has never seen.
+"""Records the *blind periods*: times in which files may have been written unseen by the index.
 
-An index knows nothing between its newest change and the node's start. That is a moment after a
-restart, longer for an old copy of the database, and all of the past for a new or restored one. Each
-place keeps its period until it was searched for `unknown_files`.
+The index is this node's database of objects. It knows nothing of the time between its newest change
+and the node's start. That time is a moment after a restart, longer for an old copy of the database,
+and all of the past for a new or restored database. A file from such a time must not be deleted just
+because the index does not refer to it.
 
-A file is dated before its commit, so those of the minute before a period may be unseen too. A start
-does not search for them; the scrub meets them later.
+A *place* is a disk, the S3 body store, or a storage class. Each place keeps its period until
+`unknown_files` has searched the place.
 
-The periods are in a file, so that they outlast a database that is replaced again.
+A file is dated before its commit, so files from the minute before a period may be unseen too. A
+start does not search for those files; the scrub finds them later.
+
+The periods are stored in a file, so that they outlast a database that is replaced again.
 """
 
 import json
@@ -64,7 +68,7 @@ class _State:
 
     Attributes:
         restore: The token of the last restore.
-        beginnings: Those of the last periods.
+        beginnings: The Unix times at which the latest periods began.
         known_until: The time of the last recovery that brought back the whole index.
     """
 
@@ -83,12 +87,16 @@ def class_place(uid: str) -> str:
 
 
 def open_period(class_uids: Iterable[str] = ()) -> dict[str, Sequence[str]]:
-    """Note what the index may have missed, and return the directories of each such place."""
+    """Record a blind period that ends now, for each place that may have changed during it.
+
+    Returns:
+        For each such place, the directories that have to be searched.
+    """
     mark = node_confirmation.unconfirmed_mark()
     token = mark.token if mark and mark.cause == Cause.RESTORED else ""
     is_restored = token not in ("", _read().restore)
     newest_change = _newest_change()
-    # An empty database is not the recovered one.
+    # An empty database has 0 here. It is not the recovered index, so `known_until` does not apply.
     since = newest_change and max(newest_change, known_until())
     period = Period(0.0 if is_restored else since, clock.now())
     folders = [data_folder(), *(disk_folder(d) for d in disk_list.all_disks() if d.has_marker)]
@@ -115,7 +123,11 @@ def record_used_disk(disk_id: str) -> None:
 
 
 def record_whole_index(periods: Mapping[str, Period]) -> None:
-    """Note that no answered write is unknown to a recovered index, apart from its own periods."""
+    """Record that a recovery has brought back the whole index, with every acknowledged write.
+
+    Args:
+        periods: The blind periods that the recovered index had itself, by place.
+    """
 
     def add(state: _State) -> None:
         state.known_until = clock.now()
@@ -126,6 +138,7 @@ def record_whole_index(periods: Mapping[str, Period]) -> None:
 
 
 def known_until() -> float:
+    """Return the Unix time of the last recovery that brought back the whole index; 0 if none."""
     return _read().known_until
 
 
@@ -135,7 +148,7 @@ def open_periods() -> dict[str, Period]:
 
 
 def beginnings() -> list[float]:
-    """Return when the last periods began, also those that were searched."""
+    """Return when the latest blind periods began, including periods that are closed."""
     return _read().beginnings
 
 

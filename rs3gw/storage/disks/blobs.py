@@ -1,4 +1,6 @@
-"""Bodies on disk: immutable files that are named by their SHA-256.
+"""Stores bodies on this node's disks, as immutable files that are named by their SHA-256.
+
+A *body* is the stored bytes of an object, or of one part of an object.
 
 The node writes a body to a temporary file, syncs it, renames it and syncs the directory, all before
 a row refers to it. So a crash leaves at most an unused file, which the collector deletes. A body is
@@ -418,7 +420,10 @@ def move_into_place(folder: Folder, temporary: Path, sha256: str) -> int:
 
 
 def move_here(folder: Folder, temporary: Path, sha256: str) -> int:
-    """Like `move_into_place`, for a caller that is in `Folder.run` already."""
+    """Rename a synced file durably to its final name, and return its size in bytes.
+
+    This is `move_into_place` for a caller that already runs in the disk's thread (`Folder.run`).
+    """
     target, size_bytes = folder.file_name(sha256), temporary.stat().st_size
     directory = target.rpartition("/")[0]
     folder.create_in(directory, partial(os.replace, temporary, target))

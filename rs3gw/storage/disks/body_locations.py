@@ -270,7 +270,7 @@ def record(disk_id: str, sha256: str, size_bytes: int) -> str:
 
 
 def record_all(files: Sequence[tuple[str, str, int]]) -> None:
-    """Like `record`, for the name, disk and size of several files in one transaction."""
+    """Record several files in one transaction, each given as its name, disk ID and size."""
     if files:
         _commit(files[0][1], _UPSERT, sorted(files))
 
@@ -305,7 +305,10 @@ def _commit(disk_id: str, statement: str, rows: Sequence[Sequence[object]]) -> N
 
 
 def mark_former_copy(name: str, former_id: str, new_id: str) -> None:
-    """Mark a file whose row is about to name another disk; `delete_spare_copy` removes the mark."""
+    """Mark the old copy of a file whose row is about to name another disk.
+
+    The mark shows after a crash that the copy is left over. `delete_spare_copy` removes the mark.
+    """
     if former_id not in {"", new_id} and (former := folder_of(former_id)) and former.is_working:
         file_marks.mark_for(former_id, name).create()
 

@@ -3,6 +3,7 @@
 from rs3gw.common import database
 from rs3gw.storage.core import pieces
 
+# The tables whose rows can refer to a body.
 TABLES = (
     "storage.objectversion",
     "storage.partreference",

@@ -194,7 +194,7 @@ def quarantine_file(sha256: str, *, inode: int, now_ms: int) -> Path | None:
 
 
 def quarantined_before(cutoff_ms: int) -> Iterator[tuple[str, str]]:
-    """Yield the name of each file that was set aside before a time, and the hash of its body."""
+    """Yield the name and the body's hash of each file that was quarantined before a time."""
     for folder in working_folders():
         # The disk's probe reports a failure.
         with suppress(OSError):

@@ -1,5 +1,7 @@
 """Checks the path of each disk: whose marker is there, whether it answers, how much is free.
 
+A *marker* is a small file in a disk's folder that names the disk and its node.
+
 A healthy disk is checked from the kernel's caches alone, so it can sleep. Only a disk that had a
 problem must pass a real write before it is used again.
 """
@@ -68,7 +70,10 @@ def check_all(node_id: str = "") -> tuple[Disk, ...]:
 
 
 def _is_data_directory_unmounted() -> bool:
-    """Return whether the disk of the index is gone. Its mount point must not become a new disk."""
+    """Return whether the data directory is also a disk for bodies, and is no longer mounted.
+
+    Its empty mount point must not be set up as a new disk.
+    """
     is_disk = str(settings.RS3GW_DATA_DIR) in settings.RS3GW_BODY_DIRS
     return is_disk and not os.access(identity.path(), os.F_OK)
 
@@ -110,6 +115,7 @@ def write_marker(disk: Disk, node_id: str) -> None:
 
 
 def store_marker(path: str, marker: Marker) -> None:
+    """Write a disk's marker file durably, leaving out its empty fields."""
     values = {name: value for name, value in asdict(marker).items() if value}
     write_durably(Path(path, MARKER_NAME), json.dumps(values))
 

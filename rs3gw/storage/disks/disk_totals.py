@@ -15,9 +15,10 @@ from rs3gw.storage import commit
 from rs3gw.storage.models import DiskTotal, LocationFill
 
 DIGITS = "0123456789abcdef"
-# Set once the node's start has noted what the index may have missed. A command that runs before
-# that must not make an old database look new. Each process that serves or works must have it set,
-# or the next start takes all files since the last change of an object for unknown ones.
+# This event is set once the node's start has recorded what the index may have missed. A command
+# that runs earlier must not make an old database look new. Each server and worker process must set
+# the event. Otherwise the next start treats all files since the last change of an object as
+# unknown.
 has_noted_start = process_state.resettable(threading.Event())
 _WRITER = {"sqlite": "0", "postgresql": "pg_backend_pid()"}
 _ADD = (

@@ -1,9 +1,11 @@
-"""Fills the table of files in the background, where it may be incomplete.
+"""Fills the table of files in the background, by listing the disks where it may be incomplete.
 
-After an upgrade or a restore, and on a disk that came with files, was away or has an unexpected
-stamp, that is every directory. After any other start it is those that have changed later than the
-database, which are few even after a crash. What is left to do is in the database too, so it is
-always as old as the table.
+The table says which disk has each file of this node. All directories are listed after an upgrade or
+a restore, and on a disk that came with files, was away, or has an unexpected *stamp* (a number on
+the disk that shows whether the disk is as old as the database). After any other start, only the
+directories that have changed later than the database are listed, which are few even after a crash.
+
+The remaining work is stored in the database too, so it is always as old as the table.
 """
 
 import logging
@@ -62,7 +64,10 @@ def _all_fills() -> list[_Fill]:
 
 
 def plan_after_gap(class_uids: Iterable[str] = ()) -> None:
-    """Note what the index and the table may have missed, before the node changes anything."""
+    """Plan the listing of all directories that may have changed without the database knowing.
+
+    Call this when the node starts, before it changes anything.
+    """
     with body_locations.if_possible():
         disk_stamps.compare()
     earlier = _unplanned_ids()
@@ -108,6 +113,7 @@ def _unplanned_ids() -> list[str]:
 
 
 def _plan(disk_id: str, prefixes: Sequence[str], digits: str = "") -> None:
+    """Add directories of a disk to those that still have to be listed."""
     period, disk = blind_periods.open_periods().get(disk_id), disk_list.find(disk_id)
 
     def add(fill: LocationFill) -> None:
@@ -150,7 +156,7 @@ def take_turn() -> bool:
 
 
 def _ids_with(disks: Iterable[Disk]) -> list[str]:
-    """Return the IDs of these disks, and of the places that are no disks."""
+    """Return the IDs of these disks, and of the places for files that are not disks."""
     return [*(disk.id for disk in disks), *(one for one in _all_ids() if not disk_list.find(one))]
 
 

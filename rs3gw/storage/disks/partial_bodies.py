@@ -1,14 +1,15 @@
-"""Puts a body together from spans, which arrive in any order and in any process of this node.
+"""Assembles a body from spans, which arrive in any order and in any process of this node.
 
-The file has the size of the body, followed by a record of each range that was written. Nothing is
-synced before the end, so a loss of power can leave records without their bytes. The hash of the
-whole body then fails, and it is sent again.
+A *body* is the stored bytes of an object, named by their SHA-256, and a *span* is a range of it.
+The temporary file has the size of the body, followed by a record of each range that was written.
+Nothing is synced before the end, so a loss of power can leave records without their bytes. The
+check of the whole body's hash then fails, and the body is sent again.
 
-Writers share a lock on the file. It is checked and renamed under an exclusive one, so nobody can
-change a body after its check.
+Writers share a lock on the file. The file is checked and renamed under an exclusive lock, so nobody
+can change a body after its check.
 
-A paired region that sends spans has a file of its own, and fills that file also if the body is here
-already. So a body that passes the check shows that this region has all its bytes.
+A paired region that sends spans has a file of its own, and fills that file even if the body is here
+already. So a body that passes the check proves that the sending region has all its bytes.
 """
 
 import errno
@@ -40,13 +41,16 @@ _RECORD = struct.Struct("<QQ")
 
 
 class Destination(Protocol):
-    """Takes a complete body in another form. Its file is then deleted without a sync."""
+    """Stores a complete body in another form than one whole copy here, such as in pieces.
+
+    The temporary file is deleted afterwards, and so never needs to be synced.
+    """
 
     @property
     def is_stored(self) -> Callable[[Body], bool]: ...
 
     def store(self, body: Body, chunks: Iterable[bytes]) -> None:
-        """Raise `BodyMismatch` if the bytes have another hash."""
+        """Store a body; raise `BodyMismatch` if the bytes have another hash."""
 
 
 class _Partial(NamedTuple):
@@ -58,7 +62,7 @@ class _Partial(NamedTuple):
 
 
 def missing_ranges(bodies: Iterable[Body], sent_by: str = "") -> dict[str, list[ByteRange]]:
-    """Return what is missing of those bodies of which spans are here."""
+    """Return the ranges that are still missing, by hash, for the bodies that have spans here."""
     partials = (_Partial(*body, sent_by) for body in bodies)
     by_name, found = {_file_name(body): body for body in partials}, set[str]()
     for folder in _folders_for("") if by_name else ():
@@ -136,7 +140,11 @@ def _read(file: BodyFile, size_bytes: int) -> Iterator[bytes]:
 
 
 def _pass_on(file: BodyFile, body: _Partial, destination: Destination) -> None:
-    """The spans are kept if the destination is full or fails."""
+    """Hand a complete body to a destination, and delete its temporary file.
+
+    The file is also deleted if its hash is wrong, but it is kept if the destination is full or
+    fails.
+    """
     try:
         destination.store((body.sha256, body.size_bytes), _read(file, body.size_bytes))
     except BodyMismatch:
@@ -146,6 +154,7 @@ def _pass_on(file: BodyFile, body: _Partial, destination: Destination) -> None:
 
 
 def _install(file: BodyFile, body: _Partial) -> None:
+    """Check the hash of a complete body, and make its temporary file this node's copy."""
     sha256, size_bytes, path = body.sha256, body.size_bytes, _path(file.folder, body)
     digest, summing = hashlib.sha256(), BlockHasher()
     for chunk in _read(file, size_bytes):
@@ -191,7 +200,10 @@ def _locked_file(
 
 
 def _is_installed(body: _Partial, destination: Destination | None) -> bool:
-    """Return whether no further spans are needed. Only the disk that the table names is asked."""
+    """Return whether a body is stored already, so that no further spans are needed.
+
+    Only the disk that the table of files names for the body is asked.
+    """
     if body.sent_by and not shown_bodies.renew(body.sent_by, body.sha256):
         return False
     if destination is not None:
@@ -268,6 +280,7 @@ def _open(folder: Folder, body: _Partial, kind: int) -> BodyFile | None:
 
 
 def _write_at(file: BodyFile, start: int, chunk: bytes, *, is_kept: bool) -> None:
+    """Write a chunk at an offset. If the file will be kept, start to flush the chunk to disk."""
     file.seek(start)
     write_all(file, chunk)
     if is_kept:
@@ -280,6 +293,7 @@ def _record(file: BodyFile, start: int, end: int) -> None:
 
 
 def _read_gaps(folder: Folder, body: _Partial) -> list[ByteRange]:
+    """Return the ranges of a body that the records in its temporary file do not cover."""
     size_bytes = body.size_bytes
     with _path(folder, body).open("rb", buffering=0) as file:
         count = max(0, os.fstat(file.fileno()).st_size - size_bytes) // _RECORD.size

@@ -32,7 +32,8 @@ def read_blocks(
             if layout.k == 1:
                 file_sums.verify_range_here(file, name, start, end - start)
             data = os.pread(file.fileno(), end - start, start)
-            # Most headers are plain, and reading one may cost a seek.
+            # Most pieces use the default seed for their checksums. Try that seed first, because
+            # reading the seed from the header may cost a seek.
             with suppress(pieces.PieceDamaged):
                 return pieces.split_blocks(name, body_bytes, stripes, data)
             seed = pieces.seed_in(os.pread(file.fileno(), pieces.HEADER.size, 0), name, body_bytes)

@@ -57,7 +57,8 @@ _DELETE_SMALL = (
 )
 # Whether a node that is down may know of an object for a body with this hash, time and size.
 absent_writer_may_need: Slot[[str, float, int], bool] = Slot()
-# How far in the future this node has stored times. Unless it is 0, the clock may be behind.
+# Returns by how much the newest time in the database is ahead of the clock. If that is more than 0,
+# the clock may be behind.
 stored_times_ahead_ms: Slot[[], int] = Slot()
 _full_at: dict[str, float] = process_state.resettable({})
 
@@ -188,10 +189,11 @@ def _delete_file(folder: Folder, sha256: str, cutoff: float) -> Delay:
 
 
 def _arrival_cutoff(folder: Folder, cutoff: float) -> float:
-    """Return up to when a file must have arrived to go to the trash now.
+    """Return the latest time at which a file may have arrived, if it is to go to the trash now.
 
-    A recovered index may have taken the last room of its disk. The files from before a recovery
-    wait for no commit of this node, so on a full disk their time in the trash is enough.
+    That is normally `cutoff`. But a recovered index may have taken the last room of its disk. Files
+    from before a recovery wait for no commit of this node, so on a full disk they go to the trash
+    at once.
     """
     if folder.disk is None or folder.disk.state != DiskState.FULL:
         return cutoff
@@ -199,22 +201,29 @@ def _arrival_cutoff(folder: Folder, cutoff: float) -> float:
 
 
 def _is_misdated(seconds: float) -> bool:
-    """Return whether a time is from a clock that was far ahead, and is right now."""
+    """Return whether a file's time comes from a clock that was far ahead and has been corrected.
+
+    If the database also has times in the future, the clock may be behind now, and the result is
+    False.
+    """
     return seconds > clock.now() + GRACE_SECONDS_MAX and not stored_times_ahead_ms()
 
 
 def _reset_age(folder: Folder, path: str) -> Delay:
+    """Set a file's time to now, and return when to look at the file again."""
     folder.run(partial(os.utime, path))
     return GRACE_SECONDS_MAX
 
 
 def _is_unknown(folder: Folder, sha256: str, status: os.stat_result) -> bool:
+    """Return whether a file must be kept because the index may have missed its object."""
     # The fill may have yet to hear of a blind period.
     unknown_files.note(folder.id, [(sha256, status.st_size, status.st_mtime)])
     return unknown_files.is_kept(FOLDERS, sha256)
 
 
 def _trash(folder: Folder, sha256: str, status: os.stat_result, cutoff: float) -> Delay:
+    """Move an unused file to the trash, unless it must stay; return when to look at it again."""
     if _is_unknown(folder, sha256, status):
         return UNKNOWN_SECONDS
     trashed = move_to_trash(folder, sha256)
