@@ -281,7 +281,7 @@ def _apply_skipped_ranges(sender: NodeInfo, skipped: SkippedRanges) -> None:
         if actor & ~member_progress.SHARD_MASK == sender.actor
     ]
     known = selectors.frontiers() if ranges else {}
-    missing = [one for one in ranges if known.get(one[0], 0) < one[2]]
+    missing = [(actor, low, high) for actor, low, high in ranges if known.get(actor, 0) < high]
     if missing:
         commit.run(lambda: _close_gaps(missing))
 

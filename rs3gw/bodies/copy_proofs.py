@@ -93,7 +93,8 @@ def _ask(node: NodeInfo, bodies: Sequence[Body], *, reads: bool) -> BodyInventor
 @serve(PROVE_BODIES)
 def handle_proof_request(_: Caller, request: ProofRequest) -> ProvenBodies:
     """Answer a member's request for proofs; names that are not names of files are ignored."""
-    sizes = dict(one for one in request["bodies"][:FILES_MAX] if pieces.is_file_name(one[0]))
+    asked = request["bodies"][:FILES_MAX]
+    sizes = {name: size_bytes for name, size_bytes in asked if pieces.is_file_name(name)}
     return prove(sizes, reads=not request.get("only_look"))
 
 

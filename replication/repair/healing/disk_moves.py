@@ -167,7 +167,7 @@ def _problem_with_goal(job: HealingJob, plan: PiecePlan, left: int) -> str:
     if not down and 0 < left <= body_queue.lost_items()[:left].count():
         command = f"rs3gw disks lost --node {identity.load().node_id}"
         return f"Files that cannot be rebuilt: {left:,}. `{command}` names their objects."
-    return down and f"Files that wait for {down}: {left:,}."
+    return f"Files that wait for {down}: {left:,}." if down else ""
 
 
 def _has_untried(job: HealingJob) -> bool:

@@ -60,7 +60,11 @@ def next_items(turn: int) -> list[HealingItem]:
     """
     jobs = body_queue.running_jobs()
     due = partial(body_queue.due, ItemKind.FETCH, WORKER)
-    return (due(jobs=[jobs[turn // 2 % len(jobs)]]) if turn % 2 else []) or due()
+    if turn % 2 == 1:
+        job = jobs[turn // 2 % len(jobs)]
+        if items := due(jobs=[job]):
+            return items
+    return due()
 
 
 def has_overdue_writes() -> bool:

@@ -97,7 +97,7 @@ def open_period(class_uids: Iterable[str] = ()) -> dict[str, Sequence[str]]:
     is_restored = token not in ("", _read().restore)
     newest_change = _newest_change()
     # An empty database has 0 here. It is not the recovered index, so `known_until` does not apply.
-    since = newest_change and max(newest_change, known_until())
+    since = max(newest_change, known_until()) if newest_change else 0.0
     period = Period(0.0 if is_restored else since, clock.now())
     folders = [data_folder(), *(disk_folder(d) for d in disk_list.all_disks() if d.has_marker)]
     places = {one.id: found for one in folders if (found := changed_prefixes(one, period.since))}

@@ -157,6 +157,7 @@ def _forget(folder: Folder | None, names: Sequence[str]) -> bool:
     """Return whether any row has gone; those of files in the trash stay."""
     if folder is None:
         return None in list(map(partial(body_locations.confirm, searches=False), names))
-    for name in filter(body_references.is_referenced, names) if folder.is_working else ():
-        body_locations.restore_from_trash(folder, name)
+    if folder.is_working:
+        for name in filter(body_references.is_referenced, names):
+            body_locations.restore_from_trash(folder, name)
     return bool(body_locations.forget_if_gone(folder, *names))
