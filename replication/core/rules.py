@@ -6,32 +6,25 @@ priority are ordered by name.
 """
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from enum import StrEnum
-from typing import Any, TypedDict
+from typing import Any
 
 from replication.core.events import ATTRIBUTE_KINDS, MIRRORED, EventKind, ReplicationEvent
 from replication.core.filters import ObjectProperties, ReplicationFilter
 from replication.core.local_only_changes import local_only_reason
+from replication.core.rule_options import (
+    OPTION_NAMES,
+    OPTIONS,
+    OnExit,
+    RuleOptions,
+    options_from_json,
+    stored_options,
+)
 from rs3gw.common import hlc
 
-PRIORITY_MAX = 2**31 - 1
-COMPRESSION_LEVEL_MAX = 19
 # In the `encryption` of an object on its way: the key that its rule names at the destination.
 REPLICA_KEY = "replica_key"
-
-
-class PriorityClass(StrEnum):
-    REALTIME = "realtime"
-    NORMAL = "normal"
-    BULK = "bulk"
-
-
-class OnExit(StrEnum):
-    """What happens at the destination to an object that no longer matches."""
-
-    KEEP = "keep"
-    REMOVE = "remove"
 
 
 class OnDeselect(StrEnum):
@@ -41,60 +34,14 @@ class OnDeselect(StrEnum):
     REMOVE = "remove"
 
 
-class RuleOptions(TypedDict, total=False):
-    """The options of a rule; `Rule` explains them."""
-
-    destination_bucket: str
-    priority: int
-    is_enabled: bool
-    is_paused: bool
-    filter: ReplicationFilter
-    delete_markers: bool
-    version_deletes: bool
-    replica_changes: bool
-    forwards: bool
-    on_exit: OnExit
-    storage_class: str
-    transforms: tuple[Mapping[str, Any], ...]
-    compression: bool
-    compression_level: int
-    encryption: bool
-    bandwidth_bytes_per_second: int
-    schedule: tuple[Mapping[str, Any], ...]
-    limit_per_node: bool
-    priority_class: PriorityClass
-    rpo_seconds: int
-    read_through: bool
-
-
-OPTION_NAMES = tuple(RuleOptions.__annotations__)
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Rule:
+class Rule(RuleOptions):
     """A rule: the objects of a bucket go to a region.
+
+    `RuleOptions` declares what a user chooses. The node sets the attributes below.
 
     Attributes:
         owner: The account whose bucket it was made for; "" until there is such a bucket.
-        destination_bucket: Name of the bucket there; the same as here if empty.
-        priority: 0 or more; of rules that select an object, the highest decides.
-        is_enabled: While it is off, changes are skipped; a comparison finds them later.
-        is_paused: While it is paused, changes wait in the log.
-        delete_markers: Whether deletes of keys are sent.
-        version_deletes: Whether deletes of single versions are sent.
-        replica_changes: Whether tags, access lists and locks are sent that were set here on objects
-            of another region.
-        forwards: Whether objects of other regions are sent too, as in the middle of a chain.
-        on_exit: What happens there to an object that no longer matches.
-        storage_class: Storage class there; the same as here if empty.
-        transforms: Changes on the way, in order; each a JSON object with a `kind`.
-        encryption: Whether to encrypt the traffic inside the connection as well.
-        bandwidth_bytes_per_second: Its bandwidth limit; 0 for none.
-        schedule: Other limits at certain hours; each a JSON object.
-        limit_per_node: Whether each node may send that much; otherwise the nodes share the limit.
-        priority_class: Priority of its traffic on the link.
-        rpo_seconds: Longest time that a change should wait; 0 for no target.
-        read_through: Whether that region reads objects from here that have not arrived yet.
         is_mirror: Whether a mirror keeps it; it then outranks the bucket's other rules.
         since_hlc: Only objects written from this time on are sent; 0 for all.
         selects_since_ms: When its selection last changed, in ms since 1970.
@@ -106,27 +53,6 @@ class Rule:
     bucket: str
     region: str
     owner: str = ""
-    destination_bucket: str = ""
-    priority: int = 1
-    is_enabled: bool = True
-    is_paused: bool = False
-    filter: ReplicationFilter = field(default_factory=ReplicationFilter)
-    delete_markers: bool = True
-    version_deletes: bool = True
-    replica_changes: bool = True
-    forwards: bool = False
-    on_exit: OnExit = OnExit.KEEP
-    storage_class: str = ""
-    transforms: tuple[Mapping[str, Any], ...] = ()
-    compression: bool = True
-    compression_level: int = 3
-    encryption: bool = False
-    bandwidth_bytes_per_second: int = 0
-    schedule: tuple[Mapping[str, Any], ...] = ()
-    limit_per_node: bool = False
-    priority_class: PriorityClass = PriorityClass.NORMAL
-    rpo_seconds: int = 0
-    read_through: bool = False
     is_mirror: bool = False
     since_hlc: int = 0
     revision: int = 0
@@ -176,11 +102,7 @@ class Rule:
 
     def to_json(self) -> dict[str, Any]:
         """Return the options as they are stored in the rule's register."""
-        return self.options() | {
-            "filter": self.filter.to_json(),
-            "transforms": [dict(step) for step in self.transforms],
-            "schedule": [dict(window) for window in self.schedule],
-        }
+        return {name: option.to_json(getattr(self, name)) for name, option in OPTIONS.items()}
 
     @classmethod
     def from_json(cls, name: str, value: Mapping[str, Any]) -> "Rule":
@@ -189,22 +111,10 @@ class Rule:
         Raises:
             ValueError, KeyError, TypeError: The value is not a rule.
         """
-        options = {option: value[option] for option in OPTION_NAMES if option in value}
-        options["filter"] = ReplicationFilter.from_json(value.get("filter", {}))
-        for option in ("transforms", "schedule"):
-            options[option] = tuple(value.get(option, ()))
-        options["limit_per_node"] = is_limit_per_node(value)
-        options["on_exit"] = OnExit(value.get("on_exit", OnExit.KEEP))
-        options["priority_class"] = PriorityClass(value.get("priority_class", PriorityClass.NORMAL))
+        options = options_from_json(stored_options(value))
         bucket, region = str(value["bucket"]), str(value["region"])
         owner = str(value.get("owner", ""))
         return cls(name=name, bucket=bucket, region=region, owner=owner, **options)
-
-
-def is_limit_per_node(value: Mapping[str, Any]) -> bool:
-    """Return whether the limit in a rule's register is for each node, as all were before 0.6.0."""
-    has_limit = bool(value.get("bandwidth_bytes_per_second") or value.get("schedule"))
-    return has_limit and bool(value.get("limit_per_node", True))
 
 
 def sort_by_priority(rules: Iterable[Rule]) -> list[Rule]:

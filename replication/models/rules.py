@@ -2,17 +2,17 @@
 
 import secrets
 from dataclasses import fields
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from django.core.validators import MaxValueValidator, MinValueValidator
 from django.db import models
 from django.db.models import Exists, OuterRef, Q
 from django.db.models.expressions import RawSQL
 
-from replication.core.filters import ReplicationFilter
-from replication.core.rules import PRIORITY_MAX, OnExit, PriorityClass, Rule
+from replication.core.rule_options import options_from_json
+from replication.core.rules import Rule
 from replication.models.log import Lane
 from replication.models.regions import ReplicationRegion
+from replication.models.rule_columns import option_columns
 from rs3gw.common import database
 from rs3gw.storage.models import Bucket
 
@@ -85,83 +85,9 @@ class BucketReplicationConfig(models.Model):
     region = models.ForeignKey(
         ReplicationRegion, on_delete=models.PROTECT, verbose_name="destination region"
     )
-    destination_bucket = models.CharField(
-        max_length=63, blank=True, default="", help_text="Name there; empty for the same name."
-    )
-    priority = models.PositiveIntegerField(
-        default=1,
-        validators=[MaxValueValidator(PRIORITY_MAX)],
-        help_text="Where several rules match an object, the highest priority decides.",
-    )
-    is_enabled = models.BooleanField("enabled", default=True)
-    is_paused = models.BooleanField(
-        "paused", default=False, help_text="Changes wait until the rule is resumed."
-    )
-    filter = models.JSONField(default=dict, blank=True)
-    delete_markers = models.BooleanField(
-        "deletes", default=True, help_text="A key that is deleted here is deleted there."
-    )
-    version_deletes = models.BooleanField(
-        "deletes of versions",
-        default=True,
-        help_text="A version that is deleted for good here is deleted there.",
-    )
-    replica_changes = models.BooleanField(
-        "changes of replicas",
-        default=True,
-        help_text="Tags and locks set here on objects of other regions go there.",
-    )
-    forwards = models.BooleanField(
-        "forward other regions",
-        default=False,
-        help_text="Also send objects that came from other regions, as in a chain of regions.",
-    )
-    on_exit = models.CharField(
-        "objects that no longer match",
-        max_length=8,
-        choices=[
-            (OnExit.KEEP.value, "stay as they are there"),
-            (OnExit.REMOVE.value, "are removed there"),
-        ],
-        default=OnExit.KEEP.value,
-    )
-    storage_class = models.CharField(max_length=32, blank=True, default="")
-    transforms = models.JSONField(default=list, blank=True)
-    compression = models.BooleanField(
-        default=True, help_text="Compress what crosses the link (zstd)."
-    )
-    compression_level = models.PositiveSmallIntegerField(
-        default=3, validators=[MinValueValidator(1), MaxValueValidator(19)]
-    )
-    encryption = models.BooleanField(
-        default=False, help_text="Encrypt what crosses the link, inside its connection."
-    )
-    bandwidth_bytes_per_second = models.PositiveBigIntegerField(
-        "bandwidth limit", default=0, help_text="Bytes per second; 0 for no limit of its own."
-    )
-    schedule = models.JSONField(default=list, blank=True)
-    limit_per_node = models.BooleanField(
-        "limit for each node",
-        default=False,
-        db_default=False,
-        help_text="Each node may send as much as the limit. The nodes share a new limit otherwise.",
-    )
-    priority_class = models.CharField(
-        max_length=8,
-        choices=[(value.value, value.value.capitalize()) for value in PriorityClass],
-        default=PriorityClass.NORMAL.value,
-        help_text="How urgent it is beside other rules to the region.",
-    )
-    rpo_seconds = models.PositiveIntegerField(
-        "RPO target",
-        default=0,
-        help_text="Seconds that a change may wait before it is a problem; 0 for no target.",
-    )
-    read_through = models.BooleanField(
-        default=False,
-        db_default=False,
-        help_text="Clients of that region can read objects that have not arrived there yet.",
-    )
+    # Add one model field for each option in `replication.core.rule_options`. In a class body,
+    # updating `locals()` has the same effect as writing `name = field` for each of them.
+    locals().update(option_columns())
     is_mirror = models.BooleanField(
         "part of a mirror",
         default=False,
@@ -196,6 +122,10 @@ class BucketReplicationConfig(models.Model):
             models.Index(fields=["home"], name="replication_rule_home"),
         ]
 
+    if TYPE_CHECKING:
+        # mypy does not see the fields of the options. `to_rule()` returns them with their types.
+        def __getattr__(self, name: str) -> Any: ...
+
     def __str__(self) -> str:
         return self.name
 
@@ -218,14 +148,7 @@ class BucketReplicationConfig(models.Model):
 
     def to_rule(self) -> Rule:
         values = {field.name: getattr(self, field.name) for field in fields(Rule)}
-        values.update(
-            region=self.region.name,
-            filter=ReplicationFilter.from_json(self.filter),
-            on_exit=OnExit(self.on_exit),
-            transforms=tuple(self.transforms),
-            schedule=tuple(self.schedule),
-            priority_class=PriorityClass(self.priority_class),
-        )
+        values.update(options_from_json(values), region=self.region.name)
         return Rule(**values)
 
 

@@ -8,6 +8,8 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
+from rs3gw.command_line import rule_flags
+
 _IN_PATH = re.compile(r"{(\w+)}")
 
 
@@ -187,8 +189,8 @@ OPERATIONS: Sequence[Operation] = (
     Operation(
         "rules create", "POST", "/api/rules/", "Copy a bucket to another region.",
         needs="name bucket region",
-        takes="destination_bucket priority prefix=filter filter limit=bandwidth_bytes_per_second",
-        switches="limit_per_node read_through leave_mirror",
+        takes=rule_flags.TAKES,
+        switches=f"{rule_flags.SWITCHES} leave_mirror",
     ),
     Operation("rules delete", "DELETE", "/api/rules/{name}/", "Delete a rule; copies stay."),
     *_post_operations("rules", "/api/rules/{name}/", _PAUSE),

@@ -1,6 +1,9 @@
 """What the arguments and options of operations mean, by `command field`, or by `field` for all."""
 
+from rs3gw.command_line import rule_flags
+
 _TEXTS = {
+    **{f"rules {name}": text for name, text in rule_flags.HELP.items()},
     "access_key": "The access key at that server.",
     "access_key_id": "An access key.",
     "account": "Only this account.",
@@ -41,7 +44,6 @@ _TEXTS = {
     "rpo_seconds": "A drill fails if it misses more writes than this, such as 5m.",
     "rto_seconds": "A drill fails if the switch takes longer than this, such as 5m.",
     "rule": "For a backfill: the name of the rule.",
-    "rules filter": 'Which objects, as JSON: {"tags": {"keep": "yes"}}.',
     "rules leave_mirror": "Take the bucket out of a mirror with that region, so that the rule "
     "applies. After a fail-over, the region lacks what the rules leave out.",
     "rules limit": "What each node may send, such as 10MB/s.",

@@ -17,6 +17,7 @@ from rs3gw.command_line import (
     disk_guides,
     printing,
     protection_reports,
+    rule_flags,
     shared_reports,
     takeover_key_view,
     takeover_views,
@@ -170,13 +171,15 @@ def rule_warnings(response: Response) -> Iterator[str]:
 
 def _rule(rule: Response) -> Iterator[str]:
     """Yield the fields, the progress and the warnings of one replication rule."""
-    fields = (
+    first = (
         "name bucket region destination_bucket is_enabled is_paused effect waiting refusal "
         "priority delete_markers version_deletes read_through storage_class limit progress "
         "filter schedule transforms"
     )
+    fields = first.split()
+    fields += [name for name in rule_flags.SHOWN if name not in fields]
     shown = {**rule, "limit": _limit(rule), "progress": _rule_progress(rule.get("progress", {}))}
-    yield from details(shown, fields.split())
+    yield from details(shown, fields)
     yield from (f"Warning: {format_cell(text)}" for text in rule.get("warnings", ()))
 
 

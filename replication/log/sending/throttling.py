@@ -24,7 +24,8 @@ from django.db.models import QuerySet
 
 from cluster.rpc import peer_threads
 from replication.core.bandwidth_schedule import BadLimit, Limit, parse_schedule
-from replication.core.rules import PriorityClass, Rule
+from replication.core.rule_options import PriorityClass
+from replication.core.rules import Rule
 from replication.log.bucket_owners import is_limit_for_former_owner
 from replication.log.core import bandwidth_shares
 from replication.log.core.bandwidth_shares import (

@@ -26,7 +26,8 @@ from django.db.models import (
 )
 from django.db.models.lookups import Exact
 
-from replication.core.rules import OnExit, Rule, choose_removal_rule, choose_rule
+from replication.core.rule_options import OnExit
+from replication.core.rules import Rule, choose_removal_rule, choose_rule
 from replication.log import bucket_owners, event_log, region_hooks
 from replication.log.status import rule_index
 from replication.log.status.rule_index import RegionRules

@@ -4,7 +4,7 @@
 """
 
 from replication.core.register_merging import ByField
-from replication.core.rules import OPTION_NAMES
+from replication.core.rule_options import LATER_OPTIONS, OPTION_NAMES
 from replication.log.registers import Kind
 from replication.regions.core.definition_values import (
     PairingValue,
@@ -22,9 +22,9 @@ from replication.regions.core.shares import (
 )
 
 _S3_ACCESS = ("credentials", "signing_region", "addressing", "creates_buckets")
-# The fields of a rule that are merged each by itself. `limit_per_node` is among them because nodes
-# of 0.5.0 do not know that field and so merge it separately, and all nodes must merge alike.
-_APART = {"is_enabled", "selects_since_ms", "limit_per_node"}
+# These fields are merged apart from the rest of a rule. A node of 0.5.0 does not know the later
+# options, so it merges each of them as a separate field, and all nodes must merge alike.
+_APART = {"is_enabled", "selects_since_ms", *LATER_OPTIONS}
 _MERGE = ByField(
     together={
         "state": ("is_enabled", "pause"),

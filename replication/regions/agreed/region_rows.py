@@ -8,7 +8,8 @@ from django.conf import settings
 from django.db.models import QuerySet
 
 from replication.core.pause import Pause
-from replication.core.rules import OPTION_NAMES, is_limit_per_node, may_widen_selection
+from replication.core.rule_options import stored_options
+from replication.core.rules import may_widen_selection
 from replication.log.sending import lanes, link_breakers, new_rules, paused_rules
 from replication.models import (
     AcceptedDifference,
@@ -146,14 +147,11 @@ def write_rule(name: str, value: RuleValue, *, home: str = "", since_ms: int = 0
     if database.fetch_one(_HAS_RULE, (name,)):
         stored = BucketReplicationConfig.objects.select_related("region").filter(name=name).first()
     former = None if stored is None else stored.to_rule()
-    # Stored before 1901a5e7: fewer options. The others are at their defaults.
-    options = {option: given for option, given in value.items() if option in OPTION_NAMES}
     # Another region may have written this time, so limit it to the allowed clock skew.
     latest_ms = clock.now_ms() + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000)
     places_since_ms = min(value.get("places_since_ms", 0), latest_ms)
     columns = {
-        **options,
-        "limit_per_node": is_limit_per_node(value),
+        **stored_options(value),
         "bucket": value["bucket"],
         "owner": rule_owners.owner_from_register(name, home, value),
         "region": region,

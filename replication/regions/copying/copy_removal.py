@@ -19,7 +19,8 @@ from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ReplicationFilter
 from replication.core.index_digest import Item
 from replication.core.job_state import JobSpec
-from replication.core.rules import OnExit, Rule, last_selection_change_hlc, sort_by_priority
+from replication.core.rule_options import OnExit
+from replication.core.rules import Rule, last_selection_change_hlc, sort_by_priority
 from replication.jobs.controls import start
 from replication.jobs.turns import Turn
 from replication.log import entry_conversion, event_log

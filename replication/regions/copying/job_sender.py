@@ -10,7 +10,8 @@ from django.conf import settings
 
 from cluster.transport import PeerClient
 from replication.core.failure_causes import Cause, explain, parse_refusal, reason_text
-from replication.core.rules import PriorityClass, Rule
+from replication.core.rule_options import PriorityClass
+from replication.core.rules import Rule
 from replication.jobs.turns import Turn
 from replication.log.core.batch_encoding import EVENTS_MAX, ItemResult
 from replication.log.core.batch_results import DELIVERED_CODES, UNFINISHED_CODE, plan_transfer

@@ -14,6 +14,7 @@ from enum import StrEnum
 from typing import Any
 
 from replication.core.register_sharing import Sharing
+from replication.core.rule_options import OPTIONS
 from replication.core.rules import Rule
 from replication.regions.transforms.core.event_rewriting import check_rule
 
@@ -22,10 +23,10 @@ ENDPOINTS_MAX = 32
 ADDRESSINGS = ("path", "virtual")
 ENDPOINT = re.compile(r"https?://(\[[0-9a-fA-F:.]+\]|[A-Za-z0-9._-]+)(:\d{1,5})?/?")
 SIGNING_REGION = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}")
-_CHARS_MAX = {"storage_class": 32, "label": 100, "owner": 64}
+_CHARS_MAX = {"label": 100, "owner": 64, **{name: one.chars_max for name, one in OPTIONS.items()}}
 _BIG_NUMBERS = frozenset(
     {
-        "bandwidth_bytes_per_second",
+        *(name for name, option in OPTIONS.items() if option.needs_64_bits),
         "created_ms",
         "owner_since_ms",
         "places_since_ms",

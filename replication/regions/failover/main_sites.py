@@ -12,7 +12,8 @@ from django.conf import settings
 from django.db import transaction
 from django.db.models import QuerySet
 
-from replication.core.rules import OPTION_NAMES, OnDeselect
+from replication.core.rule_options import OPTION_NAMES
+from replication.core.rules import OnDeselect
 from replication.log import bucket_owners, registers, write_holds
 from replication.log.writes.register_writes import write_register
 from replication.models import BucketReplicationConfig, ReplicationRegion

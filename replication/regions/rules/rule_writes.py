@@ -2,14 +2,14 @@
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
-from typing import Unpack, cast
+from typing import Any, cast
 
 from django.conf import settings
 from django.db.models import Max, Q
 
 from replication.core.bandwidth_schedule import check_rate, parse_schedule
 from replication.core.job_state import JobSpec
-from replication.core.rules import OnDeselect, Rule, RuleOptions, may_widen_selection
+from replication.core.rules import OnDeselect, Rule, may_widen_selection
 from replication.jobs import controls
 from replication.log import bucket_owners
 from replication.log.core.owner_periods import BucketStatus
@@ -61,7 +61,7 @@ def validate_rule(
     bucket: str,
     region: ReplicationRegion,
     replaced: Collection[str] = (),
-    **options: Unpack[RuleOptions],
+    **options: Any,
 ) -> tuple[Rule, BucketReplicationConfig | None]:
     """Return a rule as it would be saved, and the stored rule of that name.
 
@@ -139,7 +139,7 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
     sends_offer: bool = True,
     mark: MirrorMark | None = None,
     author: str = "",
-    **options: Unpack[RuleOptions],
+    **options: Any,
 ) -> BucketReplicationConfig:
     """Create or change a rule that copies a bucket to a region.
 
@@ -152,7 +152,7 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
         left: Whether to keep or remove copies that the rule no longer selects.
         sends_offer: Whether to tell the region now that it may read through.
         mark: Set by a mirror that makes, takes in or releases the rule.
-        options: As in `replication.core.rules.Rule`; omitted ones get their defaults, but
+        options: As in `RuleOptions`; omitted ones get their defaults, but
             `limit_per_node` stays as it is stored.
 
     Raises:

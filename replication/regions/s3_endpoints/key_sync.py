@@ -24,7 +24,8 @@ from botocore.exceptions import HTTPClientError
 from django.conf import settings
 
 from replication.core.failure_causes import Cause
-from replication.core.rules import OnExit, Rule, object_properties
+from replication.core.rule_options import OnExit
+from replication.core.rules import Rule, object_properties
 from replication.log.errors import EventRefused, ReadRefused
 from replication.log.writes import key_claims
 from replication.models import AppliedActor

@@ -4,8 +4,8 @@ from dataclasses import replace
 from typing import Any
 
 from replication.core.bandwidth_schedule import check_rate, parse_schedule
-from replication.core.filters import ReplicationFilter
-from replication.core.rules import OPTION_NAMES, OnDeselect, OnExit, PriorityClass, Rule
+from replication.core.rule_options import OPTION_NAMES, options_from_json
+from replication.core.rules import OnDeselect, Rule
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.core.mirror_rule_checks import is_made_by_mirror
 from replication.regions.rules import mirror_guard, rule_writes
@@ -35,14 +35,7 @@ def _fields_of(rule: Rule) -> dict[str, Any]:
 
 def _rule_options(fields: Fields) -> dict[str, Any]:
     """Return the options of a rule as its service takes them."""
-    return {
-        **{name: fields[name] for name in _OPTIONS},
-        "filter": ReplicationFilter.from_json(fields["filter"]),
-        "transforms": tuple(fields["transforms"]),
-        "schedule": tuple(fields["schedule"]),
-        "on_exit": OnExit(fields["on_exit"]),
-        "priority_class": PriorityClass(fields["priority_class"]),
-    }
+    return options_from_json({name: fields[name] for name in _OPTIONS})
 
 
 def _validate_fields(name: str, fields: Fields) -> Fields:

@@ -6,7 +6,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from replication.core.filters import ReplicationFilter
-from replication.core.rules import OPTION_NAMES, Rule
+from replication.core.rule_options import OPTION_NAMES
+from replication.core.rules import Rule
 from rs3gw.s3.replication_rules.core.conversion import rules_to_documents
 from rs3gw.s3.replication_rules.core.replication_xml import (
     DocumentFilter,

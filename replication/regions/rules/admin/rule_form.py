@@ -6,56 +6,71 @@ from typing import Any
 
 from django import forms
 from django.forms.models import model_to_dict
+from django.utils.text import capfirst
 
-from replication.core.rules import OPTION_NAMES, OnDeselect, OnExit
+from replication.core.rule_options import OPTION_NAMES, OPTIONS, Group, OnExit
+from replication.core.rules import OnDeselect
 from replication.log.admin.per_node_field import PerNodeField
 from replication.log.admin.schedule_field import ScheduleField
 from replication.models import BucketReplicationConfig
 from replication.regions.rules import rule_preview
 from replication.regions.rules.admin.filter_field import FilterField
 from replication.regions.rules.admin.transforms_field import TransformsField
+from rs3gw.common import typed_fields
 from rs3gw.common.web.admin import FOLDED
-from rs3gw.common.web.form_fields import DurationField, RateField
+from rs3gw.common.web.form_fields import DurationField, RateField, SizeField
 from rs3gw.storage import selectors
 
 NAME_CHARS_MAX = 63
 # Where the admin differs from the defaults of REST, which programs rely on.
 NEW_RULE: dict[str, Any] = {"encryption": True}
 ON_EXIT_CHOICES = [(OnExit.KEEP.value, "stays there"), (OnExit.REMOVE.value, "is removed there")]
+_FIELD_CLASS_BY_UNIT = {
+    typed_fields.BYTES: SizeField,
+    typed_fields.RATE: RateField,
+    typed_fields.SECONDS: DurationField,
+}
 
 
-def _collapsed_fieldset(title: str, summary: str, *fields: str) -> tuple[str, dict[str, Any]]:
-    return title, {"classes": [FOLDED], "description": summary, "fields": list(fields)}
+def _fields_with_units() -> dict[str, forms.Field]:
+    """Return a field that takes text such as `15 min` for each option whose name ends in a unit."""
+    fields: dict[str, forms.Field] = {}
+    for name, option in OPTIONS.items():
+        unit = typed_fields.unit_of(name)
+        if unit in _FIELD_CLASS_BY_UNIT and type(option.default) is int:
+            fields[name] = _FIELD_CLASS_BY_UNIT[unit](
+                label=capfirst(option.form_label or option.label),
+                help_text=option.help_text if option.form_help is None else option.form_help,
+            )
+    return fields
+
+
+_FIELDS_WITH_UNITS = _fields_with_units()
+
+
+def _section(group: Group, summary: str, *first: str) -> tuple[str, dict[str, Any]]:
+    """Return a folded fieldset: the fields `first`, and then the group's other options."""
+    others = [name for name, one in OPTIONS.items() if one.group is group and name not in first]
+    return group.value, {"classes": [FOLDED], "description": summary, "fields": [*first, *others]}
 
 
 FIELDSETS: list[Any] = [
     (None, {"fields": ["bucket", "region"]}),
-    _collapsed_fieldset("Names", "rule and destination bucket", "name", "destination_bucket"),
-    _collapsed_fieldset(
-        "Which objects",
+    _section(Group.NAMES, "rule and destination bucket", "name"),
+    _section(
+        Group.WHICH_OBJECTS,
         "by key, tag, type or size",
-        *("copies_existing", "filter", "left", "on_exit", "forwards", "priority"),
+        *("copies_existing", "filter", "left", "on_exit", "forwards"),
     ),
-    _collapsed_fieldset(
-        "Which changes",
-        "deletes, tags and locks",
-        *("delete_markers", "version_deletes", "replica_changes"),
-    ),
-    _collapsed_fieldset(
-        "Transforms", "change keys, headers or bytes", "storage_class", "transforms"
-    ),
-    _collapsed_fieldset(
-        "In transit",
-        "encryption and compression",
-        *("encryption", "compression", "compression_level"),
-    ),
-    _collapsed_fieldset(
-        "How fast",
+    _section(Group.WHICH_CHANGES, "deletes, tags and locks"),
+    _section(Group.TRANSFORMS, "change keys, headers or bytes"),
+    _section(Group.IN_TRANSIT, "encryption and compression", "encryption"),
+    _section(
+        Group.HOW_FAST,
         "bandwidth, hours and RPO",
-        *("priority_class", "bandwidth_bytes_per_second", "limit_per_node", "schedule"),
-        *("rpo_seconds", "read_through"),
+        *("priority_class", "bandwidth_bytes_per_second", "limit_per_node"),
     ),
-    _collapsed_fieldset("State", "pause it or turn it off", "is_enabled", "is_paused"),
+    _section(Group.STATE, "pause it or turn it off"),
 ]
 
 
@@ -77,17 +92,14 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
         help_text="Leave it empty to name the rule after its bucket and destination.",
     )
     bucket = forms.ChoiceField()
+    # Declare a form field for each option with a unit, as if by `name = field`.
+    locals().update(_FIELDS_WITH_UNITS)
+    # These options have editors of their own. Django makes the other fields from the model.
     transforms = TransformsField(required=False)
     filter = FilterField(required=False)
-    bandwidth_bytes_per_second = RateField(
-        label="Bandwidth limit",
-        help_text="Such as 10 MB/s or 100 Mbit/s. Counts what is sent, after compression.",
-    )
     limit_per_node = PerNodeField()
     schedule = ScheduleField()
-    rpo_seconds = DurationField(
-        label="RPO target", help_text="How long a change may wait, such as 15 min; 0 for no target."
-    )
+
     copies_existing = forms.BooleanField(
         required=False,
         initial=True,
@@ -111,24 +123,11 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
     class Meta:
         model = BucketReplicationConfig
         fields = ["name", "bucket", "region", *OPTION_NAMES]
-        labels = {
-            "is_enabled": "The rule is on",
-            "on_exit": "If an object changes and stops matching, its copy",
-            "forwards": "Forward objects from other regions",
-            "storage_class": "Storage class of the copies",
-            "delete_markers": "Copy deletes",
-            "version_deletes": "Copy deletes of versions",
-            "replica_changes": "Copy changes of replicas",
-            "compression": "Compress in transit",
-            "encryption": "Encrypt in transit",
-        }
+        labels = {name: one.form_label for name, one in OPTIONS.items() if one.form_label}
         help_texts = {
-            "destination_bucket": "Leave it empty to use the same name.",
-            "storage_class": "Leave it empty to keep the class of each object.",
-            "compression": "",
-            "compression_level": "From 1 (fastest) to 19 (smallest).",
-            "encryption": "Also without TLS. Traffic to an S3 endpoint is protected by HTTPS only.",
-            "priority_class": "Which rules go first when the link to the region is busy.",
+            name: one.form_help
+            for name, one in OPTIONS.items()
+            if one.form_help is not None and name not in _FIELDS_WITH_UNITS
         }
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
@@ -163,9 +162,6 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
         }
         return differing if shown["copies_existing"] else {*differing, "copies_existing"}
 
-    def clean_rpo_seconds(self) -> int:
-        return math.ceil(self.cleaned_data["rpo_seconds"] or 0)
-
     def clean_limit_per_node(self) -> bool:
         chosen = self.cleaned_data["limit_per_node"]
         return bool(self.instance.limit_per_node if chosen is None else chosen)
@@ -177,6 +173,9 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
         for name in OPTION_NAMES:
             if cleaned.get(name) in (None, ""):
                 cleaned[name] = getattr(empty, name)
+        for name in _FIELDS_WITH_UNITS:
+            # A duration may have a fraction of a second, but the columns store whole numbers.
+            cleaned[name] = math.ceil(cleaned[name])
         cleaned.setdefault("left", "")
         if self.instance.pk:
             cleaned["name"] = self.instance.name

@@ -16,7 +16,8 @@ from rest_framework.views import APIView
 
 from replication.core.bandwidth_schedule import BadLimit, parse_schedule
 from replication.core.filters import ReplicationFilter
-from replication.core.rules import OPTION_NAMES, OnDeselect
+from replication.core.rule_options import OPTION_NAMES
+from replication.core.rules import OnDeselect
 from replication.log.api.viewsets import NamedViewSet
 from replication.log.sending import limit_overview
 from replication.models import BucketReplicationConfig, ReplicationRegion

@@ -10,7 +10,8 @@ from typing import Any
 from replication.core import bandwidth_schedule_text
 from replication.core.bandwidth_schedule import BadLimit, parse_schedule
 from replication.core.filters import ReplicationFilter
-from replication.core.rules import OPTION_NAMES, OnExit, Rule, is_limit_per_node
+from replication.core.rule_options import LATER_OPTIONS, OPTION_NAMES, OnExit, stored_options
+from replication.core.rules import Rule
 from replication.regions.rules.core.filter_conditions import Condition, Subject, leaf_conditions
 from rs3gw.common.units import format_duration, format_exact_rate
 
@@ -161,22 +162,20 @@ class Change:
 
 def options_from_register(value: Mapping[str, Any]) -> dict[str, Any]:
     """Return a rule's options from its register, with defaults for missing ones."""
-    defaults = Rule(name="", bucket="", region="").to_json() | {
-        "bucket": "",
-        "region": "",
-        SINCE: 0,
-    }
-    stored = {name: value[name] for name in defaults if name in value}
-    return defaults | stored | {"limit_per_node": is_limit_per_node(value)}
+    place = {"bucket": value.get("bucket", ""), "region": value.get("region", "")}
+    return {**stored_options(value), **place, SINCE: value.get(SINCE, 0)}
 
 
 def options_etag(content: Mapping[str, Any]) -> str:
-    """Return a short hash of a rule's options, to detect concurrent edits."""
-    older = {name: value for name, value in content.items() if name != "limit_per_node"}
-    # A rule that means what it meant in 0.5.0 keeps the ETag that programs have read there.
-    if is_limit_per_node(older) == is_limit_per_node(content):
-        content = older
-    text = json.dumps(content, sort_keys=True, separators=(",", ":"))
+    """Return a short hash of a rule's options, to detect concurrent edits.
+
+    An option that was added after 0.5.0 counts only if the rule would mean something else
+    without it. So a rule keeps the ETag that programs have read before an upgrade.
+    """
+    older = {name: value for name, value in content.items() if name not in LATER_OPTIONS}
+    implied = stored_options(older)
+    later = {name: content[name] for name in LATER_OPTIONS if content[name] != implied[name]}
+    text = json.dumps(older | later, sort_keys=True, separators=(",", ":"))
     return hashlib.sha256(text.encode()).hexdigest()[:32]
 
 

@@ -23,13 +23,8 @@ from replication.core.events import (
     ReplicationEvent,
 )
 from replication.core.filters import ReplicationFilter
-from replication.core.rules import (
-    COMPRESSION_LEVEL_MAX,
-    PRIORITY_MAX,
-    REPLICA_KEY,
-    Rule,
-    choose_rule,
-)
+from replication.core.rule_options import check_ranges
+from replication.core.rules import REPLICA_KEY, Rule, choose_rule
 from rs3gw.storage.core.bucket_name_rules import check_bucket_name
 from rs3gw.storage.core.copy_wanted import HERE, STAND_IN, encode_placing
 from rs3gw.storage.core.siblings import NULL_VERSION
@@ -90,10 +85,7 @@ def bucket_mapping(rule: Rule, own_region: str) -> BucketMapping:
 
 def check_rule(rule: Rule, others: Iterable[Rule]) -> None:
     """Raise `ValueError` if a rule is invalid, or conflicts with others to the same region."""
-    if not 0 <= rule.priority <= PRIORITY_MAX:
-        raise ValueError(f"priority must be a number from 0 to {PRIORITY_MAX}")
-    if not 1 <= rule.compression_level <= COMPRESSION_LEVEL_MAX:
-        raise ValueError(f"compression_level must be a number from 1 to {COMPRESSION_LEVEL_MAX}")
+    check_ranges(rule)
     target = rule.target_bucket
     if problem := check_bucket_name(target):
         raise ValueError(f"{target!r} is not a valid bucket name: {problem.rstrip('.')}")

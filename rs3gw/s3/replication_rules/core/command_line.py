@@ -6,7 +6,8 @@ from collections.abc import Iterable
 from typing import Any
 from xml.etree.ElementTree import Element
 
-from replication.core.rules import OPTION_NAMES, Rule
+from replication.core.rule_options import OPTION_NAMES
+from replication.core.rules import Rule
 from replication.regions.rules.core.filter_conditions import normalize_filter
 from rs3gw.s3.core import xml
 from rs3gw.s3.replication_rules.core.conversion import options_from_document, to_document

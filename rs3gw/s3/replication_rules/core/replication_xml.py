@@ -7,7 +7,7 @@ from itertools import pairwise
 from typing import Any
 from xml.etree.ElementTree import Element
 
-from replication.core.rules import PRIORITY_MAX
+from replication.core.rule_options import PRIORITY_MAX
 from rs3gw.s3.core import kms_requests, rule_elements, xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.storage_classes import STORAGE_CLASSES

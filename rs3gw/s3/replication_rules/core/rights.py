@@ -1,6 +1,7 @@
 """The policy actions and resources that a rule needs at its destination."""
 
-from replication.core.rules import OnExit, Rule
+from replication.core.rule_options import OnExit
+from replication.core.rules import Rule
 from rs3gw.s3.core.policies.key_ranges import KeyRange
 
 READS = ("s3:GetObject", "s3:GetObjectVersion", "s3:GetObjectVersionForReplication")

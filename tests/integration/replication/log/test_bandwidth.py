@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from replication.core.rules import PriorityClass
+from replication.core.rule_options import PriorityClass
 from replication.log.core.bandwidth_shares import ActiveLimit, Traffic
 from replication.log.errors import ControlError
 from replication.log.sending import limit_overview, throttling

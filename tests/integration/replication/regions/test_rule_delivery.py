@@ -7,7 +7,8 @@ from dataclasses import dataclass, replace
 import pytest
 
 from replication.core.filters import ReplicationFilter
-from replication.core.rules import OnExit, Rule
+from replication.core.rule_options import OnExit
+from replication.core.rules import Rule
 from replication.log.core.batch_encoding import decode_batch, encode_results
 from replication.log.event_log import read_after
 from replication.log.receiving.applier import Sender, apply_batch

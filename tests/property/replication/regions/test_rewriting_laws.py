@@ -6,8 +6,8 @@ from hypothesis import strategies as st
 
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ReplicationFilter
+from replication.core.rule_options import OnExit
 from replication.core.rules import (
-    OnExit,
     Rule,
     choose_removal_rule,
     choose_rule,

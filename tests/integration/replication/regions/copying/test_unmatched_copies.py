@@ -3,7 +3,8 @@
 import pytest
 
 from replication.core.filters import ReplicationFilter
-from replication.core.rules import OnDeselect, OnExit
+from replication.core.rule_options import OnExit
+from replication.core.rules import OnDeselect
 from replication.log.errors import ObjectsLeave
 from replication.log.writes import bucket_writes, object_writes
 from replication.models import CopyJob, DeleteHold

@@ -7,7 +7,8 @@ import pytest
 
 from replication.core.filters import ReplicationFilter
 from replication.core.job_state import JobSpec
-from replication.core.rules import OnDeselect, OnExit
+from replication.core.rule_options import OnExit
+from replication.core.rules import OnDeselect
 from replication.jobs import controls, turns
 from replication.log.writes import bucket_writes, object_writes
 from replication.models import (
