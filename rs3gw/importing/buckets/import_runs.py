@@ -152,7 +152,7 @@ def _finish_when_protected(turn: Turn[CopyJob]) -> None:
         turn.finish("")
     else:
         why = " ".join(progress.obstacles)
-        turn.set_error(why and f"The objects are here, but not protected yet. {why}")
+        turn.set_error(f"The objects are here, but not protected yet. {why}" if why else "")
 
 
 def _run_from_server(turn: Turn[CopyJob], region: ReplicationRegion, bucket: Bucket) -> None:
@@ -329,7 +329,8 @@ class _ImportRun:
             if cause == Step.SAME:
                 continue
             self._job.sent_bytes += size_bytes
-            self._job.sent_objects += not cause
+            if not cause:
+                self._job.sent_objects += 1
             if cause:
                 self._note_difference(cause, key.newest.key)
             elif self._job.phase == Phase.LAST:
@@ -372,7 +373,8 @@ class _ImportRun:
         if cause == DELETED_AT_SOURCE and not self._is_source_whole():
             return
         # Count only keys that need an operator, not those that were changed here on purpose.
-        self._job.left += cause not in (Step.WRITTEN_HERE, Step.DELETED_HERE, DELETED_AT_SOURCE)
+        if cause not in (Step.WRITTEN_HERE, Step.DELETED_HERE, DELETED_AT_SOURCE):
+            self._job.left += 1
         self._job.note_difference(cause, self._bucket.name, key)
 
     def _abort_if_halted(self) -> None:

@@ -159,7 +159,7 @@ class _Walk:
         readable = [one for one in listed if one.version_id]
         merged = merged_versions(readable, here, keeps_deleted=True)[::-1]
         entries = [
-            replace(self._as_entry(one), is_latest=not place)
+            replace(self._as_entry(one), is_latest=place == 0)
             for place, one in enumerate(merged if self.has_versions else merged[:1])
         ]
         shown = (one for one in entries if self.has_versions or not one.is_delete_marker)

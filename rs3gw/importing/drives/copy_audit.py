@@ -48,8 +48,9 @@ def versions_here(bucket: Bucket | None, keys: Sequence[str]) -> dict[str, Versi
     """Return the entries and tombstones of each key; a deleted bucket has none."""
     entries = defaultdict(list)
     storable = [key for key in keys if not key_problem(key)]
-    for entry in rows.read_entries_of_keys(bucket.pk, storable) if bucket else ():
-        entries[entry.key].append(entry)
+    if bucket is not None:
+        for entry in rows.read_entries_of_keys(bucket.pk, storable):
+            entries[entry.key].append(entry)
     return {key: entries_by_version_id(entries[key]) for key in keys}
 
 

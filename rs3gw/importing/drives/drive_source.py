@@ -64,9 +64,10 @@ class DriveSource:
         The result has fewer keys only at the end of the bucket.
         """
         found: list[list[ListedVersion]] = []
-        while (wanted := count - len(found)) and (
-            keys := minio_catalog.keys_from(self._name, first, wanted)
-        ):
+        while len(found) < count:
+            keys = minio_catalog.keys_from(self._name, first, count - len(found))
+            if not keys:
+                break
             found += self.without_deleted(keys)
             first = keys[-1][0].key + "\0"
         return found
@@ -90,12 +91,13 @@ class DriveSource:
             absence = self._absent.explain(one, taken_versions.record_of(records, one))
             return absence is Absence.NEVER_ARRIVED
 
-        return list(filter(None, (list(filter(is_offered, versions)) for versions in keys)))
+        offered = (list(filter(is_offered, versions)) for versions in keys)
+        return [versions for versions in offered if versions]
 
     def list_keys(
         self, after: str, *, has_versions: bool
     ) -> tuple[list[list[ListedVersion]], bool]:
-        keys = self.keys_from(after and after + "\0", LISTED_MAX)
+        keys = self.keys_from(minio_catalog.position_after(after), LISTED_MAX)
         return keys, len(keys) < LISTED_MAX
 
     def versions_of(self, key: str) -> list[ListedVersion]:

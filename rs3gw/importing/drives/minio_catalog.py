@@ -123,7 +123,8 @@ class Named:
     names: list[str]
 
     def __str__(self) -> str:
-        more = f", and {self.count - len(self.names):,} more" * (self.count > len(self.names))
+        unnamed = self.count - len(self.names)
+        more = f", and {unnamed:,} more" if unnamed > 0 else ""
         return ", ".join(name if name.isprintable() else ascii(name) for name in self.names) + more
 
 
@@ -188,6 +189,15 @@ def state() -> State | None:
 def save_state(new: State) -> None:
     with _opened("rw") as database, database:
         write_state(database, new)
+
+
+def position_after(cursor: str) -> str:
+    """Return the `first` with which `keys_from` continues after the key `cursor`.
+
+    Appending a NUL gives the smallest string that sorts after a key. An empty cursor stands for the
+    start of the bucket.
+    """
+    return f"{cursor}\0" if cursor else ""
 
 
 def keys_from(bucket: str, first: str, count: int) -> list[list[ListedVersion]]:

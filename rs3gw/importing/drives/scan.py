@@ -10,6 +10,7 @@ renames the draft at the end. The queue of unread folders is a table in the draf
 was killed resumes where it was. The parameter `say` receives lines for the log.
 """
 
+import math
 import os
 import shutil
 import sqlite3
@@ -189,7 +190,10 @@ def _read_queued_folders(
     [(count,)] = database.execute("SELECT COUNT(*) FROM versions")
     said_at, state = clock.monotonic(), minio_catalog.read_state(database)
     while batch := database.execute(_NEXT_FOLDERS, [FOLDERS_PER_BATCH]).fetchall():
-        found = _read_batch(volume, [row[1:] for row in batch])
+        folders = [(drive_set, bucket, folder) for _, drive_set, bucket, folder in batch]
+        # The batch is the end of the queue, in descending order.
+        lowest_row_id, _, last_bucket, _ = batch[-1]
+        found = _read_batch(volume, folders)
         if hanging := {drive for rows in found for drive in rows.hanging_drives}:
             say(f"going on without {', '.join(sorted(hanging))}, which does not answer")
             drive_reads.give_up(hanging)
@@ -200,14 +204,14 @@ def _read_queued_folders(
             state.traces = {one: ns for one, ns in state.traces.items() if one not in hanging}
         with database:
             minio_catalog.write_state(database, state)
-            database.execute("DELETE FROM unread_folders WHERE rowid >= ?", batch[-1][:1])
+            database.execute("DELETE FROM unread_folders WHERE rowid >= ?", [lowest_row_id])
             for rows in found:
                 database.executemany(_ADD_VERSION, rows.versions)
                 database.executemany(_ADD_FOLDER, rows.folders)
                 database.executemany(minio_catalog.ADD_REMARK, rows.remarks)
                 count += len(rows.versions)
         if clock.monotonic() - said_at >= PROGRESS_SECONDS:
-            say(f"listed {count:,} versions; now in the bucket {batch[-1][2]}")
+            say(f"listed {count:,} versions; now in the bucket {last_bucket}")
             said_at = clock.monotonic()
     state.format = minio_catalog.FORMAT
     state.hiding_drives = sorted(volume.absent) if volume.may_hide_objects else []
@@ -284,7 +288,7 @@ class _Rows:
 
 def _read_batch(volume: Volume, folders: Sequence[Unread]) -> list[_Rows]:
     """Read folders in forked processes, which use several cores and keep several drives busy."""
-    step = max(FOLDERS_PER_PROCESS_MIN, -(-len(folders) // PROCESSES))
+    step = max(FOLDERS_PER_PROCESS_MIN, math.ceil(len(folders) / PROCESSES))
     shares = [folders[at : at + step] for at in range(0, len(folders), step)]
     read = partial(_rows_of, volume)
     return map_in_forks(read, shares) if len(shares) > 1 else [read(folders)]

@@ -49,10 +49,15 @@ class StoredCopy:
 def is_verified(copy: StoredCopy, transfer: Transfer) -> bool:
     """Read a copy, and return whether it matches what MinIO recorded. Nothing is changed."""
     md5s = _read_md5s(copy.entry, transfer)
-    if md5s is None or gives_etag(md5s, copy.entry.etag):
-        return md5s is not None
+    if md5s is None:
+        return False
+    if gives_etag(md5s, copy.entry.etag):
+        return True
     found = _judge_original(copy, transfer)
-    return found is not None and found[-1].is_verified and _md5s_of(found[-1]) == md5s
+    if found is None:
+        return False
+    _, _, verdict = found
+    return verdict.is_verified and _md5s_of(verdict) == md5s
 
 
 def check_and_repair(copy: StoredCopy, transfer: Transfer) -> TakenState:

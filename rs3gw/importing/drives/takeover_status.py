@@ -127,7 +127,9 @@ def open_job(kind: JobKind) -> HealingJob | None:
 def _read_state() -> tuple[minio_catalog.State | None, list[str]]:
     """Return the catalog's state, and the buckets whose import is missing or outdated."""
     state = minio_catalog.state()
-    return state, [*buckets_without_import(state), *state.outdated_buckets] if state else []
+    if state is None:
+        return None, []
+    return state, [*buckets_without_import(state), *state.outdated_buckets]
 
 
 def _read_notable() -> dict[TakenState, minio_catalog.Named]:
@@ -161,7 +163,8 @@ def current() -> Takeover | None:
         )
     if _unchecked():
         return _while_checking(has_files=bool(now))
-    if not now and not any(job.is_open for job in _jobs() if settings.RS3GW_MINIO_DRIVES):
+    needs_files = settings.RS3GW_MINIO_DRIVES and any(job.is_open for job in _jobs())
+    if not now and not needs_files:
         return _with_wrong_bytes(has_files=False)
     if not now or state is None or not state.report:
         return Takeover(

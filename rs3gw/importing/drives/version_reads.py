@@ -10,6 +10,7 @@ A spare shard beyond `k` reveals a damaged shard, and `core/verification.py` ver
 a whole. All reads raise `ValueError` for an object that is damaged beyond repair.
 """
 
+import math
 import zlib
 from array import array
 from collections.abc import Generator, Iterable, Iterator, Sequence
@@ -163,7 +164,7 @@ class VersionReader:
     def _decrypt(self, part: int, stored_bytes: int, start: int, end: int) -> Iterator[bytes]:
         """Yield the plain bytes from `start` to `end` of an encrypted part, packet by packet."""
         key, first = self.opened.part_key(part), start // PAYLOAD_BYTES
-        stored_end = min(stored_bytes, -(-end // PAYLOAD_BYTES) * PACKET_BYTES)
+        stored_end = min(stored_bytes, math.ceil(end / PAYLOAD_BYTES) * PACKET_BYTES)
         blocks = self._read_stored(
             part, stored_bytes, first * PACKET_BYTES, stored_end, is_strict=False
         )
@@ -176,9 +177,10 @@ class VersionReader:
     ) -> Iterator[bytes]:
         """Yield the stored bytes from `start` to `end` of a part, rebuilding each block."""
         k, block_bytes = self.opened.stored.data_shards, self.opened.stored.block_bytes
-        stride = DIGEST_BYTES + -(-block_bytes // k)
+        # The bytes that one full block takes in a drive's file.
+        stride = DIGEST_BYTES + math.ceil(block_bytes / k)
         for at in range(start - start % block_bytes, end, block_bytes):
-            shard_bytes = -(-min(block_bytes, stored_bytes - at) // k)
+            shard_bytes = math.ceil(min(block_bytes, stored_bytes - at) / k)
             shards = self._shards(part, at // block_bytes * stride, shard_bytes)
             block = shard_decoding.decode(shards, k, is_strict=is_strict)
             yield block[max(0, start - at) : min(block_bytes, end - at)]

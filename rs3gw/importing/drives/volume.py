@@ -120,7 +120,8 @@ class Volume:
         """Return the versions of a key by their ids; raise `ValueError` if they are not known."""
         found: dict[str, Found] = {}
         for drives in self.sets:
-            folders = [drive and f"{drive}/{bucket}/{xl_meta.folder_of(key)}" for drive in drives]
+            path = f"{bucket}/{xl_meta.folder_of(key)}"
+            folders = [f"{drive}/{path}" if drive else "" for drive in drives]
             reads = [partial(_read_file, folder) for folder in folders]
             files = drive_reads.read_all(list(zip(drives, reads, strict=True)))
             copies = list(map(_parse, files))
@@ -154,7 +155,8 @@ def open_volume(folders: Sequence[str]) -> Volume:
             if (answer := drive_reads.read_one(folder, partial(_read_drive, folder))) is None:
                 absent[folder] = NO_ANSWER
                 continue
-            values, is_healing = json.loads(answer[0]), answer[1]
+            format_json, is_healing = answer
+            values = json.loads(format_json)
             if values["format"] not in _FORMATS:
                 raise VolumeUnusable(
                     f"{folder} has MinIO's older format {values['format']}, with plain files."

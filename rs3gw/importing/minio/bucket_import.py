@@ -66,7 +66,7 @@ def import_buckets(
                 bucket_writes.create_bucket(name=name, owner=spec.name)
             unknown = sorted(exported[name].keys() - {*SETTINGS, UNUSED_FILE})
             item.notes += [f"The unknown file {file} is left out." for file in unknown]
-            for file in filter(exported[name].__contains__, SETTINGS):
+            for file in (known for known in SETTINGS if known in exported[name]):
                 _import_setting(
                     spec, report, name, SETTINGS[file], exported[name][file], target_names, rules
                 )

@@ -108,15 +108,16 @@ def _import_what_is_new(
     if not was_served:
         survey = look_first(say)
         if not selectors.list_buckets():
-            protect(parity := volume_survey.parity_that_fits(survey))
+            parity = volume_survey.parity_that_fits(survey)
+            protect(parity)
             survey.notes.extend(volume_survey.parity_notes(survey, parity))
         _import(survey, say, is_first=True)
     elif not settings.RS3GW_CLUSTER_ENABLED:
         _import_changes(say, has_minio_run=has_minio_run)
-    elif not has_minio_run and not (
-        state and state.report and volume_survey.is_current(state, now)
-    ):
-        _list_again_in_cluster(say, state)
+    elif not has_minio_run:
+        is_listed = state and state.report and volume_survey.is_current(state, now)
+        if not is_listed:
+            _list_again_in_cluster(say, state)
 
 
 def _update_old_catalog(say: Say, *, was_served: bool) -> None:
@@ -150,7 +151,7 @@ def _list_again_in_cluster(say: Say, before: minio_catalog.State | None) -> None
     if unsettled := list(filter(taken_versions.has_unsettled_listed, names)):
         recheck.check_again(unsettled)
     no_report = msgspec.json.encode(Report(is_dry_run=False)).decode()
-    _save_state(survey, (before and before.report) or no_report)
+    _save_state(survey, before.report if before and before.report else no_report)
 
 
 def _import_changes(say: Say, *, has_minio_run: bool) -> None:
@@ -176,7 +177,9 @@ def _is_imported(state: minio_catalog.State, now: traces.Traces) -> bool:
 
 def _retry_unfinished(unrecorded: Collection[str]) -> None:
     """Start the imports again that have stopped, and the open ones of 0.5.0, from the first key."""
-    for job in () if settings.RS3GW_CLUSTER_ENABLED else takeover_status.jobs():
+    if settings.RS3GW_CLUSTER_ENABLED:
+        return
+    for job in takeover_status.jobs():
         has_stopped = job.state == JobState.CANCELLED or (job.is_open and job.phase == Phase.READY)
         is_unchecked = takeover_status.is_copying(job) and job.bucket in unrecorded
         if (has_stopped or is_unchecked) and takeover_status.bucket_of(job):

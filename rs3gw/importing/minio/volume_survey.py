@@ -227,7 +227,7 @@ def _lack_of_room(objects: drive_room.Objects, drives: drive_room.Drives, parity
     """Return the message that says how much room the copy needs, and what the operator can do."""
     size = format_bytes(objects.inline_bytes + objects.small_bytes + objects.large_bytes)
     needed = format_bytes(drive_room.needed_bytes(objects, drives, parity))
-    protected = f" if {parity} of them may fail" * bool(parity)
+    protected = f" if {parity} of them may fail" if parity else ""
     text = (
         f"There is too little room. A copy of the {size} of objects takes about {needed} on the "
         f"drives{protected}, and they have {format_bytes(sum(drives.usable_bytes))} free besides a "

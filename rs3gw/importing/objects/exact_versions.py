@@ -103,13 +103,20 @@ class KeyHistory:
             if not any(
                 self.source.head(self.key, e.version_id) for e in gone if not e.is_delete_marker
             ):
-                self.kept = 0 if self.deletes is Deletes.APPLY else len(gone)
-                for entry in () if self.kept else gone:
-                    self._write(partial(self._tombstone, entry))
+                self._follow_deletes(gone)
         if self._misplaced(self.bucket):
             self._write(self._misplaced)
         for listed in refused.keys() & versions:
             raise refused[listed]
+
+    def _follow_deletes(self, gone: Sequence[Entry]) -> None:
+        """Delete the versions that the source has deleted, or else count them as kept."""
+        if self.deletes is not Deletes.APPLY:
+            self.kept = len(gone)
+            return
+        self.kept = 0
+        for entry in gone:
+            self._write(partial(self._tombstone, entry))
 
     def _fetch(self, listed: ListedVersion) -> None:
         if not VERSION_ID.fullmatch(listed.version_id):

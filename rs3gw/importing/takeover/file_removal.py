@@ -108,7 +108,7 @@ def _remove_next_keys(turn: Turn[HealingJob], threads: JobThreads) -> None:
     job = turn.job
     name, after = json.loads(job.cursor)
     imports = {one.bucket: one for one in takeover_status.jobs()}
-    keys = minio_catalog.keys_from(name, after and f"{after}\0", KEYS_PER_STEP)
+    keys = minio_catalog.keys_from(name, minio_catalog.position_after(after), KEYS_PER_STEP)
     if name not in imports or not keys:
         if later := [one for one in imports if one > name]:
             job.cursor = json.dumps([min(later), ""])

@@ -107,15 +107,12 @@ class KeyRemoval:
         read = scan.read_folders([(drives, folder) for folder in folders])
         found: dict[str, dict[str, list[str]]] = {}
         for versions, folder, copies in zip(self._keys, folders, read, strict=True):
-            found[versions[0].key] = {
-                drive: [f"{folder}/{file}" for file in files]
-                for drive, copy in zip(drives, copies, strict=True)
-                if (
-                    files := removable_files(
-                        copy.records or (), versions, are_drives_whole=is_whole
-                    )
-                )
-            }
+            paths_by_drive = {}
+            for drive, copy in zip(drives, copies, strict=True):
+                files = removable_files(copy.records or (), versions, are_drives_whole=is_whole)
+                if files:
+                    paths_by_drive[drive] = [f"{folder}/{file}" for file in files]
+            found[versions[0].key] = paths_by_drive
         return found
 
     def verify_copies(self, threads: JobThreads) -> bool:

@@ -251,7 +251,9 @@ class _BucketWalk:
         name, after = self._taken.name, self._taken.cursor_key
         listed = []
         if self._has_catalog:
-            listed = minio_catalog.keys_from(name, after and f"{after}\0", KEYS_PER_STEP)
+            listed = minio_catalog.keys_from(
+                name, minio_catalog.position_after(after), KEYS_PER_STEP
+            )
         by_key = {versions[0].key: versions for versions in listed}
         rows = ObjectVersion.objects.filter(bucket=self._bucket, key__gt=after).order_by("key")
         here = rows.values_list("key", flat=True).distinct()[:KEYS_PER_STEP]

@@ -36,7 +36,8 @@ class Held(NamedTuple):
             drives: The number of drives in the erasure set.
             missing: The number of missing drives, each of which is assumed to have the version.
         """
-        return len(self.records) + missing >= _quorums(self.version, drives)[1]
+        _, write_quorum = _quorums(self.version, drives)
+        return len(self.records) + missing >= write_quorum
 
 
 @dataclass(slots=True)
@@ -72,25 +73,31 @@ def agree(copies: Sequence[Copy], healing: Collection[int] = ()) -> Agreement:
     by_write: dict[tuple[str, int], list[dict[int, Record]]] = defaultdict(list)
     for header, same in by_header.items():
         by_write[xl_meta.identify(header)].append(same)
-    found, unknown, taken = Agreement(), sum(copy is None for copy in copies), set()
+    found = Agreement()
+    unreadable = sum(copy is None for copy in copies)
+    decided_ids = set()
+    # Each write is named by its version id and its time.
+    writes = sorted(by_write, key=lambda write: write[1])
     # The newest first, because a write may replace the version `null`.
-    for (version_id, _), groups in sorted(by_write.items(), key=lambda one: one[0][1])[::-1]:
-        if version_id in taken:
+    for version_id, modified_ns in reversed(writes):
+        if version_id in decided_ids:
             continue
+        groups = by_write[version_id, modified_ns]
         holders = {place: record for group in groups for place, record in group.items()}
-        version = xl_meta.parse_version(next(iter(max(groups, key=len).values())))
+        largest_group = max(groups, key=len)
+        version = xl_meta.parse_version(next(iter(largest_group.values())))
         to_read, to_write = _quorums(version, len(copies))
         if version.is_deleted:
             continue
         unhealed = sum(place not in holders and copies[place] is not None for place in healing)
         if len(holders) >= to_read:
             found.versions.append(Held(version, holders))
-        elif len(holders) + unknown >= min(to_read, to_write - unhealed):
+        elif len(holders) + unreadable >= min(to_read, to_write - unhealed):
             found.doubtful.append(version)
         else:
             found.has_leftovers = True
             continue
-        taken.add(version_id)
+        decided_ids.add(version_id)
     found.versions.reverse()
     return found
 
@@ -121,4 +128,6 @@ def _quorums(version: Version, drives: int) -> tuple[int, int]:
     """
     if (stored := version.stored) is None:
         return (drives + 1) // 2, drives // 2 + 1
-    return stored.data_shards, stored.data_shards + (stored.data_shards == stored.parity_shards)
+    if stored.data_shards == stored.parity_shards:
+        return stored.data_shards, stored.data_shards + 1
+    return stored.data_shards, stored.data_shards

@@ -42,10 +42,10 @@ class _State:
         """Mix one packet, given as four 64-bit numbers, into the state."""
         v0, v1, mul0, mul1 = self.v0, self.v1, self.mul0, self.mul1
         for n in _LANES:
-            v1[n] = one = (v1[n] + mul0[n] + packet[n]) & _64_BITS
-            mul0[n] ^= (one & _32_BITS) * (v0[n] >> 32)
-            v0[n] = zero = (v0[n] + mul1[n]) & _64_BITS
-            mul1[n] ^= (zero & _32_BITS) * (one >> 32)
+            v1[n] = new_v1 = (v1[n] + mul0[n] + packet[n]) & _64_BITS
+            mul0[n] ^= (new_v1 & _32_BITS) * (v0[n] >> 32)
+            v0[n] = new_v0 = (v0[n] + mul1[n]) & _64_BITS
+            mul1[n] ^= (new_v0 & _32_BITS) * (new_v1 >> 32)
         for target, source in ((v0, v1), (v1, v0)):
             # With the lanes as its table, `translate` picks their bytes in the order of `_SHUFFLE`.
             shuffled = _PACKET.unpack(_SHUFFLE.translate(_PACKET.pack(*source) + _TABLE_PADDING))

@@ -13,6 +13,7 @@ is damaged.
 import base64
 import hmac
 import json
+import math
 import posixpath
 import struct
 from collections.abc import Mapping
@@ -127,7 +128,8 @@ def is_sealed_file(data: bytes) -> bool:
 
 def plain_bytes(stored_bytes: int) -> int:
     """Return the size of an encrypted part without the headers and tags of its packets."""
-    return max(0, stored_bytes - -(-stored_bytes // PACKET_BYTES) * (PACKET_BYTES - PAYLOAD_BYTES))
+    packets = math.ceil(stored_bytes / PACKET_BYTES)
+    return max(0, stored_bytes - packets * (PACKET_BYTES - PAYLOAD_BYTES))
 
 
 def part_key(object_key: bytes, number: int) -> bytes:

@@ -51,7 +51,8 @@ def decode(shards: Iterable[Shard], k: int, *, is_strict: bool) -> bytes:
     """
     rest = iter(shards)
     taken = list(islice(rest, k + 1))
-    if not (_are_consistent(taken, k) or (len(taken) == k and not is_strict)):
+    is_left_to_caller = len(taken) == k and not is_strict
+    if not is_left_to_caller and not _are_consistent(taken, k):
         taken = _intact([*taken, *rest], k)
     known = {shard.number: shard.data for shard in taken[:k]}
     return b"".join(known.get(number) or _value_at(number, known) for number in range(k))
@@ -64,9 +65,11 @@ def _intact(shards: list[Shard], k: int) -> list[Shard]:
     Otherwise the checksums decide.
     """
     first = shards[: k + 2]
-    for suspect in first if len(first) == k + 2 else ():
-        if _are_consistent(others := [one for one in first if one is not suspect], k):
-            return others
+    if len(first) == k + 2:
+        for suspect in first:
+            others = [shard for shard in first if shard is not suspect]
+            if _are_consistent(others, k):
+                return others
     good = list(islice((one for one in shards if highway_hash.digest(one.data) == one.checksum), k))
     if len(good) < k:
         raise TooFewShards(f"only {len(good)} of the {k} shards that it needs are intact")

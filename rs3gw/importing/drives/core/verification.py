@@ -81,7 +81,8 @@ class Comparison:
                 of_parts = (base64.b64decode(checksums[name]) for *_, checksums in parts)
                 computed = checksum_of(name, b"".join(of_parts))
             else:
-                computed = whole[-1][name]
+                *_, checksums_of_whole = whole
+                computed = checksums_of_whole[name]
             if base64.b64decode(computed) == checksum.digest:
                 return Verdict(is_verified=True, digests=digests)
         if can_be_refuted(opened, has_random_etags=self._has_random_etags):

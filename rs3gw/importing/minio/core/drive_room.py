@@ -51,7 +51,7 @@ class Objects:
 def needed_bytes(objects: Objects, drives: Drives, parity: int) -> int:
     """Return the room that the copy needs on all drives together, including its redundancy."""
     large = _large_form(drives, parity)
-    index_bytes = objects.database_bytes * (drives.index_drive is not None)
+    index_bytes = 0 if drives.index_drive is None else objects.database_bytes
     copied_bytes = _copied_bytes(objects, parity) * (parity + 1)
     return index_bytes + copied_bytes + math.ceil(objects.large_bytes * large.cost)
 
@@ -80,8 +80,10 @@ def fits(objects: Objects, drives: Drives, parity: int) -> bool:
 
 def _copied_bytes(objects: Objects, parity: int) -> int:
     """Return the bytes that are stored as whole copies: small objects, and with parity backups."""
+    if not parity:
+        return objects.small_bytes
     backup_bytes = objects.versions * BACKUP_ROW_BYTES + objects.inline_bytes
-    return objects.small_bytes + bool(parity) * BACKUPS_ON_DISK * backup_bytes
+    return objects.small_bytes + BACKUPS_ON_DISK * backup_bytes
 
 
 def _large_form(drives: Drives, parity: int) -> schemes.Scheme:

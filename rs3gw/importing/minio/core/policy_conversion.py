@@ -90,7 +90,9 @@ def convert(
 
 def as_list(value: Any) -> list[Any]:
     """Return a policy element as a list; the element may be a list, one value, or empty."""
-    return value if isinstance(value, list) else [value] if value else []
+    if isinstance(value, list):
+        return value
+    return [value] if value else []
 
 
 def _sort_recursively(value: Any) -> Any:

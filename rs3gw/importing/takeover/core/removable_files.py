@@ -35,8 +35,10 @@ def removable_files(
     dates = {one.version_id: one.modified_ms for one in settled}
 
     def is_accounted_for(version: Version) -> bool:
-        if version.is_deleted or version.version_id not in dates:
-            return version.is_deleted and are_drives_whole
+        if version.is_deleted:
+            return are_drives_whole
+        if version.version_id not in dates:
+            return False
         if version.version_id != NULL_VERSION:
             return True
         # An older `null` version is on an outdated drive that missed an overwrite at MinIO.
