@@ -1,4 +1,4 @@
-"""Admin pages of the cluster."""
+"""Registers the admin's pages for the region's nodes and for the tokens that admit new nodes."""
 
 from cluster.admin import node_pages, nodes, tokens
 

@@ -1,4 +1,8 @@
-"""Typed requests to members and paired regions; `cluster.peer.serving` answers them."""
+"""Sends typed requests to the other nodes of this region, and to paired regions.
+
+An operation is declared once, as an `Endpoint`, for both its callers and its server. `call` sends
+it to one node and `call_many` to several, and `cluster.peer.serving` answers it.
+"""
 
 from cluster.rpc.body_formats import (
     ACKNOWLEDGED,

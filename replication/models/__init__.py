@@ -1,4 +1,8 @@
-"""Database models of replication."""
+"""Declares the database tables of the Django app `replication`, with one module for each subject.
+
+`log` has the events and the queues to other nodes, and `regions` and `rules` say what is copied
+where. `census` and `healing` have the tables of `rs3gw.bodies`, which belong to this app too.
+"""
 
 from replication.models import register as register  # only the log may import its models
 from replication.models.bandwidth_limit import BandwidthLimit, LimitScope

@@ -1,5 +1,6 @@
-"""The `rs3gw` commands that work through the REST API of a node.
+"""Implements the commands of `rs3gw` that are clients of a node's REST API.
 
-A command reaches a node either over HTTP (`--url`), which needs neither a node nor a database on
-this machine, or by calling the API of this machine's node inside the command's own process.
+This package imports no Django, so the commands also work on a machine without a node. Begin with
+`catalog`, which lists the commands, and `routing`, which decides where a command runs. A command
+that is one request is declared in `operations`, and the others are in `procedures`.
 """

@@ -1,1 +1,5 @@
-"""Bucket notifications: their targets, queues and delivery."""
+"""Sends S3's bucket notifications to webhooks and message brokers, which are called targets.
+
+`capture` turns a change into a notification, `queue` stores it, and `delivery` sends it. `targets`
+manages the targets.
+"""

@@ -1,1 +1,1 @@
-
+"""Provides the admin's pages and form fields for replication links and bandwidth limits."""

@@ -1,1 +1,5 @@
-"""The worker's part in `kept_deletes`: it counts waves, undoes them and releases them."""
+"""Undoes, in the background, the deletes that `replication.regions.kept_deletes` has kept.
+
+A wave is a run of deletes in one bucket without a long pause. `tasks` counts, undoes and releases
+the waves, and `undoing` hands the kept versions to the region that takes the bucket's writes.
+"""

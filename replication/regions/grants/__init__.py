@@ -1,1 +1,4 @@
-"""Grants: the regions and endpoints that an account may name in PutBucketReplication."""
+"""Manages grants, which let an account name a region or an S3 endpoint in PutBucketReplication.
+
+Begin with `services`, which grants and revokes destinations.
+"""

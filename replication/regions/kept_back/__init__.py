@@ -1,1 +1,5 @@
-"""Versions that another region has deleted, and that this region still has."""
+"""Marks the versions that another region has deleted, and that this region still has.
+
+The sending region tells of such a delete with a notice from `delete_notices`, and `marking` marks
+the versions here.
+"""

@@ -1,1 +1,4 @@
-"""Buckets here that an admin has opened to accounts of paired regions."""
+"""Lets an admin open a bucket of this region to an account of a paired region.
+
+`services` opens and closes buckets, and `selectors` prepares the openings for display.
+"""

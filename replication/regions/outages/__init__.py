@@ -1,1 +1,4 @@
-"""Predicts the effects of losing or removing nodes and regions."""
+"""Predicts the effects of losing or removing nodes and regions, without changing anything.
+
+`simulator` predicts an outage, and `node_removal` what happens to the data when a node goes.
+"""

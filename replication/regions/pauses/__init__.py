@@ -1,1 +1,1 @@
-"""Pauses all replication to other regions."""
+"""Pauses and resumes all replication to other regions; begin with `region_pauses`."""

@@ -1,1 +1,5 @@
-"""Agrees with paired regions on shared accounts and settings, and compares them."""
+"""Agrees with paired regions on the accounts and settings that they share.
+
+`share_agreements` makes and ends the agreements, and `share_comparison` checks that both regions
+have the same values.
+"""

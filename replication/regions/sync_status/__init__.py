@@ -1,1 +1,5 @@
-"""Reports whether copies are in sync: by destination, by rule and by version."""
+"""Reports whether the copies in other regions are up to date.
+
+`sync_report` answers for each destination, `rule_states` for each rule, and `version_status` for
+one version of an object. `region_watch` probes whether the other regions can be reached.
+"""

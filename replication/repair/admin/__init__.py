@@ -1,0 +1,1 @@
+"""Provides the admin's pages for disks, protection, placement, comparisons and repairs."""

@@ -1,5 +1,5 @@
 """Finds and repairs differences between the indexes of two nodes.
 
-`comparison_jobs` run `index_comparison` over `index_sums`.
-`gaps` fetches changes of a writer that is gone.
+`comparison_jobs` runs `index_comparison`, which finds the differing keys by the checksums in
+`index_sums`. `missing_events` fetches the changes of a writer that is gone.
 """

@@ -1,0 +1,1 @@
+"""Serves the REST API for disks, protection, placement, comparisons and repairs."""

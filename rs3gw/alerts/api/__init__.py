@@ -1,1 +1,1 @@
-"""REST API of alerts."""
+"""Serves the REST API for alerts, their rules and their channels."""

@@ -1,1 +1,1 @@
-"""Pure functions of the audit log."""
+"""Describes changes for the audit log and chains its entries, as pure functions without I/O."""

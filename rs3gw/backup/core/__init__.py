@@ -1,1 +1,1 @@
-"""The format of a backup, without I/O."""
+"""Encodes and decodes the files of backups and of the journal, without any I/O."""

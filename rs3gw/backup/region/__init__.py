@@ -1,1 +1,5 @@
-"""Backups of a whole region: makes them, reads from them, and brings the region back."""
+"""Makes backups of a whole region, reads from them, and restores the region.
+
+`region_run` makes one backup. `first_node` brings a lost region back as one node, and
+`object_restore` brings back a bucket, a folder or an object.
+"""

@@ -1,1 +1,4 @@
-"""The rehearsal of a restore: making its node, and checking its objects."""
+"""Tests a backup by restoring it as a node that can change nothing outside itself.
+
+`rehearsal_node` makes that node, and `object_check` reads all its objects.
+"""

@@ -1,1 +1,4 @@
-"""The places that may have the bytes of a body, and the order in which they are asked."""
+"""Reads the bytes of an object (its body) from wherever they are.
+
+Begin with `source_order`, which asks this node, the other nodes, backups and other regions in turn.
+"""

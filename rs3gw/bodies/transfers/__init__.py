@@ -1,1 +1,5 @@
-"""Moves bodies between nodes, for lanes, first copies, repairs and nodes that join or leave."""
+"""Moves the bytes of objects (bodies) between nodes and regions, in parts that can be resumed.
+
+`body_offers` sends bodies to another region, and `region_pulls` fetches them from there.
+`transfer_runs` makes the requests, and `span_streams` writes and stores their contents.
+"""

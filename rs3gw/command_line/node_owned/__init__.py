@@ -1,5 +1,4 @@
-"""Lets commands address the resources that belong to a single node, such as disks or the audit log.
+"""Lets commands reach things that belong to one node, such as its disks and its audit log.
 
-Most resources, such as buckets and users, are the same on all nodes of a region (a cluster). For
-the others, a command must choose one node, or collect the answers of all nodes.
+`node_choice` chooses the node that a command is about, and `node_answers` asks all nodes.
 """

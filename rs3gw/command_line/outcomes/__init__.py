@@ -1,4 +1,5 @@
-"""The messages that commands print after a change: what is true now, and what to do next.
+"""Words what a command prints after it has changed something: one sentence and the next step.
 
-Only a person at a terminal gets these messages. The output for scripts does not use them.
+`outcome` defines such a text, the modules named `of_*` list the texts by subject, and
+`outcome_table` finds the text of a command.
 """

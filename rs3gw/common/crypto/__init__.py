@@ -1,1 +1,1 @@
-"""Encryption of secrets, and of the keys of objects."""
+"""Encrypts stored secrets (`secretbox`), and the data keys of encrypted objects (`keyring`)."""

@@ -1,1 +1,4 @@
-"""Startup configuration from a node's environment, machine and data directory."""
+"""Reads a node's configuration at its start, from the environment, the machine and its files.
+
+`rs3gw.settings` calls these modules. Begin with `env`, which reads typed variables.
+"""

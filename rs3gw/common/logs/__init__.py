@@ -1,1 +1,5 @@
-"""Log lines, traces and the audit trail, and the request ids that connect them."""
+"""Writes log lines and traces, and collects the changes of a request for the audit log.
+
+`request_ids` has the ids that connect these records across nodes, and `log_format` formats the
+lines.
+"""

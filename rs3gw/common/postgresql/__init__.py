@@ -1,1 +1,4 @@
-"""The database backend for PostgreSQL."""
+"""Extends Django's backend for PostgreSQL, so that caches can tell whether anything was committed.
+
+Django loads the backend from `base`.
+"""

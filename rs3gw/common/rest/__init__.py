@@ -1,1 +1,4 @@
-"""The base of all REST operations: access, parsers, errors, paging and OpenAPI."""
+"""Provides what all REST operations share: permissions, parsers, errors, paging and OpenAPI.
+
+Begin with `api_operations`, with which an operation is declared.
+"""

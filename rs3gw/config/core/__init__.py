@@ -1,1 +1,1 @@
-"""Parses configurations and computes plans, without I/O."""
+"""Parses a configuration document, and plans the changes that it asks for, without any I/O."""

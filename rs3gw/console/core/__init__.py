@@ -1,1 +1,1 @@
-"""Pure functions behind the console's pages."""
+"""Computes the admin's charts and its map of replication for SVG, without any I/O."""

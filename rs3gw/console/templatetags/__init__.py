@@ -1,1 +1,1 @@
-"""Template filters of the console."""
+"""Provides the tags and filters that the admin's templates use."""

@@ -1,1 +1,1 @@
-"""Pure decisions of imports."""
+"""Plans imports, compares versions and decodes MinIO's metadata, as pure functions without I/O."""

@@ -1,1 +1,1 @@
-"""Decisions about named keys, without I/O."""
+"""Makes the decisions about named encryption keys, as pure functions without I/O."""

@@ -1,1 +1,1 @@
-"""States of nodes and links as plain values."""
+"""Describes the states of nodes and replication links as plain values, without any I/O."""

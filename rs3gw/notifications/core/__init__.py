@@ -1,1 +1,1 @@
-"""Pure parts of bucket notifications."""
+"""Filters and formats bucket notifications, as pure functions without I/O."""

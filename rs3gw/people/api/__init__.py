@@ -1,1 +1,1 @@
-"""REST API of people and tokens."""
+"""Serves the REST API for the people who log in, and for their API tokens."""

@@ -1,1 +1,4 @@
-"""REST API of users, access keys, objects and bucket settings."""
+"""Serves the REST API for users, access keys, objects and bucket settings.
+
+`urls` lists the paths.
+"""

@@ -1,1 +1,1 @@
-"""Operations on buckets."""
+"""Implements S3's operations on buckets and their settings; begin with `operations`."""

@@ -1,1 +1,4 @@
-"""Searches a bucket and adds up what takes its space, in short steps that the client repeats."""
+"""Searches a bucket (`object_search`), and adds up what takes its space (`space_report`).
+
+Both work in short steps that the client repeats, so that no request reads a whole large bucket.
+"""

@@ -1,1 +1,4 @@
-"""The notification configuration of a bucket in S3."""
+"""Implements S3's operations on a bucket's notification configuration.
+
+`rs3gw.notifications` sends the notifications.
+"""

@@ -1,1 +1,5 @@
-"""Replication rules in S3's API: Get, Put and DeleteBucketReplication."""
+"""Implements GetBucketReplication, PutBucketReplication and DeleteBucketReplication.
+
+Begin with `operations`. `core` converts between S3's documents and the rules of
+`replication.core.rules`.
+"""

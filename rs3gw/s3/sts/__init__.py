@@ -1,1 +1,4 @@
-"""The Security Token Service: temporary credentials, on the S3 port."""
+"""Implements the Security Token Service (STS), which issues temporary credentials.
+
+It answers on the S3 port. Begin with `endpoint_actions`.
+"""

@@ -1,1 +1,4 @@
-"""A whole cluster on one machine, for trying things out and for tests."""
+"""Runs a whole cluster on one machine, for the demo, for development and for tests.
+
+`node_layout` plans the nodes and their ports, and `control` starts and stops them.
+"""

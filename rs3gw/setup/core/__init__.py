@@ -1,1 +1,1 @@
-"""What `rs3gw setup` decides, without I/O."""
+"""Holds the choices of `rs3gw setup` and the text of the settings file, without any I/O."""

@@ -1,6 +1,7 @@
-"""The disks of `RS3GW_BODY_DIRS`.
+"""Keeps the bytes of objects (bodies) as files on this node's disks.
 
-`disk_list` stores which disks the node has, and `disk_probes` keeps their states current. All
-access goes through `disk_threads`, so that a hanging disk blocks nothing else. `body_locations`
-records which disk has a body.
+Begin with `blobs`, which stores and opens the file of a body. `disk_list` stores which disks of
+`RS3GW_BODY_DIRS` the node has, and `disk_probes` keeps their states current. All access to them
+goes through `disk_threads`, so that a hanging disk blocks nothing else. `body_locations` records
+which disk has a body.
 """

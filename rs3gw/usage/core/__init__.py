@@ -1,1 +1,1 @@
-"""Computations about space and its growth."""
+"""Computes the region's space and its growth, as pure functions without I/O."""

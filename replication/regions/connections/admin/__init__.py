@@ -1,1 +1,1 @@
-"""Admin pages of remote regions."""
+"""Provides the admin's pages that connect, show and change remote regions."""

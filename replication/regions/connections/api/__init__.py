@@ -1,1 +1,1 @@
-"""REST API of remote regions and pairing."""
+"""Serves the REST API for remote regions, and for pairing with them."""

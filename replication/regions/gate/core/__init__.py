@@ -1,1 +1,1 @@
-"""Decisions of the gate, without I/O."""
+"""Decides which changes from another region are accepted, as pure functions without I/O."""

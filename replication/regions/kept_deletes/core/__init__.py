@@ -1,1 +1,1 @@
-"""Decisions about waves of deletes and their undoing, without I/O."""
+"""Decides how runs of deletes (waves) are grouped and undone, as pure functions without I/O."""

@@ -1,1 +1,1 @@
-"""Pure predictions of outages and removals."""
+"""Computes the effects of an outage and of a node's removal, as pure functions without I/O."""

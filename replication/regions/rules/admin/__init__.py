@@ -1,1 +1,1 @@
-"""Admin pages of rules."""
+"""Provides the admin's pages for replication rules: `rule_pages`, with the form in `rule_form`."""

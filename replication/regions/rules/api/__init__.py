@@ -1,1 +1,1 @@
-"""REST API of rules."""
+"""Serves the REST API for replication rules and for their preview."""

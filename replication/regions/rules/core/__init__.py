@@ -1,1 +1,1 @@
-"""Pure functions that describe and preview rules."""
+"""Describes replication rules and computes their previews, as pure functions without I/O."""

@@ -1,1 +1,1 @@
-"""Pure decisions about the sync status."""
+"""Decides whether copies in other regions are up to date, as pure functions without I/O."""

@@ -1,1 +1,1 @@
-"""Pure functions about the trace of a key."""
+"""Builds the timeline and the summary of where an object's copies are, without any I/O."""

@@ -1,1 +1,1 @@
-"""Pure rewriting of events and policies."""
+"""Rewrites events and bucket policies for another region, as pure functions without I/O."""

@@ -1,1 +1,1 @@
-"""Decisions about MinIO's files, without I/O."""
+"""Decides which of MinIO's files may be removed after a takeover, without any I/O."""

@@ -1,1 +1,1 @@
-"""Compares names and adds up sizes, without I/O."""
+"""Compares names and adds up sizes for the search of a bucket, without any I/O."""

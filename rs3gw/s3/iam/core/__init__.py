@@ -1,1 +1,1 @@
-"""The protocol of IAM, and who may use it."""
+"""Implements IAM's query protocol, and decides who may make a call, without any I/O."""

@@ -1,1 +1,1 @@
-"""Pure functions about lifecycle rules."""
+"""Parses lifecycle rules, and decides which versions expire, as pure functions without I/O."""

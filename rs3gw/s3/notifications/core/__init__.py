@@ -1,1 +1,1 @@
-"""The XML of notification configurations."""
+"""Reads and writes the XML of a bucket's notification configuration, without any I/O."""

@@ -1,1 +1,1 @@
-"""Pure functions about uploads."""
+"""Parses and checks what uploads bring: forms, archives, headers and the checksums of parts."""

@@ -1,1 +1,1 @@
-"""Pure functions about moved objects."""
+"""Makes the decisions about storage classes and the copies in them, without any I/O."""

@@ -1,1 +1,1 @@
-"""Decisions about websites, without I/O."""
+"""Parses a website's configuration, and decides about its hosts and redirects, without any I/O."""
