@@ -1,8 +1,13 @@
-"""Views for other nodes: batches of events, and the records of multipart uploads.
+"""Answers other nodes that send batches of events, or exchange the records of multipart uploads.
 
-At most `RS3GW_APPLY_QUEUE_MAX` batches are applied at once, which is less than the threads of the
-cluster port. So heartbeats are answered under any load. Further batches are refused with 429, and
-their sender tries again later. A frame has a thread of its own, and first waits a moment.
+An event is the record of one change. A batch comes from a member, which is another node of this
+region, or from a paired region. The objects' bytes (bodies) arrive through
+`rs3gw.bodies.peer_views`.
+
+At most `RS3GW_APPLY_QUEUE_MAX` batches are applied at once, which is fewer than the cluster port
+has threads, so that heartbeats are answered under any load. Further batches are refused with 429,
+and their sender tries again later. A batch that arrives as a frame on a member's open stream has a
+thread of its own, and therefore first waits a moment for its turn.
 """
 
 import collections
@@ -72,12 +77,13 @@ from rs3gw.storage import selectors
 
 # How long a sender is asked to wait while too many batches are being applied.
 BATCH_RETRY_SECONDS = 1
+# The most multipart uploads on one page of a listing.
 LIMIT_MAX = 1000
 REFUSED = Counter(
     "rs3gw_batches_refused_total",
     "Batches from other nodes that were refused with 429 because too many arrived at once.",
 )
-# Taken by batches that are being applied or wait for the database.
+# A batch holds one slot while it is being applied, or waits for the database.
 _apply_slots = threading.BoundedSemaphore(settings.RS3GW_APPLY_QUEUE_MAX)
 
 
@@ -96,11 +102,13 @@ class UnknownBucket(NotFound):
 
 
 def sender_of(request: SignedRequest) -> applier.Sender:
+    """Return the node that has signed a request, with its region."""
     caller = Caller(request.peer.node_id, request.peer.scope)
     return applier.Sender(node_id=caller.node_id, region=caller.region)
 
 
 def _join_again(node_id: str) -> JsonResponse:
+    """Return the refusal for a member that no longer belongs to the region."""
     message = f"{node_id} was evicted or removed: it must join again."
     return refusal(421, "JoinAgain", message)
 
@@ -122,6 +130,7 @@ def events(request: SignedRequest) -> HttpResponse:
 
 
 def _apply_batch_request(request: SignedRequest) -> HttpResponse:
+    """Decode and apply the batch in a request. The caller holds one of the `_apply_slots`."""
     sender = sender_of(request)
     is_member = sender.is_member()
     try:
@@ -167,6 +176,12 @@ def _log_arrival(
 
 
 def _headers_for_member(node_id: str, batch: Batch, frontiers: dict[int, int]) -> dict[str, str]:
+    """Return the headers that tell a member more than the results of its batch.
+
+    They name the members whose majority counts here, and the number up to which this node has
+    applied each writer's events. If the batch asks for it, they also allow the sender to delay its
+    next batches, and renew this node's promise to tell the sender of new writes.
+    """
     headers = {
         MEMBERS_HEADER: _members_header(cluster_selectors.electorate()),
         APPLIED_HEADER: json.dumps(frontiers),
@@ -230,7 +245,7 @@ def apply_carried_batch(text: str, caller: Caller, stored: Collection[str]) -> s
 
 
 def _decode_carried_batch(text: str, region: str) -> Batch:
-    """Decode the batch in the query of a request; raise `BrokenStream` if it is none."""
+    """Decode the batch in a request's query; raise `BrokenStream` if the text is no batch."""
     try:
         return decode_batch(_decode_batch_frames(carried_batches.from_text(text), region))
     except MalformedBatch as error:
@@ -238,7 +253,10 @@ def _decode_carried_batch(text: str, region: str) -> Batch:
 
 
 def _has_all_bodies(batch: Batch, region: str, just_stored: Collection[str]) -> bool:
-    """Return whether a region has brought all large bodies of its batch; some may be under way."""
+    """Return whether all large bodies of a region's batch are here, and proven by that region.
+
+    Other requests of the same batch may still be bringing some of the bodies.
+    """
     known = {*just_stored, *batch.inline_bodies, *batch.attached_bodies}
     bodies = {body for event in batch.events for body in entry_conversion.event_bodies(event)}
     others = [body for body in bodies if body[0] not in known]
@@ -259,6 +277,7 @@ def _apply_batch_of_region(batch: Batch, sender: applier.Sender) -> str:
 
 @serve(READ_UPLOAD)
 def read_upload(caller: Caller, query: PartsQuery) -> UploadDescription:
+    """Return this node's record of the multipart upload that the path names."""
     description = upload_records.describe_upload(caller.path_argument, **query)
     if description is None:
         raise UnknownUpload
@@ -267,6 +286,7 @@ def read_upload(caller: Caller, query: PartsQuery) -> UploadDescription:
 
 @serve(MERGE_UPLOAD)
 def merge_upload(caller: Caller, changes: UploadChanges) -> UploadDescription:
+    """Merge a member's changes of a multipart upload into this node's record of the upload."""
     if member_progress.is_evicted_or_removed(caller.node_id):
         raise RequestRefused(f"{caller.node_id} was evicted or removed: it must join again.")
     with reject_parse_errors():
@@ -278,6 +298,7 @@ def merge_upload(caller: Caller, changes: UploadChanges) -> UploadDescription:
 
 @serve(END_UPLOAD)
 def end_upload(caller: Caller, report: UploadOutcomeReport) -> None:
+    """Record that a multipart upload has ended at another member."""
     with reject_parse_errors():
         upload_ends.record(caller.path_argument, report)
 

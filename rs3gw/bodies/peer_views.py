@@ -1,5 +1,9 @@
 """Serves this node's bodies to other nodes, and stores the bodies that other nodes send.
 
+A body is the stored bytes of an object, named by their SHA-256. A span is a range of a body's
+bytes, and one request can carry several spans. Members are the other nodes of this region, and a
+paired region is another region that shares a key with this one.
+
 A paired region first offers bodies (`blobs_wanted`), and then sends the wanted ones as spans
 (`spans`). Members read a body with `blob` or `read_body`, and repairs read spans. The copies and
 pieces of a new write take another way, through `rs3gw.bodies.placing.own_files`.
@@ -52,19 +56,27 @@ from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing, DiskUnavai
 
 # How long a sender is asked to wait while the same body is being received, or its disk is away.
 BODY_RETRY_SECONDS = 5
+# The most bodies of one offer that are looked at.
 WANTED_MAX = 2000
+# The size of the chunks in which a request is read.
 READ_BYTES = 256 * 1024
 _SHA256 = re.compile(r"^[0-9a-f]{64}$")
 _RANGE = re.compile(r"^bytes=([0-9]{1,18})-([0-9]{1,18})$")
 
 
 def _caller_of(request: SignedRequest) -> Caller:
+    """Return the node that has signed a request, with its region."""
     return Caller(request.peer.node_id, request.peer.scope)
 
 
 @serve(WANTED_BODIES)
 def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
-    """Return which of the offered bodies this node needs."""
+    """Return which of the offered bodies are needed, and which ranges of them are still missing.
+
+    A member gets the answer for this node alone. A paired region gets the answer for this whole
+    region, which also names the members that are to receive the bodies. The offer's `take` lists
+    bodies that this node is asked to accept even if it is not one of their holders.
+    """
     sizes = {name: size for name, size in offer["bodies"][:WANTED_MAX] if _SHA256.match(name)}
     must_take = sizes.keys() & offer.get("take", [])
     lacking = must_take - own_files.lasting_among(must_take) if must_take else set()
@@ -73,14 +85,15 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
             n for n, size in sizes.items() if n in lacking or wanted_bodies.from_member(n, size)
         ]
     else:
-        # A member that hangs must not hold up the other region. At worst, a body comes twice.
+        # The timeout keeps a hanging member from delaying the sender. At worst, a body comes twice.
         absent = stored_bodies.absent_from_region(sizes.items(), file_stream.OVERDUE_SECONDS)
         wanted = list(lacking.union(name for name, _ in absent))
     for sha256 in set(sizes).difference(wanted, must_take):
-        # The upload may take hours, and until it ends nothing keeps the collector away.
+        # No object refers to this body until the transfer of the others has ended, which may take
+        # hours. Renewing its age keeps the body from being deleted as unused in the meantime.
         blobs.reset_age(sha256)
     sent_by = offer.get("sent_by", "") if caller.is_member else caller.region
-    # A region that has to show a body sends its spans also to a member that has the body.
+    # A region that must prove that it has a body also sends spans to a member that has the body.
     resumable = sizes if caller.is_member and sent_by else wanted
     missing = partial_bodies.missing_ranges(((name, sizes[name]) for name in resumable), sent_by)
     answer = WantedBodies(wanted=wanted, missing=missing)
@@ -126,6 +139,7 @@ def _store_whole_body(request: SignedRequest, sha256: str) -> HttpResponse:
 
 
 def _storing_response(store: Callable[[], object]) -> HttpResponse:
+    """Call `store`, and return its result as JSON, or the error response for its failure."""
     try:
         return JsonResponse(store())
     except BrokenStream as error:
@@ -175,7 +189,10 @@ def spans(request: SignedRequest) -> HttpResponseBase:
 def _store_spans_of_region(
     request: SignedRequest, named: Sequence[body_spans.Span], chunks: Iterable[bytes]
 ) -> SpanResults:
-    """Store the spans of another region, and apply the batch that they carry if it is due."""
+    """Store the spans of another region, and apply the batch of events that came with them.
+
+    The batch is applied only if this region now has all the bodies that the batch needs.
+    """
     sender, sizes = _caller_of(request), dict(span.body for span in named)
     if "unoffered" in request.GET:
         if not body_receivers.takes_bodies_itself(sum(sizes.values())):
@@ -198,6 +215,10 @@ def _store_spans_of_region(
 
 
 def _serve_blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
+    """Return this node's copy of a body, whole or in the requested range.
+
+    A copy whose size differs from the request's `size` is reported as damaged, and is not served.
+    """
     try:
         stored = blobs.open_local(sha256)
     except DiskUnavailable as error:
@@ -222,7 +243,10 @@ def _serve_blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
 
 @serve(READ_BODY)
 def read_body(_: Caller, body: tuple[str, int]) -> bytes:
-    """Return a modest body; less of it if this node has no intact copy."""
+    """Return the bytes of a body of at most `MODEST_BYTES_MAX`, given its hash and size.
+
+    The result is shorter than the size if this node has no intact copy.
+    """
     sha256, size_bytes = body
     if not _SHA256.match(sha256) or not 0 < size_bytes <= MODEST_BYTES_MAX:
         raise RequestRefused("Name a body by its SHA-256, and read a large one with GET.")

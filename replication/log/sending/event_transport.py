@@ -1,9 +1,12 @@
-"""Sends batches of events to a node of this region or of another one.
+"""Sends batches of events to a node of this region (a member) or of another region.
 
-The bodies of a batch must arrive before its events. This module says which bodies those are, and
-`rs3gw.bodies` moves them: `async_writes` to a member, and `body_offers` to another region.
+An event is the record of one change, and a body is the bytes of an object. Small bodies travel
+inside the batch. Large bodies must arrive before their events: this module says which bodies those
+are, and `rs3gw.bodies` moves them, by `async_writes` to a member and by `body_offers` to another
+region. Traffic to another region is compressed and encrypted as its rules ask.
 
-Traffic to another region is compressed and encrypted as its rules ask.
+A batch also describes the buckets of its events, so that the receiver can create those that it
+lacks. A bucket is identified by its incarnation, a UUID that tells apart buckets of the same name.
 """
 
 import hashlib
@@ -60,7 +63,8 @@ MEMBERS_HEADER = "X-Rs3gw-Members"
 DEFER_HEADER = "X-Rs3gw-Defer"
 APPLIED_HEADER = "X-Rs3gw-Applied"
 PROMISE_HEADER = "X-Rs3gw-Promise"
-# Whether writers push their changes of the bucket with this name; its write mode decides it.
+# Returns whether a write to the named bucket is sent to the members before the client is answered,
+# which the bucket's write mode decides.
 is_bucket_pushed: Slot[[str], bool] = Slot()
 
 
@@ -99,7 +103,8 @@ class BatchResponse:
     Attributes:
         members: The receiver's `Electorate` header; "" from another region.
         may_defer: The receiver agrees to get the next events a moment later.
-        frontiers: Those of a member, for the writers of the batch.
+        frontiers: The number up to which a member has applied the events of each of the batch's
+            writers.
     """
 
     results: list[ItemResult]
@@ -110,7 +115,7 @@ class BatchResponse:
 
 
 class PeerSender:
-    """Sends to a node of rs3gw: here a member, which gets events as they are."""
+    """Sends events unchanged to a member. `RegionSender` extends this class for other regions."""
 
     def __init__(self, client: cluster_transport.PeerClient) -> None:
         self.client = client
@@ -134,7 +139,7 @@ class PeerSender:
         """Encode a batch, and return the function that sends it.
 
         Args:
-            attached: For another region: the bodies to put into the batch.
+            attached: The hashes of bodies to put into the batch; only `RegionSender` uses them.
         """
         events = [parcel.entry.event for parcel in parcels]
         if not events:
@@ -212,6 +217,7 @@ def send_bodies_and_batch(
 
 
 def _carried_response(client: cluster_transport.PeerClient, carried: CarriedBatch) -> BatchResponse:
+    """Decode the results of a batch that the peer has applied together with its bodies."""
     try:
         return BatchResponse(EVENTS.answer.decode(carried.results.encode()))
     except PARSE_ERRORS:
@@ -219,6 +225,7 @@ def _carried_response(client: cluster_transport.PeerClient, carried: CarriedBatc
 
 
 def _large_bodies(events: Iterable[ReplicationEvent]) -> list[tuple[str, int]]:
+    """Return the hash and size of each body of these events that is too large for the database."""
     bodies = chain.from_iterable(map(entry_conversion.bodies_for_members, events))
     return [body for body in bodies if not body_reads.is_inline(body[1])]
 
@@ -234,6 +241,7 @@ def _bodies_placed_on_arrival(events: Iterable[ReplicationEvent]) -> set[tuple[s
 
 
 def peer_clients(destination: Destination) -> Iterable[cluster_transport.PeerClient]:
+    """Yield a client for each address of a region, in the order in which they are tried."""
     for address in destination.addresses:
         yield cluster_transport.PeerClient(
             address,
@@ -382,6 +390,7 @@ def bucket_records(incarnations: Iterable[str]) -> dict[str, dict[str, object]]:
 
 
 def creation_record(bucket: Bucket) -> dict[str, object]:
+    """Return a bucket's name and owner, and the identity and time of its creation."""
     return {
         "name": bucket.name,
         "owner": bucket.owner,
@@ -405,4 +414,5 @@ def read_frontiers(client: Peer, *, is_highest: bool = False) -> dict[int, int]:
 
 
 def parse_frontiers(answer: Mapping[str, Any]) -> dict[int, int]:
+    """Convert a peer's JSON to the number up to which it has applied each writer's events."""
     return {int(actor): int(seq) for actor, seq in answer.items()}

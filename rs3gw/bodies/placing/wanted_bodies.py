@@ -1,8 +1,8 @@
-"""Decides whether this node needs a body before it applies an event from another member.
+"""Decides whether this node needs an object's bytes before it applies the object's event.
 
-A body is the stored bytes of an object, and a member is a node of this region. The placement map
-names the holders of each body, which are the nodes that should store it. The question does not
-arise if the sender says that it has stored the event's bodies in the region already.
+The bytes are called the body, and the event is the record of the write. The question arises when a
+member, another node of this region, sends an event without having placed the body's files first. A
+holder is a node that the region's placement map names for a body.
 """
 
 from rs3gw.bodies import body_holders, coded_counts
@@ -12,11 +12,11 @@ from rs3gw.storage.disks import incoming_files
 
 
 def from_member(sha256: str, size_bytes: int) -> bool:
-    """Return whether the sending member must give this node a whole copy of a body first.
+    """Return whether the sending member has to bring this node a whole copy before the event.
 
-    That is so if this node is a holder, lacks the body, and has room for it. A holder without room
-    accepts the event without the body; the repair queue of the next member with room then fetches
-    the body. A body that is to be erasure-coded arrives as pieces, which the sender distributes.
+    That is so if this node is a holder that lacks the body and has room for it. A holder without
+    room takes the event alone, and the next member with room later fetches the body. A body that is
+    to be erasure-coded needs no whole copy, because the sender stores its pieces.
     """
     body = [(sha256, size_bytes)]
     return (
