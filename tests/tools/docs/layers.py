@@ -15,8 +15,8 @@ HEADINGS = {
 }
 # These packages hold the four parts of the specification. They are highlighted, with this caption.
 CAPTIONS = {
-    "replication": "3 Replication engine (log) and 4 Advanced replication (regions)",
-    "cluster": "1 Cluster configuration and 2 Node management",
+    "replication": "Parts 3 and 4: the replication engine and advanced replication",
+    "cluster": "Parts 1 and 2: configuration and nodes",
 }
 # All lengths are in pixels.
 WIDTH = 680
@@ -66,7 +66,7 @@ def render(_argument: str = "") -> str:
             'font-family="system-ui, sans-serif" font-size="14">',
             f"<title>{TITLE}</title>",
             STYLE,
-            f'<rect class="paper" width="{WIDTH}" height="{height}" rx="8"/>',
+            f'<rect class="paper" width="{WIDTH}" height="{height}"/>',
             *_arrow(HEADING_HEIGHT + GAP, top - GAP),
             *shapes,
             "</svg>",
