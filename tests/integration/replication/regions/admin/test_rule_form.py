@@ -3,6 +3,7 @@
 import html
 import re
 
+from replication.core.rule_options import OPTIONS
 from replication.models import BucketReplicationConfig
 from replication.regions.rules import rule_writes
 from replication.regions.rules.core.transform_inputs import INPUT_NAMES
@@ -17,9 +18,10 @@ def unfolded(page):
 
 
 def posted(region, **fields):
-    ticked = ("is_enabled", "copies_existing", "delete_markers", "version_deletes", "encryption")
+    """Return what a browser sends for the form of a new rule, with `fields` filled in."""
+    on_by_default = [name for name, option in OPTIONS.items() if option.default is True]
     return {
-        **dict.fromkeys((*ticked, "replica_changes", "compression"), "on"),
+        **dict.fromkeys((*on_by_default, "copies_existing", "encryption"), "on"),
         **{f"transforms-{name}": "" for name in INPUT_NAMES},
         "bucket": "photos",
         "region": region.pk,
