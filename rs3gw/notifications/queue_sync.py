@@ -172,7 +172,7 @@ def hand_over_queues(progress: LeaveProgress) -> None:
         while page := list(rows.filter(pk__gt=last)[: queue.HEAD_ROWS]):
             progress.report("handing over waiting notifications", min(count, total), total)
             nodes = [node for node in cluster.routable() if not node.is_self]
-            items = [Item(*row[1:]) for row in page]
+            items = [Item(*fields) for _pk, *fields in page]
             request: QueueRequest = {
                 "target": name,
                 "done": queue.done_ranges(name),

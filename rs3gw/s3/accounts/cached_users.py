@@ -162,8 +162,19 @@ def find_key(access_key_id: str) -> CachedKey | None:
     row = database.fetch_one(_FIND_KEY, (access_key_id,))
     if row is None:
         return None
-    sealed, user_id, is_enabled, ends_at, account_id, *enabled = row[:7]
-    limit, inline, attached, groups = row[7:]
+    (
+        sealed,
+        user_id,
+        is_enabled,
+        ends_at,
+        account_id,
+        is_user_enabled,
+        is_account_enabled,
+        limit,
+        inline,
+        attached,
+        groups,
+    ) = row
     is_account = account_id in ("", user_id)
     is_missing_root = account_id is None and user_id == ROOT
     account_id = user_id if is_account or is_missing_root else account_id or ""
@@ -179,7 +190,11 @@ def find_key(access_key_id: str) -> CachedKey | None:
         account_id=account_id,
         is_enabled=bool(is_enabled) and not key_sources.has_ended(access_key_id, user_id),
         is_user_enabled=is_missing_root
-        or bool(enabled[0] and (is_account or enabled[1]) and key_sources.is_user_in(user_id)),
+        or bool(
+            is_user_enabled
+            and (is_account or is_account_enabled)
+            and key_sources.is_user_in(user_id)
+        ),
         ends_at=None if ends_at is None else database.to_datetime(ends_at),
         rights=rights,
     )
