@@ -6,6 +6,7 @@ import json
 import pytest
 from django.urls import reverse
 
+from replication.core.rule_options import LATER_OPTIONS
 from replication.log.writes import bandwidth_limits
 from replication.log.writes.register_writes import write_register
 from replication.manager import AdvancedReplicationManager
@@ -107,7 +108,8 @@ def test_admin_offers_to_convert_stored_limits(console):
 @pytest.mark.usefixtures("_stored")
 def test_etag_of_a_stored_rule_is_that_of_the_last_release_until_its_limit_is_converted(console):
     options = rule_revisions.options_from_row(BucketReplicationConfig.objects.get())
-    del options["limit_per_node"]
+    for unknown_to_0_5_0 in LATER_OPTIONS:
+        del options[unknown_to_0_5_0]
     text = json.dumps(options, sort_keys=True, separators=(",", ":"))
     released = f'"{hashlib.sha256(text.encode()).hexdigest()[:32]}"'
     assert console.get("/api/rules/out/")["ETag"] == released
