@@ -1,6 +1,13 @@
-"""The manual's site: its search finds the right page, it fits a phone, and it asks no other host."""
+"""Tests of the manual's site.
+
+Its search finds the right page, it fits a phone, it asks no other host for anything, and a broken
+link fails its build.
+"""
 
 import json
+import os
+import re
+import shutil
 import subprocess
 import threading
 from functools import partial
@@ -13,12 +20,14 @@ from playwright.sync_api import expect
 from tests.browser.page_setup import TIMEOUT_MS
 from tests.helpers.source_files import ROOT
 
+BUILD = [ROOT / ".venv-site/bin/python", "-m", "tests.tools.manual_site"]
+TERMINAL_COLOUR = re.compile(r"\x1b\[[0-9;]*m")
+
 
 @pytest.fixture(scope="module")
 def site_folder(tmp_path_factory):
     folder = tmp_path_factory.mktemp("site")
-    build = [ROOT / ".venv-site/bin/python", "-m", "tests.tools.manual_site", "--folder", folder]
-    subprocess.run(build, cwd=ROOT, check=True)
+    subprocess.run([*BUILD, "--folder", folder], cwd=ROOT, check=True)
     return folder / "html"
 
 
@@ -79,4 +88,32 @@ def test_pages_fit_a_phone(page):
     page.set_viewport_size({"width": 390, "height": 800})
     for path in ("/", "/guide/install.html", "/reference/settings.html", "/repository/"):
         page.goto(path)
-        assert page.evaluate("document.documentElement.scrollWidth") == 390, path
+        # The theme keeps room for a scroll bar, so a page can be narrower than the window.
+        assert page.evaluate("document.documentElement.scrollWidth") <= 390, path
+
+
+def build_small_manual(repository, link):
+    """Build a manual of two pages, of which one has `link`, and return the finished process."""
+    # The tool builds the manual of the repository in which it lies, so a copy of it runs here.
+    shutil.copytree(ROOT / "tests/tools/manual_site", repository / "tests/tools/manual_site")
+    (repository / "tests/__init__.py").touch()
+    manual = repository / "docs"
+    manual.mkdir()
+    (manual / "README.md").write_text("# Index\n\n## Guide\n\n### Begin\n\n- [Page](page.md)\n")
+    (manual / "page.md").write_text(f"# Page\n\nSee [this]({link}).\n")
+    finds_rs3gw = os.environ | {"PYTHONPATH": str(ROOT)}
+    return subprocess.run(
+        BUILD, cwd=repository, env=finds_rs3gw, capture_output=True, text=True, check=False
+    )
+
+
+def test_link_to_an_existing_anchor_passes_the_build(tmp_path):
+    build = build_small_manual(tmp_path, "README.md#guide")
+    assert build.returncode == 0, build.stderr
+
+
+@pytest.mark.parametrize("link", ["missing.md", "README.md#missing", "#missing", "../missing.py"])
+def test_broken_link_fails_the_build_and_is_named(tmp_path, link):
+    build = build_small_manual(tmp_path, link)
+    assert build.returncode != 0
+    assert link in TERMINAL_COLOUR.sub("", build.stderr)
