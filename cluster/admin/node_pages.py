@@ -32,6 +32,7 @@ def page_at_node(request: HttpRequest, node_id: str, rest: str) -> HttpResponse:
     try:
         return relay.forward(request, node_id)
     except Rs3gwError as error:
+        # A request without a `Referer` header counts as coming from this same page.
         is_from_other_page = request.path not in request.headers.get("Referer", request.path)
         is_button = request.method == "POST" and is_from_other_page
         if is_button and isinstance(error, relay.NodeUnavailable):

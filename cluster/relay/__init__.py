@@ -1,22 +1,26 @@
-"""Forwards a request to the admin or the REST API to the node whose data the request concerns.
+"""Forwards a request for an admin page or for the REST API to the node that has the data.
 
-Disks, replication queues (lanes), events and the audit log belong to one node, but behind a load
-balancer any node of the region may receive a request. So a request for such data names its node.
-The receiving node checks the login and relays the request, and the named node runs the view with
-the same person's rights. No other node ever answers in its place.
+A region is a cluster of nodes. Some data is *node-owned*: each node has its own disks, replication
+queues, events and audit log. But behind a load balancer, any node of the region may receive a
+request. So a request for such data names its node. The receiving node checks the login and forwards
+("relays") the request, and the named node runs the view with the same person's rights. No other
+node ever answers in place of the named node.
 
-How to use the relay:
+This file only exports the main names of `sending`. Choose the way to use the relay by what you are
+writing:
 
-- **REST.** A view that derives from `node_views.NodeOwnedView` takes `?node=NAME`, and for GET also
-  `?node=all`.
-- **An admin page or button of one node** is registered with `@page(..., of_node=True)`. Link to it
-  with `node_urls.at_node(url, node_id)`, the template filter `at_node`, or `Button(node=...)`.
-  While a node answers such an address, `reverse()` and `{% url %}` name that node in the addresses
-  of all node-owned pages. Messages and redirects work as usual. There is no session.
-- **An admin list of rows that each node has for itself** derives from
+- **A REST view.** Derive it from `node_views.NodeOwnedView`. The view then accepts `?node=NAME`,
+  and for GET also `?node=all`.
+- **An admin page or button of one node.** Register its view with `@page(..., of_node=True)` from
+  `rs3gw.common.web.pages`. The page then also has an address that names a node,
+  `/admin/node/NAME/...`. To link to that address, use `node_urls.at_node(url, node_id)`, the
+  template filter `at_node`, or `Button(node=...)`. While a node renders such a page, Django's
+  `reverse()` and `{% url %}` put the same node's name into links to other node-owned pages.
+  Django's messages and redirects work as usual, but a relayed request has no Django session.
+- **An admin list of a table that each node has for itself.** Derive its admin class from
   `region_lists.NodeOwnedAdmin`.
-- **A page for the whole region** collects the nodes' data with `cluster.region_pages` or `ask_all`,
-  and sends a form to each node with `post_to_all`.
+- **A page for the whole region.** Collect the data of all nodes with `cluster.region_pages` or
+  `ask_all`. Send a form to every node with `post_to_all`.
 """
 
 from cluster.relay.sending import (

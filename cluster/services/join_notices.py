@@ -40,6 +40,7 @@ def own_labels() -> dict[str, str]:
         labels = {LABEL_DISKS: disk_labels.to_label(disk_sizes()), "zone": settings.RS3GW_ZONE}
     except OSError:
         return {}
+    # The weight sets the node's share of the objects. It is sent only if the operator has set it.
     if env.is_set("RS3GW_NODE_WEIGHT") and settings.RS3GW_NODE_WEIGHT is not None:
         labels[LABEL_WEIGHT] = f"{settings.RS3GW_NODE_WEIGHT:g}"
     return labels

@@ -37,6 +37,7 @@ class HandedValue(TypedDict):
     sealed: str
 
 
+# Declares the registers of this module. When one arrives or changes, cached values are dropped.
 KEYS = registers.Kind("handed_keys", HandedValue, apply=registers.invalidate_cache)
 
 
@@ -50,12 +51,12 @@ def _read_sets(cluster_secret: str) -> list[KeySet]:
 
     This node's own secret keys are tried too, because a former cluster secret may be among them.
     """
-    masters, key_sets = [cluster_secret, *secretbox.node_secrets()], []
+    secrets_to_try = [cluster_secret, *secretbox.node_secrets()]
+    key_sets = []
     for value in KEYS.read_all().values():
         with suppress(SealError):
-            key_sets.append(
-                _decode(secretbox.unseal_with_any(masters, value["sealed"], purpose=PURPOSE))
-            )
+            plaintext = secretbox.unseal_with_any(secrets_to_try, value["sealed"], purpose=PURPOSE)
+            key_sets.append(_decode(plaintext))
     return key_sets
 
 
@@ -71,6 +72,7 @@ def missing_registers() -> Mapping[str, HandedValue]:
     secret = settings.RS3GW_CLUSTER_SECRET
     if not secret:
         return {}
+    # This node knows the keys derived from its own secret keys, and those handed over earlier.
     known = [*map(secretbox.shared_keys_of, secretbox.node_secrets()), *of_region()]
     handed = KEYS.read_all()
     return {

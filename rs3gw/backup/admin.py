@@ -56,6 +56,7 @@ def _confirm(request: HttpRequest) -> HttpResponse:
         node_id = identity.load().node_id
         messages.success(request, f"Confirmed {node_id}. Its background work starts now.")
         return redirect("admin:index")
+    # This is reached only after an error, which `errors_as_messages` has turned into a message.
     return redirect(page_url("admin:confirmation"))
 
 
@@ -85,7 +86,7 @@ def _confirmation_page(request: HttpRequest, nodes: NodeValues[NodeConfirmation]
 
 @page("unknown-files/", "unknown_files")
 def unknown_files(request: HttpRequest) -> HttpResponse:
-    """Show the files that the index of each node does not know; POST deletes one node's files."""
+    """Show the files that each node's database does not know; POST deletes one node's files."""
     if request.method != "POST":
         return _unknown_files_page(request)
     return _delete_unknown_files(request)
@@ -98,6 +99,7 @@ def _delete_unknown_files(request: HttpRequest) -> HttpResponse:
         raise PermissionDenied
     with errors_as_messages(request):
         found = unknown_report.delete(files=parse_count(request.POST.get("files", "")) or 0)
+        # In a region of several nodes, `with_own_node` adds a suffix such as " on node-1".
         amount = found.amount() + with_own_node("on")
         messages.success(request, f"The node deletes {amount} in the background.")
     return redirect("admin:unknown_files")

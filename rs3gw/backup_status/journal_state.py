@@ -25,7 +25,8 @@ from django.conf import settings
 from rs3gw.common import data_location, process_state
 
 FILE_NAME = "journal.state"
-# The size of the file, and of the four 64-bit numbers at its start. The holders follow as JSON.
+# The size of the file, and of the four 64-bit numbers at its start. After the numbers
+# comes a JSON object with a `Holder` for each disk that gets the journal.
 FILE_BYTES, NUMBERS_BYTES = 8192, 32
 # The index of each of the four numbers. The last is the length of the JSON text.
 _PHASE, _POSITION, _WRITTEN_BYTES, _HOLDERS_BYTES = range(4)
@@ -120,6 +121,7 @@ class JournalState:
             return {}
 
     def set_holders(self, holders: dict[str, Holder]) -> None:
+        """Replace all holders with these, which are given by the ID of their disk."""
         text = json.dumps(msgspec.to_builtins(holders)).encode()
         self._memory[NUMBERS_BYTES : NUMBERS_BYTES + len(text)] = text
         self._numbers[_HOLDERS_BYTES] = len(text)

@@ -77,11 +77,16 @@ def forget(hashes: Collection[str]) -> None:
 
 @serve(PIECES_CHECKED)
 def handle_checked_notice(_: Caller, codes: dict[str, int]) -> None:
-    """Record another node's verification, and make this node's deletions that awaited it due."""
+    """Record that another node has verified the pieces of some bodies.
+
+    This node's repair queue (`HealingItem`) may have items that wait to delete other files of these
+    bodies. Those items are scheduled to run now.
+    """
     names = list(filter(is_hash, codes))[: body_queue.BATCH_ROWS]
     waiting = HealingItem.objects.filter(sha256__in=names, kind=ItemKind.DROP)
 
     def save() -> None:
+        # Ignore a `k` that is not plausible for an erasure code. 1 would mean whole copies.
         record({name: codes[name] for name in names if 1 < codes[name] < 100})
         waiting.update(next_attempt_at=clock.utcnow())
 

@@ -6,6 +6,14 @@ its arguments and `run` as its callback.
 
 Some resources, such as disks, are "node-owned": each node of the region (the cluster) has its own.
 For those, `run` first chooses one node, or collects the answers of all nodes.
+
+The arguments of a command come from these attributes of its `Operation`, each a text with names
+separated by spaces: `needs` (required arguments), `optional` (an optional last argument), `takes`
+(options with a value), `switches` (boolean options) and `files` (options that name a file to read).
+An operation with `columns` returns a list, which is printed as a table.
+
+The module `invocation` knows the running command: its connection to the API, and whether a person
+or a script reads the output. A *view* is a function that formats a response as lines.
 """
 
 import base64
@@ -58,31 +66,35 @@ def params_of(operation: Operation) -> list[click.Parameter]:
     def described(kind: type[click.Option], name: str, **more: Any) -> click.Option:
         return kind([_flag(name)], help=option_help.of(operation.command, name), **more)
 
-    return [
-        *map(_argument, [*operation.in_path(), *operation.needs.split()]),
-        *(click.Argument([field], required=False) for field in operation.optional.split()),
-        *(described(click.Option, name, metavar="VALUE") for name in operation.options()),
-        *(described(Switch, name, metavar="[yes|no]") for name in operation.switches.split()),
-        *(
-            [YES]
-            if "force" in operation.switches or operation.command in _NEW_DISK_COMMANDS
-            else []
-        ),
-        *([node_choice.NODE] if is_node_owned(operation.method, operation.path) else []),
-        *([_CHECK] if operation.command in CHECKS else []),
-        *(described(click.Option, name, type=click.File("rb")) for name in operation.files.split()),
-    ]
+    params: list[click.Parameter] = []
+    params += map(_argument, [*operation.in_path(), *operation.needs.split()])
+    params += [click.Argument([field], required=False) for field in operation.optional.split()]
+    params += [described(click.Option, name, metavar="VALUE") for name in operation.options()]
+    params += [described(Switch, name, metavar="[yes|no]") for name in operation.switches.split()]
+    # These commands may ask a question, which `--yes` answers in advance.
+    if "force" in operation.switches or operation.command in _NEW_DISK_COMMANDS:
+        params.append(YES)
+    if is_node_owned(operation.method, operation.path):
+        params.append(node_choice.NODE)
+    if operation.command in CHECKS:
+        params.append(_CHECK)
+    for name in operation.files.split():
+        params.append(described(click.Option, name, type=click.File("rb")))
+    return params
 
 
 def run(operation: Operation, /, **params: Any) -> None:
     """Send an operation's request with the parsed arguments `params`, and print the response."""
     ctx = click.get_current_context()
+    # Remove the underscore that `_argument` has added to some names.
     given = {name.rstrip("_"): value for name, value in params.items()}
     is_confirmed, is_checked = given.pop("yes", False), given.pop("check", False)
-    # Only a bare `--force` asks. Scripts say `--force true`.
+    # `NO_VALUE` stands for a switch without a value. Only such a bare `--force` asks for
+    # confirmation, so a script can avoid the question with `--force true`.
     if given.get("force") == NO_VALUE and not is_confirmed and sys.stdin.isatty():
         invocation.ask("Writes may be lost. Force it?")
-    # Files are read first: on a node, root then becomes the node's user.
+    # Read the user's files before any request. On a node, a command that root has started switches
+    # to the node's user for the request, and that user may not be allowed to read them.
     fields = _request_fields(operation, given)
     if operation.command == "sync":
         response = region_sync.read()
@@ -106,6 +118,9 @@ def run(operation: Operation, /, **params: Any) -> None:
 
 def _choose_nodes(operation: Operation, fields: dict[str, Any]) -> bool:
     """Choose the node for a node-owned request, and return whether to ask all nodes instead.
+
+    `node_choice` remembers the chosen node for the requests that follow. `lists_region` and
+    `shows_each` also choose a node when they return False.
 
     For `rs3gw tasks` against a node of release 0.5.0, the node's name is added to `fields`.
     """
@@ -172,7 +187,9 @@ def _send_new_disk(operation: Operation, fields: dict[str, Any], *, is_confirmed
     `--yes` was given (`is_confirmed`). The request is then repeated with `allow_shared`.
     """
     is_person = sys.stdin.isatty() and invocation.reader() is invocation.Reader.PERSON
-    # A node at another address may be of a release that refuses the field.
+    # `allow_shared: False` makes the node refuse a folder at which no disk is mounted. It is sent
+    # only to the local node, because a node at another address may run a release that rejects the
+    # field.
     strict = {"allow_shared": False} if is_person and invocation.is_local() else {}
     try:
         return _send(operation, fields | strict)
@@ -180,6 +197,7 @@ def _send_new_disk(operation: Operation, fields: dict[str, Any], *, is_confirmed
         if error.code != "DiskNotMounted":
             raise
         if not is_confirmed:
+            # Keep the node's explanation, without the advice in its last line.
             reason = error.message.rpartition("\n")[0]
             if not sys.stdin.isatty():
                 raise RemoteError(f"{reason} Add --yes to use the folder all the same.") from None
@@ -199,7 +217,10 @@ def _send(operation: Operation, fields: dict[str, Any]) -> Any:
         fields["id"] = owners.find_disk(fields["id"])["id"]
     path, names = _fill_path(operation, fields)
     listing = _listing_of(operation) if names else ""
-    with invocation.looking_for(" ".join(names), listed_by=listing) if listing else nullcontext():
+    explaining_not_found = (
+        invocation.looking_for(" ".join(names), listed_by=listing) if listing else nullcontext()
+    )
+    with explaining_not_found:
         if operation.columns:
             return invocation.all_pages(path, fields, seconds=operation.seconds)
         if operation.method == "GET":
@@ -241,10 +262,13 @@ def _request_fields(operation: Operation, given: Mapping[str, Any]) -> dict[str,
     """
     names = operation.options()
     if "filter" in names:
+        # `--prefix` is merged into the filter, and is not sent as a field of its own.
         given = {**given, "prefix": None, "filter": read_filter(given["filter"], given["prefix"])}
     fields = {names.get(name, name): value for name, value in given.items() if value is not None}
     for name in fields.keys() & operation.switches.split():
-        fields[name] = True if fields[name] == NO_VALUE else fields[name]
+        if fields[name] == NO_VALUE:
+            fields[name] = True
+    # The file of an option `NAME_file` is sent as text in the field NAME; any other in base64.
     for name in fields.keys() & operation.files.split():
         file = fields.pop(name)
         if name.endswith("_file"):

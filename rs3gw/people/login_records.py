@@ -101,6 +101,7 @@ def read(name: str) -> LoginRecord | None:
     """Return the record with this name, or None if the login has ended or is unknown here."""
     if is_in_region(name):
         return read_in_region(name)
+    # Django gives an empty session for an unknown or expired name. Every record has a "proof".
     stored = LocalRow(name).load()
     return cast("LoginRecord", stored) if "proof" in stored else None
 

@@ -20,6 +20,7 @@ CHECK_SECONDS = 1.0
 
 def run() -> None:
     """Wait until a loaded module of this project changes, and then ask for a restart."""
+    # The supervisor forks its children with signals blocked.
     supervisor.unblock_signals()
     names = (getattr(module, "__file__", None) or "" for module in list(sys.modules.values()))
     homes = [HOME / package for package in ("rs3gw", "cluster", "replication")]

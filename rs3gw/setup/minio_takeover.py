@@ -7,7 +7,7 @@ MinIO's variables that a takeover needs.
 """
 
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -17,7 +17,7 @@ from rs3gw.setup.core.choices import Choices, SetupError
 from rs3gw.start import drive_layout
 
 # The default settings of a node that begins with a takeover.
-_OF_NEW_NODE = {
+_TAKEOVER_DEFAULTS = {
     # Other nodes could not read the objects that are still to be copied.
     "RS3GW_CLUSTER_ENABLED": "false",
     # MinIO allows all origins and regions by default, and its clients rely on that.
@@ -43,10 +43,13 @@ def adapt(choices: Choices, survived_disks: int | None, *, is_new: bool) -> Choi
             f"{silent_drives.describe(silent)} Nothing was changed. Bring that drive back or "
             "unmount it, and run this again."
         )
+    # Ordinary disks stay as they were chosen. But a new node must not use a folder that MinIO could
+    # erase.
     if not drives or not drive_layout.survey(drives).is_beside_minio:
         if is_new and (reasons := minio_drives.why_any_is_unsafe(drives)):
             raise SetupError(reasons[0])
         return choices
+    # On MinIO's drives, the node's own files always go into the hidden folder.
     choices = replace(
         choices, disks=tuple(str(drive / minio_drives.OWN_FOLDER) for drive in drives)
     )
@@ -58,21 +61,34 @@ def adapt(choices: Choices, survived_disks: int | None, *, is_new: bool) -> Choi
             "These disks have MinIO's objects, which only a new region can take over. Leave out "
             f"the token, or give --disks {','.join(choices.disks)} to leave MinIO alone."
         )
+    return replace(choices, settings=_takeover_settings(choices, drives, survived_disks))
+
+
+def _takeover_settings(
+    choices: Choices, drives: Sequence[Path], survived_disks: int | None
+) -> dict[str, str]:
+    """Return all settings of a new node that takes over `drives`. The operator's settings win.
+
+    Raises:
+        SetupError: Neither MinIO's root user nor its password is given.
+    """
     wanted = _variables_of_minio()
+    # `ROOT_KEY` has the names of the variables for the root user and the password. Only the start
+    # of a name is compared, so that a variant such as `MINIO_ROOT_USER_FILE` counts too.
     if not any(name.startswith(minio_drives.ROOT_KEY) for name in {**wanted, **choices.settings}):
         raise SetupError(
             "These disks have MinIO's objects. To take them over, run this with MinIO's variables, "
             "at least MINIO_ROOT_USER and MINIO_ROOT_PASSWORD: `set -a; . /etc/default/minio`. To "
             f"leave MinIO alone, give --disks {','.join(choices.disks)}."
         )
-    wanted |= {**_OF_NEW_NODE, minio_drives.SETTING: ",".join(map(str, drives))}
+    wanted |= {**_TAKEOVER_DEFAULTS, minio_drives.SETTING: ",".join(map(str, drives))}
     if origins := wanted.get("MINIO_API_CORS_ALLOW_ORIGIN"):
         wanted["RS3GW_CORS_ORIGINS"] = origins
     if minio_variables.wants_encryption():
         wanted["RS3GW_ENCRYPT_NEW_OBJECTS"] = "true"
     if survived_disks is not None:
         wanted["RS3GW_INIT_PROTECTION_DISKS"] = str(survived_disks)
-    return replace(choices, settings={**wanted, **choices.settings})
+    return {**wanted, **choices.settings}
 
 
 def after_recovery(data_dir: Path, given: Mapping[str, str]) -> dict[str, str]:
@@ -82,6 +98,7 @@ def after_recovery(data_dir: Path, given: Mapping[str, str]) -> dict[str, str]:
         given: The settings from the command line, which win.
     """
     restored = restored_settings.load(data_dir)
+    # `minio_drives.SETTING` is `RS3GW_MINIO_DRIVES`, which only a node with a takeover has.
     if minio_drives.SETTING not in restored:
         return {}
     return {**_variables_of_minio(), **restored, **given}
@@ -89,6 +106,8 @@ def after_recovery(data_dir: Path, given: Mapping[str, str]) -> dict[str, str]:
 
 def _variables_of_minio() -> dict[str, str]:
     """Return those of MinIO's environment variables that the node's takeover reads."""
+    # First apply MinIO's file of variables and its older variable names, as MinIO does at its
+    # start.
     minio_variables.resolve()
     found = {}
     for name, value in minio_variables.current().items():

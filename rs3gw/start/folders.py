@@ -64,6 +64,7 @@ def look(path: Path, own_folders: Collection[Path] = ()) -> Folder:
         folder = Folder(path=str(path), reach=Reach.ABSENT)
     except OSError as error:
         return Folder(path=str(path), reach=Reach.UNREADABLE, problem=error.strerror or "")
+    # A folder has a name only if a node has used it.
     if folder.name is not None:
         return folder
     if _lacks_mount(path):
@@ -101,6 +102,7 @@ def _read(path: Path) -> Folder:
         index_made_at=0.0 if identity is None else (path / IDENTITY).stat().st_mtime,
         disk_of=None if marker is None else str(marker.get("node_id", "")),
         cluster_id=str((marker or {}).get("cluster_id", "")),
+        # `HEADS` is the pattern of the file names by which a backup of the database is recognised.
         has_backup=bool(disk_layout.files_on(str(path), disk_layout.HEADS)),
         has_key=os.access(path / generated_key.FILE_NAME, os.F_OK),
         has_minio=os.access(path / minio_drives.SYSTEM_FOLDER, os.F_OK),
@@ -108,6 +110,7 @@ def _read(path: Path) -> Folder:
         is_writable=is_writable,
         can_map=identity is None or can_map(path / IDENTITY),
         free_bytes=shutil.disk_usage(path).free,
+        # 0 stands for the root file system.
         device=0 if status.st_dev == Path("/").stat().st_dev else status.st_dev,
     )
 

@@ -26,10 +26,15 @@ _STORE_BY_NAME = {
     "vol_dir.uuid": "SeaweedFS",
     "ceph_fsid": "Ceph",
 }
+# A glob pattern for a file whose name begins with a SHA-256, in a folder of two characters.
+_HASHED_FILE = "??/" + "?" * 64 + "*"
 # Glob patterns, relative to the searched folder, for files that only rs3gw makes: the contents of
 # objects, which are named by their SHA-256, and a file of a data directory one level down.
 _OUR_PATTERNS = (
-    *(f"{top}{kind}/??/{'?' * 64}*" for top in ("", "disk-*/") for kind in ("blobs", "pieces")),
+    f"blobs/{_HASHED_FILE}",
+    f"pieces/{_HASHED_FILE}",
+    f"disk-*/blobs/{_HASHED_FILE}",
+    f"disk-*/pieces/{_HASHED_FILE}",
     "*/location.anchor",
 )
 # Folders that file systems and network storage make, by name and by prefix. They are skipped,
@@ -46,6 +51,9 @@ NAMES_IN_FOLDER_MAX = 1000
 
 def find(folder: Path, own_folders: Collection[Path]) -> Trace | None:
     """Return a file that shows that a store has data in this folder, or None if none is found.
+
+    The search looks at the folder's own names, then for rs3gw's patterns, and last at the names
+    below each of the folder's direct subfolders (`tops`).
 
     Args:
         own_folders: The node's other folders. They may lie inside `folder`, and are not searched.

@@ -4,6 +4,9 @@ Sent bytes are counted under the name of every bandwidth limit that could apply 
 `rule/photos` or `bucket/photos`, whether such a limit is set or not. Nothing is written to the
 disk. Each process counts in its own memory and publishes its counts through `live_columns`, a store
 in memory that the node's other processes can read.
+
+A region is a cluster of nodes. The *peak* of a limit is the highest rate that was seen under the
+limit's name.
 """
 
 import os
@@ -54,7 +57,9 @@ def rates() -> dict[str, float]:
 
 def _weight(second: int) -> float:
     """Return the fraction of a given second that lies inside the window, from 0.0 to 1.0."""
-    return max(0.0, min(1.0, second + 1 - (clock.monotonic() - WINDOW_SECONDS)))
+    window_start = clock.monotonic() - WINDOW_SECONDS
+    end_of_second = second + 1
+    return max(0.0, min(1.0, end_of_second - window_start))
 
 
 def peaks() -> Mapping[str, float]:

@@ -9,6 +9,11 @@ so this region does not trust the sender. It reads its own copy and the new byte
 correction only if its own copy does not match the version's entity tag (ETag) and the new bytes do.
 A change that only marks the version as wrong needs just the first of these two proofs.
 `gate.batches` calls `is_proven` for the events that arrive from other regions.
+
+A region is a cluster of nodes, and a *paired* region is one that replicates with this region. An
+`Entry` is the metadata of one object version, and a *body* is its stored bytes. Below, `old` is the
+entry that is stored here, and `new` is the entry that the event would write. An import leaves its
+marks, such as `WRONG_BYTES`, in the entry's `headers.imported`.
 """
 
 from collections.abc import Mapping
@@ -36,12 +41,12 @@ READ_AT_ONCE_BYTES_MAX = 2**20
 # Larger versions are compared in the background. The request waits this many seconds for the
 # result, and after that the sender is told to retry the event.
 WAIT_SECONDS_MAX = 5.0
-# The most background comparisons that are remembered, which bounds the memory of `_readings`.
+# The most background comparisons that are remembered, which bounds the memory of `_comparisons`.
 READINGS_MAX = 1000
-_readers = ThreadPoolExecutor(2, "corrected-versions")
+_comparing_threads = ThreadPoolExecutor(max_workers=2, thread_name_prefix="corrected-versions")
 # The running and finished background comparisons. The key identifies the stored version and its
 # correction, each by the ID of its writer (actor) and its sequence number.
-_readings: dict[tuple[int, ...], Future[bool]] = process_state.resettable({})
+_comparisons: dict[tuple[int, ...], Future[bool]] = process_state.resettable({})
 
 
 #: Answers whether all nodes of the region accept the correction of a protected version.
@@ -74,12 +79,16 @@ def is_proven(
         arriving: The bodies (objects' bytes) that came with the event's batch, by their SHA-256.
         may_wait: Whether to wait up to `WAIT_SECONDS_MAX` for the comparison of a large version.
     """
+    # An imported version has `MODIFIED_MS`, the date that it had at its source.
     imported = event.payload.get("headers", {}).get("imported", {})
     if event.kind != EventKind.PUT_OBJECT or MODIFIED_MS not in imported:
         return False
+    # An incarnation identifies one bucket among all that have ever had the same name.
     bucket = selectors.find_incarnation(event.bucket_incarnation)
-    old = bucket and selectors.find_entry(bucket, event.key, event.version_id)
-    if not bucket or not old or not lock_and_history_checks.protection_reason(bucket, old):
+    if not bucket:
+        return False
+    old = selectors.find_entry(bucket, event.key, event.version_id)
+    if not old or not lock_and_history_checks.protection_reason(bucket, old):
         return False
     new = entry_conversion.entry_from_event(event, bucket)
     if lock_and_history_checks.has_same_content(old, new) or not _may_be_correction(old, new):
@@ -90,12 +99,12 @@ def is_proven(
         return _compare_in_background(old, new, arriving, WAIT_SECONDS_MAX if may_wait else 0)
     except Rs3gwError:
         # A body cannot be read now, so the next attempt reads again.
-        _readings.pop(_name_of(old, new), None)
+        _comparisons.pop(_comparison_key(old, new), None)
         return None
 
 
-def _name_of(old: Entry, new: Entry) -> tuple[int, ...]:
-    """Return the key of a comparison in `_readings`."""
+def _comparison_key(old: Entry, new: Entry) -> tuple[int, ...]:
+    """Return the key of a comparison in `_comparisons`."""
     return old.actor, old.seq, new.actor, new.seq
 
 
@@ -109,18 +118,22 @@ def _compare_in_background(
     """
 
     def compare(bodies: Mapping[str, bytes]) -> bool:
+        # Django opens a database connection for each thread, and nothing else would close this one.
         with closing(connection):
             return _compare(old, new, bodies)
 
-    name = _name_of(old, new)
-    if name not in _readings and len(_readings) >= READINGS_MAX:
-        for finished in [key for key, reading in list(_readings.items()) if reading.done()]:
-            _readings.pop(finished, None)
-    if name not in _readings and len(_readings) < READINGS_MAX:
+    name = _comparison_key(old, new)
+    if name not in _comparisons and len(_comparisons) >= READINGS_MAX:
+        for finished in [key for key, future in list(_comparisons.items()) if future.done()]:
+            _comparisons.pop(finished, None)
+    if name not in _comparisons and len(_comparisons) < READINGS_MAX:
+        # Pass only this version's bodies, so that the thread does not keep the whole batch in
+        # memory.
         own = {sha256: arriving[sha256] for sha256, _ in new.bodies() if sha256 in arriving}
-        _readings[name] = _readers.submit(compare, own)
+        _comparisons[name] = _comparing_threads.submit(compare, own)
+    # The key is missing if there was no room for another comparison.
     with suppress(KeyError, TimeoutError):
-        return _readings[name].result(wait_seconds)
+        return _comparisons[name].result(wait_seconds)
     return None
 
 
@@ -130,12 +143,16 @@ def _may_be_correction(old: Entry, new: Entry) -> bool:
     The entity tag and the size must stay the same, and the stored version's entity tag must be
     expected to be the digest of its bytes.
     """
+    # `headers.source` marks a copy whose bytes were changed on their way from another region.
     if (old.etag, old.size_bytes) != (new.etag, new.size_bytes) or old.headers.source:
         return False
     if old.contents() == new.contents():
-        # Only the mark `WRONG_BYTES` changes. A false mark would withhold bytes that are right.
+        # The bytes stay, so only the mark `WRONG_BYTES` can change. That mark stops the version
+        # from being served, so it must not be set by mistake. It is refused for an unverified or
+        # encrypted version, whose bytes may be right although they do not match the entity tag.
         return UNVERIFIED not in old.headers.imported and not old.headers.encryption
-    # The entity tag of an object that was encrypted here may be the digest of other bytes.
+    # The entity tag of an object that was encrypted here may be the digest of other bytes. So an
+    # encrypted version qualifies only if it still has the entity tag that it had at its source.
     return not old.headers.encryption or old.headers.imported.get("etag") == old.etag
 
 

@@ -1,12 +1,23 @@
 """Checks whether the stored data would fit on the disks after a change of the protection.
 
-A body is the stored bytes of an object. A `PiecePlan` says in which *form* the region keeps bodies:
-small bodies as whole copies, and *large* bodies either as copies or as the pieces of an erasure
-code (its `scheme`), of which any `k` restore the body. A new plan rewrites bodies, and each body
-exists in both forms for a while. So the data must fit at the end, and also on the way there.
+The *protection* is the number of disks and nodes that may fail in a region (a cluster of nodes)
+without a loss of data. A *body* is the stored bytes of an object. Small bodies are kept as whole
+copies. *Large* bodies are kept either as whole copies, or as the pieces of an erasure code, of
+which any `k` restore the body. Such a way of storing is called a *form*; whole copies are the form
+with `k` = 1. A change of the protection rewrites bodies, and each body exists in both forms for a
+while. So the data must fit at the end, and also on the way there.
 
-`Stored` has the number and the size of the present bodies, by the *group* of nodes that have their
-files. These functions are pure. `placement.plan_room` gives them the measured space.
+The functions take these types from other modules:
+
+- `PiecePlan` says how bodies are to be stored. Its `scheme` is the erasure code, or None for whole
+  copies only. `copies` is the number of disks that may fail plus one, and `node_copies` is the same
+  for nodes. `factor` is the number of nodes that get a whole copy.
+- `Stored` counts the present bodies, the `small` and the `large` ones apart. It maps each *group*
+  to a `Load`, which is a number of bodies and their total size. Bodies are in the same group if
+  the same nodes have the same number and kind of files of them.
+- `Machine` is a node's name with a number of bytes for each of its `disks`.
+
+These functions are pure. `placement.plan_room` gives them the measured space.
 """
 
 from collections.abc import Mapping, Sequence
@@ -24,12 +35,12 @@ GROWTH_SHARE = 0.25
 # The room for growth is not required beyond this fraction of the capacity that the region has
 # without the change. So a nearly full region may still make a change that costs little space.
 KEPT_SHARE = 0.9
-# The margin of free space that each node needs before a conversion begins, as a number of large
-# bodies of which the node must be able to take its share. Converting a body frees space only on the
-# nodes that had its old files. A node may get its pieces of several bodies that it did not have,
-# before a body comes whose old files it can delete. Without this margin, the node could fill up
-# during such a run, and the conversion would stall. The number is meant to cover a long run, and
-# still be small beside a disk, so that a nearly full region can begin a change that frees space.
+# The margin of free space that a node needs before a conversion begins: room for its share of this
+# many large bodies. Converting a body frees space only on the nodes that had its old files. So a
+# node may receive pieces of several bodies in a row without being able to delete anything. If it
+# filled up meanwhile, the conversion would stall. The number is meant to cover a long run of such
+# bodies, and still be small beside a disk, so that a nearly full region can begin a change that
+# frees space.
 BODIES_AHEAD = 16
 
 
@@ -57,12 +68,19 @@ def room_bytes(plan: PiecePlan, space: Space, large_share: float) -> int:
     Args:
         large_share: The fraction of all bytes that is in bodies large enough for erasure coding.
     """
-    on_disks = piece_room.storable_bytes(plan, space.usable, large_share)
-    # Other nodes take the copies of a full node, but not its pieces.
-    has_stand_ins = len(space.usable) > plan.factor and not (plan.scheme and large_share)
-    shares = ((sum(one.disks), space.shares.get(one.node_id)) for one in space.usable)
-    on_nodes = [int(size_bytes / share) for size_bytes, share in shares if share]
-    return on_disks if has_stand_ins else min([on_disks, *on_nodes])
+    region_limit = piece_room.storable_bytes(plan, space.usable, large_share)
+    # If a node is full, a spare node can take its whole copies, but not its pieces.
+    has_spare_nodes = len(space.usable) > plan.factor
+    has_pieces = plan.scheme is not None and large_share != 0
+    # For each node, the total size of all bodies at which its share fills its disks.
+    node_limits = [
+        int(sum(node.disks) / share)
+        for node in space.usable
+        if (share := space.shares.get(node.node_id))
+    ]
+    if has_spare_nodes and not has_pieces:
+        return region_limit
+    return min([region_limit, *node_limits])
 
 
 def missing_by_node(space: Space, needed_bytes: int) -> dict[str, int]:
@@ -90,38 +108,56 @@ def needed_bytes(stored_bytes: int, room_before_bytes: int) -> int:
 def too_full_to_begin(plan: PiecePlan, space: Space, bodies: Stored) -> list[str]:
     """Return the nodes that lack the free space to hold bodies in the old and new form at once.
 
-    The size of a body is estimated as the largest average size in any group that must change.
+    Only large bodies are considered. If the region cannot take even one of them in the new form,
+    the result is the nodes that have a disk too full for a new file. Otherwise each node is checked
+    by itself, which is necessary only for an erasure code.
     """
     form = goal_costs.large_form(plan)
-    to_change = {g: n for g, n in bodies.large.items() if holdings.counts_in(g).keys() - {form.k}}
+    # `counts_in` has a key for the `k` of each form in which a group has files.
+    to_change = {
+        group: load
+        for group, load in bodies.large.items()
+        if any(k != form.k for k in holdings.counts_in(group))
+    }
+    # Estimate the size of one body as the largest average size in any of these groups.
     body_bytes = max((load.size_bytes // load.bodies for load in to_change.values()), default=0)
     file_bytes = body_bytes // form.k
-    if schemes.capacity_bytes(form, plan.node_copies - 1, space.free) < body_bytes:
-        return [one.node_id for one in space.free if min(one.disks) <= file_bytes]
+    nodes_that_may_fail = plan.node_copies - 1
+    if schemes.capacity_bytes(form, nodes_that_may_fail, space.free) < body_bytes:
+        return [node.node_id for node in space.free if min(node.disks) <= file_bytes]
+    if plan.scheme is None:
+        return []
 
-    def has_room(one: Machine) -> bool:
+    def has_room(node: Machine) -> bool:
         """Return whether a node has room for one new piece, and for the margin `BODIES_AHEAD`."""
-        unheld = (n for g, n in to_change.items() if one.node_id not in holdings.nodes_in(g))
-        ahead_bytes = min(total_of(unheld).size_bytes, BODIES_AHEAD * body_bytes)
-        share = space.shares.get(one.node_id, 0)
-        return max(one.disks) >= file_bytes and sum(one.disks) >= share * ahead_bytes
+        # The node has no old files of these bodies, so converting them frees nothing on it.
+        new_to_node = total_of(
+            load
+            for group, load in to_change.items()
+            if node.node_id not in holdings.nodes_in(group)
+        )
+        ahead_bytes = min(new_to_node.size_bytes, BODIES_AHEAD * body_bytes)
+        share = space.shares.get(node.node_id, 0)
+        return max(node.disks) >= file_bytes and sum(node.disks) >= share * ahead_bytes
 
-    return [one.node_id for one in space.free if plan.scheme and not has_room(one)]
+    return [node.node_id for node in space.free if not has_room(node)]
 
 
 def was_never_reached(plan: PiecePlan, earlier: PiecePlan, bodies: Stored) -> bool:
     """Return whether the stored bodies show that the change from `earlier` to `plan` never ended.
 
-    The sign is bodies that survive as many failed disks as `plan` asks for, but only as many failed
-    nodes as `earlier`. One such erasure-coded body is enough. The last writes to a full region may
-    leave whole copies that look the same, so whole copies count only if they make up more than a
-    tenth of all bytes.
+    A body is *behind* if it survives as many failed disks as `plan` asks for, but no more failed
+    nodes than `earlier` asked for. One erasure-coded body that is behind is proof enough. Whole
+    copies are weaker evidence, because the last writes to a full region may leave copies that look
+    the same. So they count only if they make up more than a tenth of all bytes.
     """
     behind_bytes = 0
     for group, load in (*bodies.small.items(), *bodies.large.items()):
+        # The fewest disks, and the fewest nodes, whose failure would lose a body of this group.
         disks, nodes = holdings.failures_to_lose(group, plan.working_disks)
         if disks >= plan.copies and nodes <= earlier.node_copies:
-            if max(holdings.counts_in(group)) > 1:
+            is_erasure_coded = max(holdings.counts_in(group)) > 1
+            if is_erasure_coded:
                 return True
             behind_bytes += load.size_bytes
     return 10 * behind_bytes > bodies.small_bytes + bodies.large_bytes

@@ -38,18 +38,19 @@ def owner_named(node_id: str) -> Owner:
         DiskError: This node is not an active member of the region yet, and so cannot tell.
     """
     snapshot = cluster.read_fresh_snapshot()
-    row = snapshot.rows.get(node_id)
+    member = snapshot.rows.get(node_id)
+    # `closed_because` says why this node accepts no writes, and is "" if it does accept them.
     if snapshot.closed_because or snapshot.is_copying:
         raise DiskError(
             f"This disk belongs to the node {node_id}. Only an active member can take it over: "
             "try again when `rs3gw status` shows this node as active."
         )
-    if row is None:
+    if member is None:
         was_removed = any(removal.node_id == node_id for removal in snapshot.removals)
         return Owner.DEAD if was_removed else Owner.UNKNOWN
-    if row.state == Lifecycle.LEFT:
+    if member.state == Lifecycle.LEFT:
         return Owner.DEAD
-    return Owner.DEAD if row.liveness == Liveness.FAILED else Owner.RUNNING
+    return Owner.DEAD if member.liveness == Liveness.FAILED else Owner.RUNNING
 
 
 def tend() -> None:
@@ -69,6 +70,7 @@ def take_back() -> None:
     A disk that cannot be added is logged and skipped.
     """
     for disk in disk_list.all_disks():
+        # `has_marker` is what this node's list of disks says; `marker_at` reads the disk itself.
         is_waiting = disk.state == DiskState.REFUSED and not disk.has_marker
         if not is_waiting or not (marker := disk_probes.marker_at(disk)):
             continue
@@ -96,6 +98,6 @@ def _update_markers() -> None:
     for disk in disk_list.all_disks():
         marker = disk_probes.marker_at(disk) if disk.is_working else None
         if marker and marker.disk_id == disk.id and marker.cluster_id != cluster_id():
-            # The next probe reports a disk that fails.
+            # An error is ignored here, because the next health check of the disk reports a failure.
             with suppress(OSError):
                 disk_folder(disk).run(partial(disk_probes.write_marker, disk, marker.node_id))

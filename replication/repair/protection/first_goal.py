@@ -7,6 +7,10 @@ that is safe: another node might know of a goal, or the new goal might delete co
 
 A background task calls `record_if_possible` until the goal is set. `record_for_new_drives` is for
 the first start of a single node with several drives.
+
+A region is a cluster of nodes. A *disk* is a storage folder of a node, and a *drive* is the
+hardware beneath it, so several disks may share one drive. Objects are stored as whole copies, or as
+the *pieces* of an erasure code.
 """
 
 import logging
@@ -32,8 +36,8 @@ from rs3gw.storage.disks import disk_list
 from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)
-# For how many seconds one attempt fetches missing changes from the other nodes, one of which may be
-# a goal.
+# For how many seconds one attempt waits for the other nodes' changes to arrive by themselves,
+# before it asks for them.
 CATCH_UP_SECONDS_MAX = 5.0
 # How many different warnings `_warn_once` logs in one process.
 WARNINGS_MAX = 20
@@ -52,6 +56,7 @@ def awaited() -> Goal | None:
     if not (disks or nodes) or protection_goal.current():
         return None
     copies_only = settings.RS3GW_INIT_PROTECTION_COPIES_ONLY
+    # If only a number of nodes is set, the same number of disks may fail.
     return Goal(disks=disks or nodes or 0, nodes=nodes, copies_only=copies_only)
 
 
@@ -63,18 +68,23 @@ def why_it_waits(goal: Goal) -> str:
         return f"Start {', '.join(absent)}, which may know of another protection."
     if copy_counts.coverage().incomplete:
         return "The files on the disks are not counted yet."
-    found = goal_changes.preview(goal)
-    if goal_status.has_pieces_without_goal() or (found.is_lowering and found.before.used_bytes):
+    preview = goal_changes.preview(goal)
+    lowers_stored_objects = preview.is_lowering and preview.before.used_bytes > 0
+    # Pieces without a goal exist if a database from before the goal was restored.
+    if goal_status.has_pieces_without_goal() or lowers_stored_objects:
         return "It may delete copies or pieces, so a person must set it."
-    return found.obstacle
+    return preview.obstacle
 
 
 def record_if_possible() -> bool:
     """Set the goal from the settings if that is safe now; otherwise log why it is not set.
 
+    Before the goal is set, this node fetches the changes that it lacks from all other nodes,
+    because one of those changes may be a goal.
+
     Returns:
-        True if this node is still fetching changes from other nodes, so that the caller should
-        try again soon, even if nothing else changes.
+        True if another node did not answer that fetch, so that the caller should try again soon,
+        even if nothing else changes.
     """
     if (goal := awaited()) is None:
         _warn_of_unprotected_disks()
@@ -83,6 +93,7 @@ def record_if_possible() -> bool:
     elif missing_events.catch_up_with_members(CATCH_UP_SECONDS_MAX, clock.sleep):
         return True
     elif awaited():
+        # The changes that were just fetched have not brought a goal.
         protection_goal.store_from_settings(goal)
         expected = region_answers.expected_text()
         logger.info("the settings have set the protection. Once objects have it, %s", expected)
@@ -121,6 +132,7 @@ def own_disk_count() -> int:
 
 def _awaits_other_nodes() -> bool:
     """Return whether this node has yet to join its region, or is still copying the index."""
+    # Seeds are the addresses through which a node joins: from its settings, or from its last run.
     has_seeds = conf.is_enabled() and bool(
         conf.cluster_config().other_seeds() or last_members.addresses()
     )
@@ -137,9 +149,10 @@ def _warn_of_unprotected_disks() -> None:
         return
     if cluster.registered_peers() and settings.RS3GW_REPLICATION_FACTOR != 1:
         return
-    if (disks := (count, len(by_drive(disk_list.all_disks())))) in _logged_disks:
+    drive_count = len(by_drive(disk_list.all_disks()))
+    if (count, drive_count) in _logged_disks:
         return
-    _logged_disks.add(disks)
+    _logged_disks.add((count, drive_count))
     advice = goal_advice.for_unprotected_disks()
     logger.warning(
         "the %d disks of this node have no protection: a disk that dies takes its objects with "
@@ -151,7 +164,7 @@ def _warn_of_unprotected_disks() -> None:
 
 def _warn_once(text: str) -> None:
     """Log a warning, unless this process has logged the same text or too many others."""
-    # A reason that names sizes changes with each write.
+    # The limit is needed because a warning that mentions sizes has a new text after each write.
     if text not in _warnings and len(_warnings) < WARNINGS_MAX:
         _warnings.add(text)
         logger.warning("%s", text)

@@ -5,6 +5,11 @@ same disks a journal. Each record of the journal has the rows that changed betwe
 which are numbers that only grow. When the database is lost, `FoundJournal` reads the records from
 all disks that are left, works out how far they continue each backup without a gap, and loads their
 rows on top of the restored backup.
+
+The database goes on changing while a backup is written. So a backup names two positions in its
+`JournalLink`: it has all changes up to `after`, and may have some up to `until`. A record's `span`
+gives the positions that the record covers. Records are encrypted. Small objects are stored in the
+database itself, in the table `SMALL_BODIES`, so the journal has their bytes too.
 """
 
 import json
@@ -60,6 +65,7 @@ class FoundJournal:
     def __init__(
         self, disks: Sequence[str], disk_keys: Sequence[str], backed_up: Mapping[str, int]
     ) -> None:
+        # The keys that decrypt records, by their IDs. Each is derived from one of `disk_keys`.
         self._keys = dict(map(journal_keys.of_disk_key, disk_keys))
         self._on_disks = dict[str, segments.OnDisk]()
         for disk in disks:
@@ -75,11 +81,15 @@ class FoundJournal:
         return max([0, *self._backed_up.values(), *(record.span.last for record in self._records)])
 
     def continuation(self, link: JournalLink) -> Continuation:
-        """Return the records that continue the backup with this link, and whether any are lost."""
+        """Return the records that continue a backup, and whether later changes may be lost.
+
+        `link` has the positions of the backup.
+        """
         after, until = link.after, link.until
         if not after:
             return Continuation(doubt="The release that made this backup kept no journal.")
-        readable = (record for record in self._records if segments.key_id_of(record) in self._keys)
+        readable = (record for record in self._records if self._can_decrypt(record))
+        # A chain is a series of records, each of which begins where the one before it ends.
         chains = Chains(after, readable)
         end = chains.end()
         if end < until:
@@ -89,12 +99,15 @@ class FoundJournal:
         # Look for proof of later changes: a newer backup, or a later record that lies beyond a gap
         # or cannot be decrypted.
         has_later = max(self._backed_up.values()) > end or any(
-            record.span.last > end
-            and not (chains.reaches(record.span.last) and segments.key_id_of(record) in self._keys)
+            not chains.reaches(record.span.last) or not self._can_decrypt(record)
             for record in self._records
+            if record.span.last > end
         )
         doubt = self._describe_gap(end) if has_later else self._doubt_about_end(end)
         return Continuation(records=chains.records_up_to(end), end=end, doubt=doubt)
+
+    def _can_decrypt(self, record: Record) -> bool:
+        return segments.key_id_of(record) in self._keys
 
     def _doubt_about_end(self, end: int) -> str:
         """Return "" if a disk proves that the journal really ends at `end`; else a warning."""
@@ -127,11 +140,14 @@ class FoundJournal:
         Args:
             columns: The names of each table's columns, as the backup lists them.
         """
+        # Collect the primary keys of all changed rows, and delete those rows.
         pending = defaultdict[str, set[Any]](set)
         for table, changes in self._newest_first(records):
             pending[table].update(changes.keys)
         for table, keys in pending.items():
             loader.delete_rows(table, keys)
+        # Insert the final states. If the backup does not list the columns of the table of small
+        # objects, they are taken from the model.
         columns = {SMALL_BODIES: tables.columns_of(loader.model(SMALL_BODIES)), **columns}
         readers = {table: _RowReader(loader.model(table), columns[table]) for table in pending}
         newest = self._last_states(records, pending, readers)
@@ -163,6 +179,8 @@ class FoundJournal:
             for row in changes.rows:
                 if row[reader.key_at] in keys and row[reader.key_at] not in damaged:
                     yield table, reader.values(row)
+            # This changes the set in `pending`, so older records cannot bring these rows back.
+            # `changes.keys` includes the keys of deleted rows.
             keys -= set(changes.keys) - damaged
 
     def _newest_first(self, records: Sequence[Record]) -> Iterator[tuple[str, TableChanges]]:

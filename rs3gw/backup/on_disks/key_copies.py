@@ -24,7 +24,10 @@ from rs3gw.storage.disks.body_folders import disk_folder
 
 
 def renew(disk: Disk) -> None:
-    """Write the current key to a disk if this node keeps its key there; otherwise remove it."""
+    """Write the current key to a disk, if this node is one that copies its key to its disks.
+
+    Any other node removes its key from the disk.
+    """
 
     def write(folder: Path) -> None:
         if generated_key.read(folder) != settings.SECRET_KEY:
@@ -48,7 +51,11 @@ def remove(disk: Disk) -> None:
 
 
 def _change(disk: Disk, change: Callable[[Path], None]) -> None:
-    """Call `change` with a mounted disk's path, in the disk's thread; raise `BackupError`."""
+    """Call `change` with the path of a disk, in a thread that does the I/O for that disk.
+
+    Raises:
+        BackupError: The disk is not mounted, or the key file cannot be read or written.
+    """
 
     def run() -> None:
         disk_folder(disk).require_mounted()

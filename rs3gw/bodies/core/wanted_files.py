@@ -1,12 +1,21 @@
 """Chooses the set of files that a stored body should have now, on all nodes of the region.
 
-A body is the stored bytes of an object. Its files are whole copies, or pieces of an erasure code of
-which any `k` restore the body; `WHOLE` is a node's first whole copy. The placement map names the
-nodes for these files: the *holders* for copies, and one *slot* for each piece. The files that the
-map asks for are the body's *final form*.
+A region is a cluster of nodes, and a *body* is the stored bytes of an object. The files of a body
+are whole copies, or pieces of an erasure code of which any `k` restore the body. A `Piece` names
+one file of either kind, and `WHOLE` names a node's first whole copy. Very small bodies are
+*inline*: they are kept in the database, and not in files.
 
-The wanted set is the final form, except that other nodes *stand in* for nodes that are full. If the
-pieces cannot all be made for now, the wanted set consists of whole copies.
+The *placement map* assigns each body to nodes: the *holders* get its whole copies, and each piece
+has a *slot* that names the piece's node. The files that the map asks for are the body's *final
+form*. The wanted set is the final form, with two exceptions. Other nodes *stand in* for nodes that
+are full. And if the pieces cannot all be made for now, whole copies are wanted instead.
+
+Protection is measured in copies. A set of files is *worth* as many copies as disks must fail before
+the body is lost. For example, six pieces of which four are needed are worth three copies.
+
+Two kinds of mappings occur throughout. `Files` is a plan: by node name, the files that the node
+should have. `held` is the present state: by node name, the files that the node has, grouped by
+disk. Start reading at `WantedFiles.files`, which makes the main decision.
 
 `body_steps` compares the wanted set with the present files, and makes or drops the difference. So
 one mechanism serves for encoding, for repair, for a growing region and for the return to copies.
@@ -27,6 +36,17 @@ from rs3gw.storage.core.pieces import WHOLE, Piece
 
 class WantedFiles:
     """The files that should exist of one body, and how the present files compare with them.
+
+    Args:
+        body: What this node knows about the body. Its `order` lists the holders, followed by the
+            nodes that may stand in. Its `nodes` are the nodes that have a `WHOLE`.
+        region: The nodes (`members`) and the region's settings. `own` is this node's name. `copies`
+            is how many copies a body must be worth, or 0 if no protection is set. `factor` is how
+            many nodes get a whole copy, or 0 for all nodes.
+        present: The files that exist. Its `codes` has the `k` of each form that exists, where 1
+            stands for whole copies. `live_copies` is the worth of the files on nodes that are up.
+        room: Tells how many files fit on a node. `room.keeps(node, files)` is how many of these
+            files the node has already or has room for.
 
     Attributes:
         is_plain: Whether no node has, or is to get, anything but one whole copy. Such a file is
@@ -53,16 +73,22 @@ class WantedFiles:
     @cached_property
     def files(self) -> Files:
         """The wanted files of each node: the pieces if they can be made now, otherwise copies."""
-        own = self._region.own
+        this_node = self._region.own
         if self.stays_as_it_is:
+            # Plan only for this node. It keeps what it has, unless it needs a whole copy: for its
+            # database, or because a fetch of the body was requested.
             is_asked_for = self._body.is_small or self._body.requested is Step.FETCH
-            return {own: [WHOLE] if self.is_plain and is_asked_for else sorted(self._body.files)}
+            if self.is_plain and is_asked_for:
+                return {this_node: [WHOLE]}
+            return {this_node: sorted(self._body.files)}
         if self._can_be_coded and not self._awaits_coders:
             return self.pieces
         if not self._awaited_copies:
             return self._copies
-        further = len(self._copies[own]) - 1 + self._awaited_copies
-        return {**self._copies, own: file_sets.whole_copies(self._present.held[own], further)}
+        # As a stopgap, this node also takes the copies that other nodes have not made yet.
+        beyond_first = len(self._copies[this_node]) - 1 + self._awaited_copies
+        own_copies = file_sets.whole_copies(self._present.held[this_node], beyond_first)
+        return {**self._copies, this_node: own_copies}
 
     @property
     def own(self) -> Sequence[Piece]:
@@ -76,16 +102,17 @@ class WantedFiles:
 
     @property
     def are_present(self) -> bool:
-        """Whether the nodes' tables list all wanted files, each on a separate disk."""
+        """Whether all wanted files are known to exist, each on a separate disk."""
         return file_sets.are_held(self.files, self._present.held)
 
     @cached_property
     def stays_as_it_is(self) -> bool:
         """Whether the placement map does not apply to the body.
 
-        That is so for a small body, which belongs in the database. It is also so for a body that is
-        only *kept*, for example because its object has moved to a storage class, unless its pieces
-        must be taken off a leaving node.
+        That is so for an inline body. It is also so for a body that is only *kept*: something still
+        refers to the body but wants no copies on the nodes, for example because the object has
+        moved to an external store. The exception is a kept body that is not plain and has files on
+        a node that is leaving the region, because those files must move.
         """
         if self._body.use is not Use.KEPT:
             return self._body.is_inline
@@ -94,10 +121,10 @@ class WantedFiles:
 
     @property
     def is_stopgap(self) -> bool:
-        """Whether `files` has extra copies only in case other nodes do not make their files soon.
+        """Whether `files` has extra copies that only bridge the wait for other nodes' files.
 
-        Those nodes seem to have room, but one of their disks may be full. The repair queue waits
-        before it makes such copies.
+        The other nodes seem to have room, but one of their disks may be full, so their files may
+        never come. The repair queue gives those nodes some time before it makes the extra copies.
         """
         if self.stays_as_it_is:
             return False
@@ -108,8 +135,9 @@ class WantedFiles:
     @property
     def copy_count(self) -> int:
         """How many whole copies the body's files should be worth."""
-        by_goal = 0 if self.is_plain else self._region.copies
-        return by_goal or max(1, len(holders_of(self._body, self._region)))
+        if self._region.copies and not self.is_plain:
+            return self._region.copies
+        return max(1, len(holders_of(self._body, self._region)))
 
     @property
     def is_protected(self) -> bool:
@@ -127,8 +155,10 @@ class WantedFiles:
 
     def can_complete(self, files: Files) -> bool:
         """Return whether the nodes have or can make all these files, and the files are enough."""
-        # The nodes of a plain body were chosen by their room.
-        fit = self.is_plain or all(self._room.keeps(n, own) == len(own) for n, own in files.items())
+        # A plain body needs no check of the room, because only nodes with room were chosen for it.
+        fit = self.is_plain or all(
+            self._room.keeps(node, wanted) == len(wanted) for node, wanted in files.items()
+        )
         return fit and self.are_enough(files)
 
     @property
@@ -137,7 +167,7 @@ class WantedFiles:
         holders = holders_of(self._body, self._region)
         if self.is_plain:
             return self._present.held.keys() == set(holders)
-        return self._has_exactly(self._seated_pieces or self._copies_on(holders))
+        return self._has_exactly(self._mapped_pieces or self._copies_on(holders))
 
     @property
     def is_final_with_stand_ins(self) -> bool:
@@ -164,7 +194,9 @@ class WantedFiles:
 
     def _copies_on(self, nodes: Sequence[str]) -> Files:
         """Plan whole copies on these nodes, with several on a node if the nodes are too few."""
-        members, copies = self._region.members, 0 if self.is_plain else self._region.copies
+        members = self._region.members
+        # With 0, each node gets exactly one copy.
+        copies = 0 if self.is_plain else self._region.copies
         return file_sets.copies_on(
             nodes, copies, lambda node: members[node].working_disks, self._present.held
         )
@@ -178,17 +210,19 @@ class WantedFiles:
         """
         if self.is_plain or len(self._copies) >= self._region.copies or self.is_protected:
             return 0
+        # For each node that is up and has its first copy: how many of its copies it still lacks.
         lacking = {
-            node: len(own) - holdings.disks_with(self._present.held.get(node, ()), own)
-            for node, own in self._copies.items()
+            node: len(wanted) - holdings.disks_with(self._present.held.get(node, ()), wanted)
+            for node, wanted in self._copies.items()
             if node in self._body.nodes & self._region.up
         }
-        return sum(lacking.values()) if lacking.get(self._region.own) == 0 else 0
+        has_all_own_copies = lacking.get(self._region.own) == 0
+        return sum(lacking.values()) if has_all_own_copies else 0
 
     # Pieces
 
     @cached_property
-    def _seated_pieces(self) -> Files:
+    def _mapped_pieces(self) -> Files:
         """The pieces of each node according to the placement map, without stand-ins."""
         slots = () if self.is_plain else self._body.slots
         return file_sets.pieces_on(slots, self._region.k, self._present.held)
@@ -200,31 +234,47 @@ class WantedFiles:
         They are given even while `files` has whole copies. The result is empty for a body that is
         not to be erasure-coded. The node name "" stands for slots that have no node.
         """
-        region, seated, held = self._region, self._seated_pieces, self._present.held
-        has_all_nodes = seated.keys() <= region.members.keys()
-        if not has_all_nodes or file_sets.are_held(seated, held):
-            return seated
-        replaced = {n for n, own in seated.items() if self._room.keeps(n, own) < len(own)}
+        region, mapped, held = self._region, self._mapped_pieces, self._present.held
+        has_all_nodes = mapped.keys() <= region.members.keys()
+        if not has_all_nodes or file_sets.are_held(mapped, held):
+            return mapped
+
+        # Step 1: find the nodes whose pieces may stay on a stand-in that already has them.
+        replaceable = {
+            node for node, wanted in mapped.items() if self._room.keeps(node, wanted) < len(wanted)
+        }
         if self._present.codes != {region.k}:
-            # The other form should go, and a node that has lately been full may still look empty.
-            replaced |= seated.keys() - {region.own}
+            # The body still has files of another form, which can be deleted only once the pieces
+            # are complete. So do not wait for any other node: it may be full, although its last
+            # report showed room.
+            replaceable |= mapped.keys() - {region.own}
+
+        # Step 2: assign such pieces to the stand-ins that have them. A zone is a group of nodes
+        # that can fail together; `StandIns` never lets a move weaken the protection.
         zones = {name: state.zone for name, state in region.members.items()}
         stand_ins = StandIns(self._body.order, zones, region.node_copies)
-        present = stand_ins.present(seated, held, replaced)
+        plan = stand_ins.present(mapped, held, replaceable)
 
         def files_max(node: str) -> int:
             """Return how many pieces a node can keep. An absent node keeps its planned pieces."""
-            state, own = region.members[node], present.get(node, ())
+            state, wanted = region.members[node], plan.get(node, ())
             is_waited_for = not state.is_up or not state.is_known or state.is_under_maintenance
-            return len(own) if is_waited_for else self._room.files_max(node, region.k, own)
+            return len(wanted) if is_waited_for else self._room.files_max(node, region.k, wanted)
 
-        return stand_ins.planned(present, held, files_max) or present
+        # Step 3: find new stand-ins for the pieces that still do not fit. If any of these pieces
+        # finds none, the plan of step 2 stays.
+        return stand_ins.planned(plan, held, files_max) or plan
 
     @cached_property
     def late_coders(self) -> list[str]:
-        """The nodes that do not yet have all their `pieces` on separate disks, sorted by name."""
+        """The nodes that still have to make some of their `pieces`, sorted by name.
+
+        A piece counts as made only if it does not share a disk with another of these pieces.
+        """
         held, files = self._present.held, sorted(self.pieces.items())
-        return [node for node, own in files if not holdings.has_apart(held.get(node, ()), own)]
+        return [
+            node for node, wanted in files if not holdings.has_apart(held.get(node, ()), wanted)
+        ]
 
     @cached_property
     def is_own_turn(self) -> bool:
@@ -235,8 +285,10 @@ class WantedFiles:
         A node with ample room does not wait, and neither does the repair of lost pieces.
         """
         own = self._region.own
-        if own not in self.late_coders[1:]:
-            return own in self.late_coders
+        if own not in self.late_coders:
+            return False
+        if own == self.late_coders[0]:
+            return True
         is_repair = not self._present.has_whole_copy and not self.is_protected
         return is_repair or self._room.is_ample(own, self.pieces[own])
 
@@ -244,24 +296,31 @@ class WantedFiles:
     def is_coding_useful(self) -> bool:
         """Whether making pieces is worth the room that they take.
 
-        It is if the body has no other form, or if all pieces can be made. An incomplete second code
-        is made only if it would protect the body better than the present files do.
+        Pieces are worth making if the body exists only in the wanted code, or if all pieces can be
+        made. Otherwise they would be an incomplete code beside the body's present form, which is
+        useful only if it would protect the body better than the present files do.
         """
         k, up = self._region.k, self._region.up
         if self._present.codes == {k} or self.can_complete(self.pieces):
             return True
-        reached = sum(self._room.keeps(n, own) for n, own in self.pieces.items() if n in up)
-        return reached - k >= self._present.live_copies
+        possible_pieces = sum(
+            self._room.keeps(node, wanted) for node, wanted in self.pieces.items() if node in up
+        )
+        worth_in_copies = possible_pieces - k + 1
+        return worth_in_copies > self._present.live_copies
 
     @cached_property
     def _can_be_coded(self) -> bool:
         """Whether the body should have pieces now, and not whole copies."""
         if not self.pieces or self._present.is_lost:
             return False
-        # While a piece has no node, copies would stay beside the pieces, and fill the disks.
+        # A tangled node (see `_is_tangled`) is freed by a detour through whole copies. That detour
+        # is not taken while a slot has no node (""): the pieces could not become complete, so the
+        # copies would stay beside them and fill the disks.
         is_tangled = "" not in self.pieces and any(map(self._is_tangled, self.late_coders))
         if is_tangled and self.can_complete(self._copies):
             return False
+        # A body that has a whole copy changes to pieces only if all the pieces can be made.
         return not self._present.has_whole_copy or self.can_complete(self.pieces)
 
     def _is_tangled(self, node: str) -> bool:
@@ -273,8 +332,8 @@ class WantedFiles:
         """
         region, holding = self._region, self._present.held.get(node, ())
         disks = [disk for disk in holding if any(piece.k == region.k for piece in disk)]
-        wanted = [sum(piece in self.pieces[node] for piece in disk) for disk in disks]
-        is_crowded = 0 in wanted and max(wanted) > 1
+        wanted_per_disk = [sum(piece in self.pieces[node] for piece in disk) for disk in disks]
+        is_crowded = 0 in wanted_per_disk and max(wanted_per_disk) > 1
         return is_crowded and len(disks) >= region.members[node].working_disks
 
     @property

@@ -7,6 +7,11 @@ the files into place.
 
 This module has the three endpoints, and the wire format of `WRITE_FILES`. `member_files` is the
 client of these endpoints, and `own_files` serves them.
+
+A request to `WRITE_FILES` is a series of segments. Each consists of the length of its head in four
+bytes, the head in JSON, and then the data bytes of each file. The head has one checksum in `sums`
+for each file whose bytes are sent, and each file gets `size` bytes. The fields of the head from
+`name` to `may_lose` carry the `Terms`, which `segment_writes` explains.
 """
 
 import json
@@ -37,7 +42,8 @@ class SegmentWrite:
 
     Attributes:
         files: The temporary files to write to. None for the first segment, which creates them.
-        terms: How the node is to choose its disks.
+        terms: How the node is to choose its disks: for example, which disks to avoid, and how much
+            of each disk must stay free.
         is_background: Whether the write gives way to the disk accesses of clients.
     """
 
@@ -94,7 +100,7 @@ def _encode_one(write: SegmentWrite) -> list[Block]:
         "kept_share": terms.kept_share,
         "may_lose": terms.may_lose,
         "background": write.is_background,
-        "end": ending and _encode_ending(ending),
+        "end": _encode_ending(ending) if ending else None,
     }
     text = json.dumps(head).encode()
     parts = (part for piece in sent for part in segment.data[piece])
@@ -121,6 +127,7 @@ def _sum_of(parts: Any) -> int:
 def _decode(request: bytes) -> Sequence[SegmentWrite]:
     """Decode the segments of a request; raise `ValueError` if it is malformed or damaged."""
     writes, rest = list[SegmentWrite](), memoryview(request)
+    # An empty request enters the loop too, and fails there because it has no JSON head.
     while rest or not writes:
         if len(writes) == WRITES_MAX:
             raise ValueError(f"a request has at most {WRITES_MAX} segments")
@@ -136,8 +143,8 @@ def _decode_one(head: Mapping[str, Any], rest: memoryview) -> SegmentWrite:
     """Decode one segment from its JSON head and its data bytes, and verify its checksums."""
     offset, size_bytes, files = int(head["offset"]), int(head["size"]), head["files"]
     parts: list[Block] = [rest[n * size_bytes :][:size_bytes] for n in range(len(head["sums"]))]
-    is_whole = offset >= 0 and len(rest) == size_bytes * len(parts)
-    if not is_whole or list(map(block_sums.crc, parts)) != head["sums"]:
+    is_complete = offset >= 0 and len(rest) == size_bytes * len(parts)
+    if not is_complete or list(map(block_sums.crc, parts)) != head["sums"]:
         raise ValueError("the bytes do not match their checksums")
     names = list(map(_parse_piece, head["pieces"]))
     if names[0].k == 1:
@@ -151,10 +158,14 @@ def _decode_one(head: Mapping[str, Any], rest: memoryview) -> SegmentWrite:
         kept_share=float(head["kept_share"]),
         may_lose=int(head["may_lose"]),
     )
-    ending = head["end"] and _decode_ending(head["end"], offset + size_bytes)
+    ending = _decode_ending(head["end"], offset + size_bytes) if head["end"] else None
     data = {piece: [part] for piece, part in zip(names, parts, strict=True)}
-    begun = files and {piece: parse_file(files[str(piece)]) for piece in names}
-    return SegmentWrite(Segment(offset, size_bytes, data, ending), begun, terms, head["background"])
+    # Only the segments after the first name temporary files.
+    temporary_files = files
+    if files:
+        temporary_files = {piece: parse_file(files[str(piece)]) for piece in names}
+    segment = Segment(offset, size_bytes, data, ending)
+    return SegmentWrite(segment, temporary_files, terms, head["background"])
 
 
 def _decode_ending(fields: Mapping[str, Any], file_bytes: int) -> Ending:
@@ -167,8 +178,9 @@ def _decode_ending(fields: Mapping[str, Any], file_bytes: int) -> Ending:
 
 
 def _parse_piece(text: str) -> Piece:
-    """Parse a piece such as "4.2"; raise `ValueError` if no supported code has that piece."""
+    """Parse a piece's `k` and number, such as "4.2"; raise `ValueError` if no code has it."""
     piece = Piece.parse(text)
+    # A piece is valid if it gives a valid file name. Any hash will do for that test.
     if not pieces.is_file_name(piece.file_name("0" * pieces.HASH_CHARS)):
         raise ValueError("no code has such a piece")
     return piece

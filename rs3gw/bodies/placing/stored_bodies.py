@@ -19,7 +19,7 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from rs3gw.bodies import body_reads, coded_counts
 from rs3gw.bodies.core import holdings
-from rs3gw.bodies.core.write_plans import Obstacles, WritePlanner
+from rs3gw.bodies.core.write_plans import Obstacles
 from rs3gw.bodies.placing import member_files, planners
 from rs3gw.bodies.placing.file_endpoints import KEPT_BODIES_MAX
 from rs3gw.bodies.placing.file_stream import overdue_seconds
@@ -42,25 +42,43 @@ def make_safe(bodies: Sequence[Body], need: Need) -> None:
 
     Missing files are made from the files that exist.
 
+    Args:
+        need: What the write requires: on how many nodes a body must be before the write is
+            acknowledged, and which nodes can be reached.
+
     Raises:
         StorageError: A body cannot get enough files; see `Placer.complete`.
     """
-    for some in batches(bodies):
-        plans = {name: planners.for_body(name, size, need, Obstacles()) for name, size in some}
+    for batch in batches(bodies):
+        _make_batch_safe(batch, need)
 
-        def are_safe(found: Found, plans: dict[str, WritePlanner] = plans) -> bool:
-            """Return whether the files found so far are enough for every body of the batch."""
-            return all(planner.is_safe(found[name]) for name, planner in plans.items())
 
-        # By then, others could have stood in for a holder that hangs.
-        seconds_max = overdue_seconds(sum(size_bytes for _, size_bytes in some))
-        found = member_files.keep(list(plans), need.reachable, are_safe, seconds_max)
-        for body in (body for body in some if not plans[body[0]].is_safe(found[body[0]])):
-            placer = Placer(need, found[body[0]])
-            try:
-                placer.complete(body, partial(placer.read_stored, body))
-            finally:
-                placer.record_own_files()
+def _make_batch_safe(bodies: Sequence[Body], need: Need) -> None:
+    """Ask the nodes for their files of some bodies, and complete each body that has too few."""
+    # A planner tells whether a body's files are enough. No node is known to be down or full yet,
+    # so the `Obstacles` are empty.
+    planner_of = {
+        sha256: planners.for_body(sha256, size_bytes, need, Obstacles())
+        for sha256, size_bytes in bodies
+    }
+
+    def are_safe(found: Found) -> bool:
+        """Return whether the files found so far are enough for every body of the batch."""
+        return all(planner.is_safe(found[sha256]) for sha256, planner in planner_of.items())
+
+    # Wait for a node that hangs only about as long as it would take to write the files elsewhere.
+    seconds_max = overdue_seconds(sum(size_bytes for _, size_bytes in bodies))
+    found = member_files.keep(list(planner_of), need.reachable, are_safe, seconds_max)
+    for body in bodies:
+        sha256, _ = body
+        if planner_of[sha256].is_safe(found[sha256]):
+            continue
+        # A placer writes the missing files of one body to the nodes.
+        placer = Placer(need, found[sha256])
+        try:
+            placer.complete(body, partial(placer.read_stored, body))
+        finally:
+            placer.record_own_files()
 
 
 def absent_from_region(bodies: Collection[Body], seconds_max: float = math.inf) -> list[Body]:
@@ -72,8 +90,12 @@ def absent_from_region(bodies: Collection[Body], seconds_max: float = math.inf) 
         seconds_max: The longest wait for the answer of another node.
     """
     absent = [body for body in bodies if not is_here(*body)]
+    # Other nodes are asked only about bodies in files. An inline body is small, and is kept in the
+    # database.
     large = [body for body in absent if is_hash(body[0]) and not body_reads.is_inline(body[1])]
     kept = {name for some in batches(large) for name in _kept_by_nodes(some, seconds_max)}
+    # An erasure-coded body that the answers did not show to be readable still counts, if an object
+    # uses it and a search of the disks finds enough pieces.
     kept |= coded_counts.lasting_among([body for body in large if body[0] not in kept])
     return [body for body in absent if body[0] not in kept]
 
@@ -84,23 +106,30 @@ def is_here(sha256: str, size_bytes: int) -> bool:
     The file is looked for only in its usual place, and the other disks are not searched. If that
     misses a file, the body is merely sent once more.
     """
+    # Inline bodies are in the database, and with `RS3GW_BODY_ENDPOINT` bodies are in an external
+    # store. `blobs.is_on_disk` covers these places too.
     if body_reads.is_inline(size_bytes) or settings.RS3GW_BODY_ENDPOINT is not None:
         return blobs.is_on_disk(sha256)
     with suppress(OSError):
-        # A crash may have left the file without its row, which `confirm` adds.
+        # A crash may have left the file without its row in the database, which `confirm` adds.
         return bool(blobs.file_status(sha256) and body_locations.confirm(sha256, searches=False))
     return False
 
 
 def _kept_by_nodes(bodies: Sequence[Body], seconds_max: float) -> set[str]:
     """Ask the region's nodes to keep some bodies; return the hashes of those that are readable."""
+    # A single node without erasure coding has only whole copies, which `is_here` has looked for.
     is_any_coded = any(planners.code_for(size_bytes) > 1 for _, size_bytes in bodies)
     if not is_any_coded and not cluster_selectors.registered_peers():
         return set()
     asked = sorted(dict(bodies))
+    # This `Need` is made only for its list of the nodes that can be reached now.
     members = planners.need_without_client(is_accepted=True).reachable
     found = member_files.keep(
-        asked, members, lambda found: all(map(_is_readable, found.values())), seconds_max
+        asked,
+        members,
+        until=lambda found: all(map(_is_readable, found.values())),
+        seconds_max=seconds_max,
     )
     return {name for name, held in found.items() if _is_readable(held)}
 

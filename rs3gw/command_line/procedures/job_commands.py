@@ -34,7 +34,8 @@ def list_jobs() -> None:
     """List copying and comparing jobs."""
     jobs = invocation.all_pages(JOBS, {})
     answers = []
-    # Scripts with --url rely on the fields of the region's jobs.
+    # A script that uses `--url` expects every row to have the fields of a region's job. So it gets
+    # the jobs of single nodes only if it asks for them with `--node`.
     if invocation.reader() is not Reader.SCRIPT_WITH_URL or node_choice.given_node():
         if node_choice.lists_region():
             answers = _jobs_of_each_node()
@@ -53,15 +54,20 @@ def _jobs_of_each_node() -> list[Answer]:
     try:
         lists = [node_answers.all_pages(path, {}) for path in (HEALING_JOBS, COMPARISONS)]
     except RemoteError as error:
-        # Members of teams see only the jobs of their buckets.
+        # A user who may see only the jobs of a team's buckets is refused here. That is no error.
         if error.status != HTTPStatus.FORBIDDEN:
             raise
         return []
-    jobs = [_named(job) for one in lists for job in node_answers.rows_of(one) if _is_open(job)]
+    # Each of the two lists has one `Answer` for each node. Merge them node by node.
+    jobs = [
+        _named(job) for answers in lists for job in node_answers.rows_of(answers) if _is_open(job)
+    ]
+    # An answer's `unknown` says why its node did not answer, and is "" if the node did.
     unknown = {one.node: one.unknown for answers in lists for one in answers if one.unknown}
+    nodes = [answer.node for answer in lists[0]]
     return [
         Answer(node, [job for job in jobs if job["node"] == node], unknown.get(node, ""))
-        for node in (one.node for one in lists[0])
+        for node in nodes
     ]
 
 
@@ -85,7 +91,7 @@ def _jobs_of_node() -> Iterator[tuple[str, dict[str, Any]]]:
                 if _is_open(job):
                     yield f"{path}{job['id']}/", _named(job)
     except RemoteError as error:
-        # Members of teams see only the jobs of their buckets.
+        # A user who may see only the jobs of a team's buckets is refused here. That is no error.
         if error.status != HTTPStatus.FORBIDDEN:
             raise
 
@@ -99,26 +105,36 @@ def _named(job: dict[str, Any]) -> dict[str, Any]:
     return {"name": f"{job['kind']}:{job['id']}", **job}
 
 
+def _find_node_job(name: str) -> str:
+    """Return the REST path of a node's unfinished job with this name; "" if there is no such job.
+
+    If the name has the form `KIND:ID`, this also chooses the node to which later requests go.
+    """
+    _, _, job_id = name.partition(":")
+    if not job_id.isdigit():
+        return ""
+    node_choice.choose(lambda: _nodes_with_job(name))
+    return next((path for path, job in _jobs_of_node() if job["name"] == name), "")
+
+
 def _step(step: str, text: str) -> Procedure:
     """Return the command `rs3gw jobs STEP NAME`, with `text` as its help."""
 
     def run(name: str) -> None:
-        is_of_node = name.partition(":")[2].isdigit()
-        if is_of_node:
-            node_choice.choose(lambda: _nodes_with_job(name))
-        own = _jobs_of_node() if is_of_node else ()
-        own_path = next((path for path, job in own if job["name"] == name), "")
-        path = own_path or f"{JOBS}{quote(name, safe='')}/"
+        node_job_path = _find_node_job(name)
+        path = node_job_path or f"{JOBS}{quote(name, safe='')}/"
         with invocation.looking_for(name, listed_by="jobs"):
             if step == "show":
                 job = invocation.api().send("GET", path)
             else:
                 job = invocation.api().send("POST", f"{path}{step}/", body={})
+        # The step can also be written as an option, as in `rs3gw jobs --pause NAME`. A script on a
+        # node that uses this form gets the list of all jobs.
         is_option = click.get_current_context().meta[STEP_AS_OPTION]
         if is_option and invocation.reader() is Reader.SCRIPT_ON_NODE:
             list_jobs.function()
         else:
-            shown = _named(job) if own_path else job
+            shown = _named(job) if node_job_path else job
             invocation.show(shown, printing.field_lines, VIEWS["jobs show"])
 
     run.__doc__ = text

@@ -90,7 +90,10 @@ def ask_each(
 
 
 def start_each(folders: Sequence[Place], work: Callable[[Place], object]) -> None:
-    """Call `work` for each folder in a child process, without waiting. The caller reaps them."""
+    """Call `work` for each folder in a child process, and return without waiting.
+
+    The caller must reap the child processes.
+    """
     for folder in folders:
         if not os.fork():
             try:

@@ -6,6 +6,9 @@ headline, its detail and its buttons.
 
 A held delete has come from another region, and is not applied until a person approves it. A
 conflict is two writes of one key, of which neither knew the other.
+
+`format_waiting_count` gives the subject and verb of a headline, such as "3 objects wait".
+`changelist_button` links to the admin's list of a table, with an optional filter.
 """
 
 from collections.abc import Iterator

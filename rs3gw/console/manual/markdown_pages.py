@@ -82,14 +82,17 @@ def _split_at_headings(tokens: Sequence["Token"]) -> Iterator[tuple["Token", Sec
     for start, end in zip(starts, [*starts[1:], len(tokens)], strict=False):
         heading = _plain_text(tokens[start + 1])
         slug = anchor_of(heading)
+        # GitHub numbers repeated headings: "usage", "usage-1", "usage-2".
         anchor = f"{slug}-{uses[slug]}" if uses[slug] else slug
         uses[slug] += 1
-        text = " ".join(" ".join(map(_plain_text, tokens[start + 2 : end])).split())
+        words = " ".join(map(_plain_text, tokens[start + 2 : end])).split()
+        text = " ".join(words)
         level = int(tokens[start].tag.removeprefix("h"))
         yield tokens[start], Section(level, heading, anchor, text)
 
 
 def _plain_text(token: "Token") -> str:
+    """Return the text of a token and its children, without any markup."""
     if token.type == "inline":
         return "".join(map(_plain_text, token.children or ()))
     if token.type in ("softbreak", "hardbreak"):
@@ -100,6 +103,7 @@ def _plain_text(token: "Token") -> str:
 
 
 def _render(parser: "MarkdownIt", tokens: Sequence["Token"], resolve: ResolveLink) -> SafeString:
+    """Return the HTML of parsed Markdown, after making it harmless and resolving its links."""
     for token in tokens:
         _make_harmless(token)
         if token.children:

@@ -72,6 +72,8 @@ class CopyAudit:
     Attributes:
         name: The name of MinIO's bucket.
         bucket: The bucket in this region, or None if a client has deleted it.
+        transfer: Fetches a version from MinIO's drives when a copy must be repaired.
+        threads: Runs the reads of several keys in parallel.
     """
 
     name: str
@@ -93,7 +95,10 @@ class CopyAudit:
             fetched: The versions that were just copied. The import has already compared their bytes
                 with what MinIO recorded, so they are not read again.
         """
-        records, absent = taken_versions.of_keys(self.name, list(keys)), AbsentVersions(self.name)
+        records = taken_versions.of_keys(self.name, list(keys))
+        # Explains why a version has no entry here: it never arrived, or a client has deleted it.
+        absent = AbsentVersions(self.name)
+        # First decide every state that needs no reading, and collect the other copies by key.
         found, to_read = [], defaultdict(list)
         for version, entry in _pairs(keys, versions_here(self.bucket, list(keys))):
             record = taken_versions.record_of(records, version)
@@ -108,10 +113,12 @@ class CopyAudit:
             else:
                 to_read[version.key].append((version, entry))
                 continue
-            # Nothing is missing from a bucket that a client has deleted.
+            # If a client has deleted the whole bucket, its versions must not be reported as
+            # missing. Only the state `REPLACED` is recorded then.
             if self.bucket is not None or state is TakenState.REPLACED:
                 found.append(taken_versions.new_record(self.name, version, state))
-        # A repair writes all newer versions of its key again, so one thread takes a whole key.
+        # Then read the other copies. A repair writes all newer versions of its key again, so one
+        # thread takes a whole key.
         for some in self.threads.run(self._read_copies, list(to_read.values()), _size_of):
             found += some
         taken_versions.save(found)
@@ -144,6 +151,7 @@ def _unlisted_copies(listed: Sequence[ListedVersion], here: Versions) -> Iterato
     """
     listed_ids = {one.version_id for one in listed}
     for version_id, entry in here.items():
+        # An import records the version's id and date at the source in `headers.imported`.
         marks = entry.headers.imported
         is_exact_copy = marks.get("version") == version_id and MODIFIED_MS in marks
         if is_exact_copy and version_id not in listed_ids and not entry.is_delete_marker:
@@ -156,13 +164,16 @@ def _state_without_reading(version: ListedVersion, entry: Entry) -> TakenState |
     The result is None if the entry is a copy of the version, whose bytes must be compared.
     """
     if not is_imported(entry):
+        # A client has written this entry. It replaces MinIO's version, unless MinIO's version is
+        # the later one and cannot be imported because both have the id `null`.
         is_hidden = has_newer_unversioned([version], [entry])
         return TakenState.MISSING if is_hidden else TakenState.REPLACED
     if is_missing(version, {version.version_id: entry}):
         return TakenState.MISSING
     if version.is_delete and entry.is_delete_marker:
         return TakenState.VERIFIED
-    # The version `null` here may be a later write at MinIO than the one that the drives show now.
+    # The version with the id `null` is the only one that can be overwritten. If its entity tags
+    # differ, the entry here may be a later write at MinIO than the one that the drives show now.
     is_other = entry.headers.imported["etag"] != version.mark["etag"]
     return TakenState.REPLACED if is_other and version.version_id == NULL_VERSION else None
 
@@ -172,12 +183,14 @@ def _state_of_fetched(
 ) -> TakenState:
     """Return the state of a version that was just copied.
 
-    A verified version counts as repaired if a finished earlier import should have copied it.
+    A verified version counts as repaired if a finished earlier import should have copied it,
+    because the version already existed when that import scanned the drives.
     """
     if UNVERIFIED in entry.headers.imported:
         return TakenState.UNVERIFIED
-    was_missed = earlier and earlier.is_finished and version.modified_ms <= earlier.scanned_ms
-    return TakenState.REPAIRED if was_missed else TakenState.VERIFIED
+    if earlier and earlier.is_finished and version.modified_ms <= earlier.scanned_ms:
+        return TakenState.REPAIRED
+    return TakenState.VERIFIED
 
 
 def _size_of(copies: Sequence[tuple[ListedVersion, Entry]]) -> int:

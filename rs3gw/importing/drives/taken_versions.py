@@ -24,8 +24,9 @@ from rs3gw.storage.models import Bucket, BucketState, ObjectVersion
 Records = dict[tuple[str, str], TakenVersion]
 # How many records one transaction writes, so that clients' writes need not wait long for it.
 ROWS_PER_COMMIT = 200
-# A record in one of these states applies only while the version's entry has the given name in
-# `headers.imported`. Every imported entry has "etag" there, and no client's write has.
+# A record in one of these states applies only while the stored version still has this field in its
+# `headers.imported`. Every imported version has the field "etag" there, and a version that a client
+# has written does not.
 _MARKS = {TakenState.WRONG: WRONG_BYTES, TakenState.UNVERIFIED: "etag"}
 
 
@@ -39,7 +40,10 @@ def of_keys(bucket: str, keys: Sequence[str]) -> Records:
 
 
 def record_of(records: Records, version: ListedVersion) -> TakenVersion | None:
-    """Return the record of a version, unless MinIO has overwritten the version since."""
+    """Return the record of a version, unless MinIO has overwritten the version since.
+
+    Only the version with the id `null`, of a bucket without versioning, can be overwritten.
+    """
     row = records.get((version.key, version.version_id))
     if row and version.version_id == NULL_VERSION and row.modified_ms < version.modified_ms:
         return None
@@ -79,6 +83,7 @@ def forget_unlisted(bucket: str) -> None:
     """
     missing = TakenVersion.objects.filter(bucket=bucket, state=TakenState.MISSING)
     for pk, key, version_id in list(missing.values_list("pk", "key", "version_id")):
+        # Read the versions of one key: this key, or else the next key in the catalog.
         listed = [one for versions in minio_catalog.keys_from(bucket, key, 1) for one in versions]
         if not any((one.key, one.version_id) == (key, version_id) for one in listed):
             commit.run(TakenVersion.objects.filter(pk=pk).delete)
@@ -93,6 +98,7 @@ def has_unsettled_listed(bucket: str) -> bool:
         found = (record_of(records, one) for versions in listed for one in versions)
         if any(record is None or record.state not in SETTLED_STATES for record in found):
             return True
+        # Continue with the smallest possible key after the last one.
         first = f"{keys[-1]}\0"
     return False
 

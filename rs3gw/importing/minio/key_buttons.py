@@ -1,7 +1,8 @@
 """Provides the part of the admin page "Move from MinIO" on which an admin decides about keys.
 
-The part lists the imported access keys and public buckets that MinIO may have locked out by means
-that rs3gw does not have. Its three buttons call the functions of `key_decisions`.
+MinIO may have refused some access keys and public buckets by means that rs3gw does not have, such
+as an authorization plugin. After an import they could work again, so the page lists them in a
+table, the *review*. Its three buttons call the functions of `key_decisions`.
 """
 
 from typing import Any

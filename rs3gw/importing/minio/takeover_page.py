@@ -45,10 +45,11 @@ def show(request: HttpRequest, takeover: takeover_status.Takeover) -> HttpRespon
         "versions": takeover_report.current if is_admin else None,
         "unexplained": TakenState.UNEXPLAINED.value,
         "report": report,
-        "misfits": report and [item for item in report.items if item.notes],
+        "misfits": [item for item in report.items if item.notes] if report else None,
         "jobs": with_advice(takeover_status.jobs()),
         **key_buttons.page_context(request),
     }
+    # `live` names the part of the page that refreshes itself.
     return respond(request, "minio/takeover.html", context, live=("takeover",))
 
 
@@ -58,6 +59,9 @@ def show(request: HttpRequest, takeover: takeover_status.Takeover) -> HttpRespon
 def check(request: HttpRequest) -> HttpResponse:
     """Start a new check of the versions that were taken over, and return to the page."""
     _require_admin(request)
+    # The admin may have decided what to do with "unexplained" versions, which MinIO has but this
+    # node lacks for an unknown reason: fetch them, or count them as deleted. Otherwise this is
+    # None.
     decision = {one.value: one for one in Decision}.get(request.POST.get("unexplained", ""))
     with errors_as_messages(request):
         takeover_report.start_check(unexplained=decision, author=request.user.get_username())

@@ -39,7 +39,8 @@ class Source(Protocol):
         needed.
         """
 
-    def versions_of(self, key: str) -> list[ListedVersion]: ...
+    def versions_of(self, key: str) -> list[ListedVersion]:
+        """Return all versions of one key."""
 
     def is_on_drives(self, key: str) -> bool:
         """Return whether MinIO stores a key, listed or not; False if that is unknown."""
@@ -56,7 +57,8 @@ class Source(Protocol):
     def part_sizes(self, listed: ListedVersion) -> Sequence[int]:
         """Return the sizes of the parts in which to fetch an object; empty to fetch it whole."""
 
-    def open(self, key: str, version_id: str = "") -> tuple[SourceObject, Iterator[bytes]]: ...
+    def open(self, key: str, version_id: str = "") -> tuple[SourceObject, Iterator[bytes]]:
+        """Return an object's headers, and an iterator over all its bytes."""
 
     def read(self, listed: ListedVersion, start: int, length: int) -> Iterator[bytes]:
         """Yield a range of an unchanged object, which the caller compares with its entity tag."""

@@ -8,6 +8,9 @@ folder with the metadata file `xl.meta` and the data files of all its versions.
 The files of a key are deleted only if each of its versions has a record in a settled state:
 verified, repaired or replaced. Each copy that is still stored here is read and verified once more,
 directly before its original is deleted.
+
+An *entry* is a version as this region stores it. A copy is *wrong* if its bytes are known to differ
+from the original, and *unverified* if nothing proves them right.
 """
 
 from collections.abc import Sequence
@@ -63,8 +66,11 @@ class KeyRemoval:
 
     def __init__(self, name: str, bucket: Bucket | None, keys: Sequence[Key]) -> None:
         names = [versions[0].key for versions in keys]
-        self._name, self._bucket, self._volume = name, bucket, open_drives.volume()
+        self._name, self._bucket = name, bucket
+        # The volume is the set of MinIO's drives. It is "whole" if none is missing or healing.
+        self._volume = open_drives.volume()
         self._records = taken_versions.of_keys(name, names)
+        # The entries in this region, by key and then by version id.
         self._here = copy_audit.versions_here(bucket, names)
         self._keys = self._settled(keys)
         self._files = self._find_files()
@@ -72,10 +78,12 @@ class KeyRemoval:
     def _settled(self, keys: Sequence[Key]) -> list[Key]:
         """Return the keys for which the node no longer needs MinIO's files."""
         etags = {one.tag for versions in keys for one in versions}
-        # A client's copy with wrong bytes can be repaired only from these files.
+        # A client may have copied an imported object whose bytes were wrong. Such a copy has the
+        # same entity tag, and can be repaired only from MinIO's files.
         wrong = taken_versions.in_state(TakenState.WRONG).filter(etag__in=etags)
         needed_etags = set(wrong.values_list("etag", flat=True))
-        # A quarantined entry is absent from the index, although no client has deleted it.
+        # A quarantined version is set aside until a person decides about it. It looks deleted,
+        # although no client has deleted it, so its original must stay.
         quarantined = QuarantinedVersion.objects.filter(bucket=self._name, key__in=self._here)
         needed_keys = set(quarantined.values_list("key", flat=True))
         return [
@@ -95,7 +103,9 @@ class KeyRemoval:
         if record is None:
             return False
         entry = self._here[version.key].get(version.version_id)
-        is_here = entry and (is_imported(entry) or WRONG_BYTES in entry.headers.imported)
+        is_here = entry is not None and (
+            is_imported(entry) or WRONG_BYTES in entry.headers.imported
+        )
         if not is_here and record.state in (TakenState.WRONG, TakenState.UNVERIFIED):
             record.state = TakenState.REPLACED
         return record.state in SETTLED_STATES
@@ -104,12 +114,13 @@ class KeyRemoval:
         """Return the paths that may be removed, by key and by drive."""
         drives, is_whole = tuple(self._volume.drives), self._volume.is_whole
         folders = [f"{self._name}/{xl_meta.folder_of(versions[0].key)}" for versions in self._keys]
-        read = scan.read_folders([(drives, folder) for folder in folders])
+        # For each key's folder, read the `xl.meta` that each drive has of it.
+        metas_of_keys = scan.read_folders([(drives, folder) for folder in folders])
         found: dict[str, dict[str, list[str]]] = {}
-        for versions, folder, copies in zip(self._keys, folders, read, strict=True):
+        for versions, folder, metas in zip(self._keys, folders, metas_of_keys, strict=True):
             paths_by_drive = {}
-            for drive, copy in zip(drives, copies, strict=True):
-                files = removable_files(copy.records or (), versions, are_drives_whole=is_whole)
+            for drive, meta in zip(drives, metas, strict=True):
+                files = removable_files(meta.records or (), versions, are_drives_whole=is_whole)
                 if files:
                     paths_by_drive[drive] = [f"{folder}/{file}" for file in files]
             found[versions[0].key] = paths_by_drive
@@ -120,18 +131,20 @@ class KeyRemoval:
 
         A copy that fails is recorded as unverified, so that MinIO's files of its key are kept.
         """
-        copies = [
-            StoredCopy(self._bucket, entry, [(self._name, one)])
-            for versions in self._keys
-            for one in versions
-            if self._bucket and self._files[one.key] and not one.is_delete
-            if (entry := self._here[one.key].get(one.version_id)) and is_imported(entry)
-        ]
+        originals, copies = [], []
+        for versions in self._keys:
+            for version in versions:
+                if not self._bucket or not self._files[version.key] or version.is_delete:
+                    continue
+                entry = self._here[version.key].get(version.version_id)
+                if entry and is_imported(entry):
+                    originals.append(version)
+                    copies.append(StoredCopy(self._bucket, entry, [(self._name, version)]))
         verify = partial(stored_copies.is_verified, transfer=threads.transfer)
         results = threads.parallel.run(verify, copies, lambda copy: copy.entry.size_bytes)
         failed = [
-            self._record_of(copy.originals[0][1])
-            for copy, is_right in zip(copies, results, strict=True)
+            self._record_of(version)
+            for version, is_right in zip(originals, results, strict=True)
             if not is_right
         ]
         for record in failed:
@@ -173,6 +186,8 @@ def _delete(drive: str, paths: Sequence[str]) -> file_deletion.Deletion:
     freed_bytes = 0
     for start in range(0, len(paths), FILES_PER_CALL):
         delete = partial(file_deletion.delete, drive, paths[start : start + FILES_PER_CALL])
+        # In spite of its name, `read_one` runs any call on a drive. It returns None if the drive
+        # hangs.
         deletion = drive_reads.read_one(drive, delete)
         freed_bytes += deletion.freed_bytes if deletion else 0
         if deletion is None or not deletion.is_complete:

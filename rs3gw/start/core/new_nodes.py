@@ -1,12 +1,16 @@
 """Decides whether a new node may be created in some folders, and words the refusals.
 
 A new node must never be created over existing data: the files of an earlier node, the files of
-another object store, or a drive that cannot be examined. The verdict of a start calls these
-functions, and so does `rs3gw setup` before it changes anything. Each function returns a message for
-the operator that ends with advice.
+another object store, or a drive that cannot be examined. A starting node calls these functions,
+and so does `rs3gw setup` before it changes anything. Each function returns a message for the
+operator that ends with advice.
 
 A node's index is its database with the metadata of all objects. Without the index, the files on the
 node's drives are of no use.
+
+A `Folder` is what was found in the data directory or on one drive. Its `reach` says whether it
+could be examined, and reads as the end of a sentence. Its `name` is the name of the node that has
+used it, or None if no node has. Its `trace` is a file of an object store that was found there.
 """
 
 import shlex
@@ -37,7 +41,8 @@ def why_not_here(
         cluster_id: The cluster of the new node. Disks of a former node of the same cluster are
             accepted.
     """
-    for folder in (data_dir,) if takes_over else (data_dir, *drives):
+    must_be_mounted = (data_dir,) if takes_over else (data_dir, *drives)
+    for folder in must_be_mounted:
         if folder.reach is Reach.UNMOUNTED:
             return why_unknown(folder)
     if not is_member and (reason := _why_not_over_former_node(data_dir, drives, cluster_id)):

@@ -10,8 +10,19 @@ somebody has put back an old copy of a disk or of the database. The node then re
 - If a disk is newer and the node had no other node from which it could learn the missing objects,
   the node becomes *unconfirmed*: it deletes and sends nothing until a person confirms it.
 
-The data directory gets a stamp too, once it has stored files of objects. It keeps its own record of
-the times that the index has missed (`blind_periods`), so after a mismatch it is only scanned again.
+The data directory gets a stamp too, once it has stored files of objects. After a mismatch it is
+only scanned again. Its unknown files are already protected by the module `blind_periods`, which
+records in a file, outside the database, the periods whose writes the index may have missed.
+
+For each disk the index has an `Expected` with these fields. `issued` is the last generation that
+the node began to write, and `written` is the last that surely reached the disk. `noticed` is a
+foreign generation to which the node has already reacted. `contents` is a fingerprint of the disk's
+files when it was stamped. A disk matches the index (`Age.SAME`) if its generation is at least
+`written`, and at most the higher of `issued` and `noticed`.
+
+A `Folder` is a disk or the data directory. Its `run` makes a call in a thread of that disk, and
+`Wait` says how long to wait if the disk is slow. `cached_while_quiet` caches a function's result
+until the database changes.
 """
 
 import json
@@ -111,7 +122,7 @@ def compare(wait: Wait = Wait.BRIEFLY) -> list[Disk]:
     stamps = _read_all(_present_disks(), wait)
     expected = _cached_expectations() if stamps else Expectations()
     if any(expected[d.id].age_of(one.generation) is not Age.SAME for d, one in stamps.items()):
-        # Another thread may have stamped a disk just now.
+        # The mismatch may only be a stamp that another thread is writing. So read again, locked.
         with _locked():
             stamps = _read_all(stamps, wait)
             _react(stamps)
@@ -150,6 +161,7 @@ def _react(stamps: Mapping[Disk, Stamp]) -> None:
     expected = expectations()
     ages = {disk: expected[disk.id].age_of(one.generation) for disk, one in stamps.items()}
     newer = [disk for disk in stamps if ages[disk] is Age.NEWER]
+    # The newest stamp tells whether the node was last alone in its region (its cluster).
     if newer and max((stamps[disk] for disk in newer), key=lambda one: one.generation).is_alone:
         _wait_for_confirmation(newer)
     for disk, age in ages.items():
@@ -157,7 +169,9 @@ def _react(stamps: Mapping[Disk, Stamp]) -> None:
             continue
         _log_difference(disk.path, age)
         if age is Age.NEWER:
+            # Protect the disk's unknown files from being deleted as garbage.
             blind_periods.record_used_disk(disk.id)
+        # A disk that is marked as not indexed is scanned again.
         disk_list.update_disk(disk.id, is_indexed=False, returned_ms=clock.now_ms())
         _accept(disk.id, stamps[disk])
 
@@ -167,6 +181,7 @@ def _wait_for_confirmation(newer: Sequence[Disk]) -> None:
     if node_confirmation.has_unconfirmed_mark():
         return
     reason = describe_newer_disks([disk.path for disk in newer])
+    # The actor is the ID under which this node writes changes. The newer index has used it too.
     node_confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=identity.load().actor)
     logger.error("this node deletes and sends nothing until it is confirmed. %s", reason)
 
@@ -174,6 +189,7 @@ def _wait_for_confirmation(newer: Sequence[Disk]) -> None:
 def accept(disk: Disk) -> None:
     """Make the index adopt a disk's stamp, because a person has deliberately added the disk."""
     with _locked():
+        # There is one stamp, or none if the disk does not answer.
         for stamp in _read_all([disk], Wait.FULLY).values():
             _accept(disk.id, stamp)
 
@@ -182,7 +198,7 @@ def _accept(folder_id: str, stamp: Stamp) -> None:
     """Record a folder's present stamp in the index, so that it no longer counts as a mismatch."""
     known = expectations()[folder_id]
     noticed = max(known.noticed, stamp.generation)
-    _store({folder_id: Expected(stamp.generation, known.issued, noticed)})
+    _store({folder_id: Expected(written=stamp.generation, issued=known.issued, noticed=noticed)})
 
 
 def age_of_data_directory() -> Age:
@@ -209,7 +225,7 @@ def compare_data_directory(read_again: Callable[[], None]) -> None:
     folder = data_folder()
     if _age_of(folder, _cached_expectations()) is Age.SAME:
         return
-    # Another process may have stamped the folder just now.
+    # The mismatch may only be a stamp that another process is writing. So compare again, locked.
     with _locked():
         if (age := age_of_data_directory()) is not Age.SAME:
             _log_difference(folder.root, age)
@@ -244,7 +260,7 @@ def renew_changed(disks: Iterable[Disk]) -> None:
     """
     due = [disk for disk in disks if disk.is_working and _is_due(disk.id)]
     if due:
-        _stamp_disks(due, 0, Wait.BRIEFLY)
+        _stamp_disks(due, above=0, wait=Wait.BRIEFLY)
 
 
 def renew_data_directory() -> bool:
@@ -254,19 +270,20 @@ def renew_data_directory() -> bool:
     stamp, so that the caller calls again soon.
     """
     folder = data_folder()
-    if not _has_had_bodies(folder.id) or not node_confirmation.is_confirmed():
+    if not _has_had_object_files(folder.id) or not node_confirmation.is_confirmed():
         return False
     if _is_due(folder.id):
         with _locked():
-            _stamp([folder], 0, Wait.FULLY)
+            _stamp([folder], above=0, wait=Wait.FULLY)
     return _has_changed(folder.id)
 
 
-_has_had_bodies = cached_while_quiet(disk_totals.has_rows)
+_has_had_object_files = cached_while_quiet(disk_totals.has_rows)
 
 
 def _is_due(folder_id: str) -> bool:
     """Return whether a folder has changed, and its last stamp is at least `PAUSE_SECONDS` old."""
+    # A generation is normally the Unix time of its stamp (see `_stamp`), so it gives the age.
     is_recent = 0 <= clock.now() - _cached_expectations()[folder_id].issued < PAUSE_SECONDS
     return not is_recent and _has_changed(folder_id)
 
@@ -314,7 +331,8 @@ def _stamp_disks(disks: Sequence[Disk], above: int, wait: Wait) -> int:
 def _stamp(folders: Sequence[Folder], above: int, wait: Wait) -> int:
     """Write a stamp with the next generation number into these folders, and into the database.
 
-    Return that number, or 0 if no folder could be written.
+    The number is the present Unix time, raised if necessary to exceed `above` and every generation
+    that the index knows. Return that number, or 0 if no folder could be written.
 
     The caller holds the lock, and has compared the present stamps with the index.
     """
@@ -322,10 +340,12 @@ def _stamp(folders: Sequence[Folder], above: int, wait: Wait) -> int:
     last = max([above, *(one.highest for one in expected.values())])
     new = max(last + 1, int(clock.now()))
     contents = {folder.id: _contents_of(folder.id) for folder in folders}
+    # Record the number as issued, write the stamps, and then record it as written. In this order, a
+    # crash between any two steps leaves no mismatch.
     _store({folder.id: replace(expected[folder.id], issued=new) for folder in folders})
     stamp = Stamp(new, is_alone=not has_other_members())
     done = [folder.id for folder in folders if _write(folder, stamp, wait)]
-    _store({one: Expected(new, new, contents=contents[one]) for one in done})
+    _store({one: Expected(written=new, issued=new, contents=contents[one]) for one in done})
     return new if done else 0
 
 

@@ -62,7 +62,7 @@ def check_due(disks: Iterable[Disk]) -> None:
         for drive in (one for disk in disks for one in disk.drives):
             _store(drive, "")
         return
-    # The name of a failed disk's drive may belong to another drive by now.
+    # Skip failed disks: the device name of such a disk may belong to another drive by now.
     drives = {one.key: one for disk in disks if disk.is_working for one in disk.drives}
     for key, drive in drives.items():
         check = _checks.setdefault(key, _Check())
@@ -81,8 +81,11 @@ def _is_due(check: _Check, drive: Drive) -> bool:
     """
     if clock.monotonic() - check.asked_at < INTERVAL_SECONDS:
         return False
-    before, check.request_counts = check.request_counts, block_devices.request_counts(drive)
-    return check.asked_at == -math.inf or before not in (None, check.request_counts)
+    counts_before = check.request_counts
+    check.request_counts = block_devices.request_counts(drive)
+    was_never_asked = check.asked_at == -math.inf
+    is_awake = counts_before is not None and counts_before != check.request_counts
+    return was_never_asked or is_awake
 
 
 def _ask(drive: Drive) -> str | None:

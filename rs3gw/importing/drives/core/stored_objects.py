@@ -5,6 +5,9 @@ headers that the client sent, and MinIO's "internal" attributes, which tell whet
 encrypted, compressed or moved to another store. `open_object` decrypts the object's key if there is
 one. The result gives the size, entity tag, headers, tags and lock that an import stores. The bytes
 themselves are read by `version_reads`.
+
+`PREFIX` begins the names of the internal attributes that concern encryption. MinIO calls an
+encrypted key *sealed*.
 """
 
 from dataclasses import dataclass, field
@@ -99,9 +102,11 @@ class OpenedObject:
     @property
     def has_comparable_etag(self) -> bool:
         """Whether the entity tag looks like an MD5 over as many parts as the object has."""
-        return bool(self.listed.tag) and (part_count_of(self.listed.tag) or 1) == len(
-            self.part_sizes
-        )
+        if not self.listed.tag:
+            return False
+        # The entity tag of a multipart upload ends with the number of its parts.
+        parts_in_tag = part_count_of(self.listed.tag) or 1
+        return parts_in_tag == len(self.part_sizes)
 
     @cached_property
     def checksum(self) -> RecordedChecksum | None:
@@ -120,6 +125,7 @@ class OpenedObject:
         """Return the object's headers, tags, lock and encryption, or raise `Unreadable`."""
         found = self._headers
         own = {n.removeprefix(_METADATA): v for n, v in found.items() if n.startswith(_METADATA)}
+        # `IDENTITY_NAME` is a name of user metadata that rs3gw reserves for itself.
         metadata = clean_metadata(own, IDENTITY_NAME)
         if metadata is None:
             raise Unreadable(Obstacle.NOT_ALLOWED)
@@ -137,7 +143,7 @@ class OpenedObject:
         return SourceObject(
             listed=self.listed,
             headers=headers,
-            # The cipher verifies its bytes.
+            # An encrypted object is verified by its decryption, and not by an MD5.
             has_md5=not self.object_key,
             is_encrypted=bool(self.object_key),
             key_name=key_name if self._has_named_key else None,
@@ -205,7 +211,8 @@ def open_object(bucket: str, key: str, version: Version, master: MasterKey | Non
         raise Unreadable(Obstacle.COMPRESSED)
     if f"{PREFIX}sealed-key" in internal:
         raise Unreadable(Obstacle.CUSTOMER_KEY)
-    # MinIO leaves the context of an encrypted object on an unencrypted copy of it.
+    # Any encryption attribute shows that the object is encrypted, except `context`: MinIO leaves
+    # that attribute on an unencrypted copy of an encrypted object.
     if any(name.startswith(PREFIX) for name in internal.keys() - {f"{PREFIX}context"}):
         if master is None:
             raise Unreadable(Obstacle.OTHER_KEY)

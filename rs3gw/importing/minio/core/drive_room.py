@@ -4,6 +4,10 @@ A node that takes over the drives of a stopped MinIO runs this before it has a d
 will store tiny ("inline") objects in its database, small objects as whole copies on several drives,
 and large objects with erasure coding. `parity` is the number of drives that may fail without a loss
 of data.
+
+A `Scheme` is a way of storing objects: whole copies, or an erasure code. Its `cost` is the bytes on
+disk for each byte of an object. The module `schemes` plans for a cluster, so it gets this node as a
+list of one nameless `Machine`.
 """
 
 import math
@@ -18,6 +22,8 @@ from rs3gw.bodies.core.schemes import Machine
 ROW_BYTES, BACKUP_ROW_BYTES = 2048, 512
 # Two backups of the database need room, because a new backup is written beside the last one.
 BACKUPS_ON_DISK = 2
+# The number of nodes that may fail. This node is the only one.
+_NODE_FAILURES = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -25,7 +31,8 @@ class Drives:
     """The sizes of the drives, with one item for each drive.
 
     Attributes:
-        usable_bytes: The free room, without the reserve and the share that is kept for clients.
+        usable_bytes: The free room, without the reserve and the share that is kept for clients'
+            new writes.
         index_drive: The position of the drive that has the database; None if it is elsewhere.
     """
 
@@ -45,6 +52,7 @@ class Objects:
 
     @property
     def database_bytes(self) -> int:
+        """The estimated size of the database, including the inline objects."""
         return self.versions * ROW_BYTES + self.inline_bytes
 
 
@@ -68,18 +76,21 @@ def fits(objects: Objects, drives: Drives, parity: int) -> bool:
         if free[drives.index_drive] < 0:
             return False
     machines = [Machine("", tuple(free))]
-    shares = (
-        size_bytes / max(1, schemes.capacity_bytes(form, 0, machines))
-        for size_bytes, form in (
-            (_copied_bytes(objects, parity), schemes.copies_scheme(parity, machines)),
-            (objects.large_bytes, _large_form(drives, parity)),
-        )
-    )
-    return sum(shares) <= 1
+
+    def share_used(size_bytes: int, form: schemes.Scheme) -> float:
+        return size_bytes / max(1, schemes.capacity_bytes(form, _NODE_FAILURES, machines))
+
+    copies_form = schemes.copies_scheme(parity, machines)
+    copies_share = share_used(_copied_bytes(objects, parity), copies_form)
+    large_share = share_used(objects.large_bytes, _large_form(drives, parity))
+    return copies_share + large_share <= 1
 
 
 def _copied_bytes(objects: Objects, parity: int) -> int:
-    """Return the bytes that are stored as whole copies: small objects, and with parity backups."""
+    """Return the size of one copy of everything that is stored as whole copies.
+
+    That is the small objects, and also the backups of the database if any drive may fail.
+    """
     if not parity:
         return objects.small_bytes
     backup_bytes = objects.versions * BACKUP_ROW_BYTES + objects.inline_bytes
@@ -89,5 +100,5 @@ def _copied_bytes(objects: Objects, parity: int) -> int:
 def _large_form(drives: Drives, parity: int) -> schemes.Scheme:
     """Return the storage scheme for large objects: an erasure code if possible, or else copies."""
     machines = (Machine("", tuple(drives.total_bytes)),)
-    code = schemes.choose(parity, 0, machines) if parity else None
+    code = schemes.choose(parity, _NODE_FAILURES, machines) if parity else None
     return code or schemes.copies_scheme(parity, machines)
