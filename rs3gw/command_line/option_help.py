@@ -46,7 +46,8 @@ _TEXTS = {
     "rule": "For a backfill: the name of the rule.",
     "rules leave_mirror": "Take the bucket out of a mirror with that region, so that the rule "
     "applies. After a fail-over, the region lacks what the rules leave out.",
-    "rules limit": "What each node may send, such as 10MB/s.",
+    "rules limit": "How fast the rule may send, such as 10MB/s. The nodes share a new limit, "
+    "unless --limit-per-node is given.",
     "rules prefix": "Only keys that start with this.",
     "secret_key_file": "A file with the secret key; - for standard input.",
     "signing_region": "The region of that server, if it has one.",
