@@ -43,6 +43,7 @@ def listening() -> Listening:
     bound = Address.parse(settings.RS3GW_CLUSTER_BIND_ADDR)
     if settings.RS3GW_HAS_BIND_ADDR:
         return Listening(advertised=advertised, bound=bound, is_bind_set=True)
+    # Use the advertised port number, unless the operator has set RS3GW_CLUSTER_PORT.
     port = bound.port if settings.RS3GW_HAS_CLUSTER_PORT else advertised.port
     hosts = _own_hosts(advertised.host, tuple(settings.RS3GW_CLUSTER_SEED_NODES))
     added = [Address(host, port) for host in hosts if Address(host, port) != bound]
@@ -66,7 +67,8 @@ def why_unreachable() -> str:
     problem = found.loopback_problem() or found.port_problem()
     if not problem:
         return ""
-    # A name such as Debian's host name leads back to this node's own port, and not to a proxy.
+    # If the node itself listens at the advertised name and port, a test connection would succeed
+    # without any proxy, and so prove nothing. This happens on Debian; see `_own_hosts`.
     if any(address.port == found.advertised.port for address in found.added):
         return f"{problem} {found.advice()}"
     if _is_forwarded(found.advertised):

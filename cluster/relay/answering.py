@@ -40,6 +40,7 @@ def answer(envelope: RequestEnvelope) -> ResponseEnvelope:
     """
     node_id = identity.load().node_id
     if envelope.node_id != node_id:
+        # The sender puts the name of the node that it has asked in front of a refusal.
         refusal = f"is not at its address, where {node_id} answers"
         return ResponseEnvelope(status=HTTPStatus.SERVICE_UNAVAILABLE, refusal=refusal)
     try:
@@ -50,7 +51,8 @@ def answer(envelope: RequestEnvelope) -> ResponseEnvelope:
     is_page = request.path.startswith(node_urls.ADMIN)
     set_urlconf(_urlconf_at_node(settings.ROOT_URLCONF, node_id) if is_page else None)
     try:
-        response = (_respond_to_command if envelope.login.is_command else _respond)(request)
+        respond = _respond_to_command if envelope.login.is_command else _respond
+        response = respond(request)
     finally:
         set_urlconf(former_urlconf)
     storage: Any = messages.get_messages(request)
@@ -65,6 +67,9 @@ def answer(envelope: RequestEnvelope) -> ResponseEnvelope:
 def _build_request(envelope: RequestEnvelope) -> RelayedRequest:
     """Build a Django request from an envelope, with its user and its pending messages.
 
+    An admin page that is about one node has `node/<node_id>/` in its address. The view is looked up
+    without that part.
+
     Raises:
         LoginUnknown: This node does not know the person, or knows them with other rights.
     """
@@ -73,6 +78,7 @@ def _build_request(envelope: RequestEnvelope) -> RelayedRequest:
         {
             **{f"HTTP_{name}": value for name, value in headers.items()},
             "REQUEST_METHOD": envelope.method,
+            # WSGI wants the path's UTF-8 bytes as a Latin-1 string.
             "PATH_INFO": envelope.path.encode().decode("latin-1"),
             "QUERY_STRING": envelope.query,
             "CONTENT_TYPE": headers.get("CONTENT_TYPE", ""),
@@ -89,7 +95,7 @@ def _build_request(envelope: RequestEnvelope) -> RelayedRequest:
         request.user = User(username=envelope.login.name, is_staff=True, is_superuser=True)
     else:
         request.user, request.relayed_token = relayed_logins.admit(envelope.login)
-    # The messages are kept here until the response is made.
+    # Django's messages need a session. A plain dictionary holds them until the response is made.
     request.session = {}  # type: ignore[assignment]
     MessageMiddleware(_call_view).process_request(request)
     for notice in envelope.notices:
@@ -104,7 +110,7 @@ def _call_view(request: HttpRequest) -> HttpResponse:
         Http404: There is no such view, or the view cannot be used through the relay.
     """
     match = request.resolver_match = resolve(request.path_info, settings.ROOT_URLCONF)
-    if match.namespace == admin.site.name and not _may_name_a_node(match.route):
+    if match.namespace == admin.site.name and not _may_be_relayed(match.route):
         raise Http404
     response: HttpResponse = match.func(request, *match.args, **match.kwargs)
     if response.streaming:
@@ -121,7 +127,7 @@ _respond_to_command: _View = AuditMiddleware(_call_view_safely)
 _respond: _View = AuditMiddleware(current_login.middleware(_call_view_safely))
 
 
-def _may_name_a_node(route: str) -> bool:
+def _may_be_relayed(route: str) -> bool:
     """Return whether the admin page with this route may be reached through the relay.
 
     That holds for the pages that the project has registered itself, and for the pages of lists
@@ -130,10 +136,11 @@ def _may_name_a_node(route: str) -> bool:
     """
     route = route.removeprefix("admin/")
     is_ours = any(route == own for own, _ in pages.registered.values())
-    # An address that names two nodes would be relayed for ever.
-    return (is_ours and not route.startswith("node/")) or route.startswith(
-        tuple(pages.node_owned_routes)
-    )
+    # This node's name was already removed from the path. If the rest begins with `node/` again, the
+    # address names two nodes, and the request would be relayed for ever.
+    if is_ours and not route.startswith("node/"):
+        return True
+    return route.startswith(tuple(pages.node_owned_routes))
 
 
 class _UrlConf:

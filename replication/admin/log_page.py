@@ -117,13 +117,17 @@ def _line(change: Change) -> LogLine:
 
 @with_node_values(NodeLog, _own_log)
 def log_page(request: HttpRequest, nodes: NodeValues[NodeLog]) -> HttpResponse:
-    """Render the merged logs of the nodes, with the filters and the links to older events."""
+    """Render the merged logs of the nodes, with the filters and the links to older events.
+
+    The decorator supplies `nodes`. Its field `known` has the `NodeLog` of each node that has
+    answered.
+    """
     asked = _asked(request)
     wanted = LogFilter(**asked)
     given = {name: value for name, value in asked.items() if name != "before"}
     lines = [(node_id, line) for node_id, log in nodes.known.items() for line in log.lines]
     if len(nodes.known) > 1:
-        lines.sort(key=lambda one: one[1].created_at, reverse=True)
+        lines.sort(key=lambda node_and_line: node_and_line[1].created_at, reverse=True)
     origins = sorted({origin for log in nodes.known.values() for origin in log.origin_nodes})
     context = {
         "title": "Events",
@@ -142,6 +146,7 @@ def log_page(request: HttpRequest, nodes: NodeValues[NodeLog]) -> HttpResponse:
             for node_id, log in nodes.known.items()
             if log.has_older
         },
+        # Some filters search only the newest rows of a log. This is their number, or 0 for all.
         "looked_through": recent_events.SCAN_ROWS_MAX if wanted.is_bounded else 0,
     }
     return respond(request, "replication/log.html", context)

@@ -1,11 +1,16 @@
-"""Finds the files that look unused on this node, but that a running member still needs.
+"""Finds the files that look unused on this node, but that another running node still needs.
 
-A *body* is the stored bytes of an object, named by their SHA-256. A body may be stored here long
-before the event that creates its object arrives, and may have no other copy until then. So before
-this node deletes a body that nothing refers to, it asks the other members of its region.
+A *body* is the stored bytes of an object, named by their SHA-256. The *members* are the nodes of
+this region (cluster), and each has an *index*, its database of objects. A body may be stored here
+long before the replicated change that creates its object arrives, and may have no other copy until
+then. So before this node deletes a body that nothing refers to, it asks the other members.
 
 The pieces of an erasure-coded body are of use only together, so all of them stay while any member
-or its backup needs the body. `absent_writers` does the same job for members that are down.
+or its backup needs the body. A running backup *holds* the files that it needs, which keeps them
+from being deleted. `absent_writers` does the same job as this module for members that are down.
+
+The table `RegionBody` has one row for each body. Its column `had_object` says whether an object on
+this node has ever referred to the body.
 """
 
 from collections.abc import Collection, Sequence
@@ -33,7 +38,7 @@ REFERENCED_BODIES = Endpoint(
     answer=json_of(list[str]),
     timeout_seconds=10.0,
 )
-# Selects the bodies whose objects were all deleted.
+# Selects the bodies whose objects were all deleted. `fetch_where_in` appends the list of hashes.
 _DELETED = (
     "SELECT sha256 FROM replication_regionbody WHERE had_object AND NOT is_needed AND sha256 IN"
 )
@@ -62,10 +67,13 @@ def among(names: Collection[str]) -> set[str]:
     If any member does not answer, all bodies that it was asked about count as needed.
     """
     peers = body_requests.reachable_peers()
-    if not peers or not (new := list(_ASKED_ABOUT.filter(pk__in=names))):
+    if not peers:
         return set()
-    claimed = _claimed_by(peers, new)
-    return set(new) if claimed is None else claimed
+    asked = list(_ASKED_ABOUT.filter(pk__in=names))
+    if not asked:
+        return set()
+    claimed = _claimed_by(peers, asked)
+    return set(asked) if claimed is None else claimed
 
 
 def needed_by_backups(hashes: Sequence[str]) -> BackupNeeds:
@@ -74,17 +82,18 @@ def needed_by_backups(hashes: Sequence[str]) -> BackupNeeds:
     Call this after `among`, because a backup may begin as long as the member has the object. A body
     with a file on a nearly full disk is not kept for the backups of others.
     """
-    if not (body_holders.current_plan().pieces and (peers := body_requests.reachable_peers())):
+    # Only a region whose operator has set a protection goal has a plan for pieces.
+    peers = body_requests.reachable_peers() if body_holders.current_plan().pieces else []
+    if not peers:
         return BackupNeeds(set(), is_certain=True)
     full = {one.id for one in working_folders() if unused_bodies.is_nearly_full(one)}
-    asked = [
-        piece
-        for sha256, files in body_locations.file_names(hashes).items()
-        if (piece := next(filter(pieces.is_coded, files), ""))
-        and full.isdisjoint(files.values())
+    # The members are asked about one piece of each body. `files` maps file names to disk IDs.
+    asked = []
+    for sha256, files in body_locations.file_names(hashes).items():
+        piece = next(filter(pieces.is_coded, files), "")
         # If this node's own backup holds the body, the delete is tried again when that hold ends.
-        and not backup_holds.is_held(sha256)
-    ]
+        if piece and full.isdisjoint(files.values()) and not backup_holds.is_held(sha256):
+            asked.append(piece)
     claimed = _claimed_by(peers, asked) if asked else set()
     names = asked if claimed is None else claimed
     return BackupNeeds(set(map(pieces.hash_of, names)), is_certain=claimed is not None)
@@ -104,7 +113,10 @@ def is_any_only_here() -> bool:
 
 
 def expect(names: Collection[str]) -> None:
-    """Record that new objects will use these bodies, even if deleted objects had the same bytes."""
+    """Record that new objects will use these bodies, even if deleted objects had the same bytes.
+
+    This resets `had_object`, so that `among` asks the members before the bodies are deleted.
+    """
     if deleted := [row[0] for row in database.fetch_where_in(_DELETED, (), list(names))]:
         rows = RegionBody.objects.filter(pk__in=deleted, is_needed=False)
         commit.run(partial(rows.update, had_object=False))
@@ -121,8 +133,10 @@ def handle_reference_request(_: Caller, names: list[str]) -> list[str]:
     # A backup first pauses all deletes, then records the files that it holds, and then ends the
     # pause. So the pause must be read before the holds.
     is_paused = not all(map(is_hash, names)) and collector_lock.is_paused()
-    return [
-        name
-        for name in names
-        if (is_referenced(name) if is_hash(name) else is_paused or backup_holds.is_held(name))
-    ]
+
+    def is_needed(name: str) -> bool:
+        if is_hash(name):
+            return is_referenced(name)
+        return is_paused or backup_holds.is_held(name)
+
+    return [name for name in names if is_needed(name)]

@@ -50,7 +50,9 @@ def _wait_briefly(child: int) -> None:
 def _start(work: Callable[[Item], Result], item: Item) -> tuple[int, Connection]:
     """Fork a child that sends back `work(item)`; return its process ID and the pipe to read."""
     ours, theirs = Pipe(duplex=False)
-    if not (child := os.fork()):
+    child = os.fork()
+    if child == 0:
+        # This is the child. It exits without running the parent's cleanup code.
         try:
             ours.close()
             theirs.send(work(item))

@@ -44,6 +44,8 @@ def tasks_page(request: HttpRequest) -> HttpResponse:
     """Show all tasks of one node, or the tasks of every node that have a problem."""
     if node_id := request.GET.get("node"):
         return _node_tasks_page(request, node_id)
+    # The address names this node, or the region has no other node. A request with `VALUE_PARAMETER`
+    # wants only the summary, which the decorator of `_region_tasks_page` returns.
     if is_for_one_node(request) and VALUE_PARAMETER not in request.GET:
         return _node_tasks_page(request, identity.load().node_id)
     return _region_tasks_page(request)

@@ -105,9 +105,11 @@ def admit(login: RelayedLogin) -> tuple[User, ApiToken | None]:
     token = login.token
     if user is None or (token and sources.has_ended([token.digest, *token.sources])):
         raise LoginUnknown(f"does not know the login of {login.name}, or has seen it end")
-    is_protected_here = login.is_shared and not services.is_shared_with_regions(user)
+    # A login that is replicated between regions must not act as a local login of the same name,
+    # which may be allowed more.
+    is_local_only_here = login.is_shared and not services.is_shared_with_regions(user)
     rights = (services.role_of(user) or "", _individual_permissions(user))
-    if rights != (login.role, login.permissions) or is_protected_here:
+    if rights != (login.role, login.permissions) or is_local_only_here:
         raise LoginUnknown(f"knows the login of {login.name} with other rights")
     if token is None:
         return user, None

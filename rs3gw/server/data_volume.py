@@ -56,8 +56,9 @@ def prepare(folder: Path, disks: Sequence[Path] = ()) -> None:
             advice = _advice(folder, user)
             sys.exit(f"rs3gw: {why} Start the container with `user: '{user}'`. {advice}")
     # An existing node whose disk has turned read-only may start, and reports the problem itself.
-    has_failed = _is_read_only(folder) and os.access(folder / "identity.json", os.R_OK)
-    if not has_failed and not os.access(f"{folder}/.", os.R_OK | os.W_OK):
+    # The file `identity.json` shows that a node exists here.
+    is_node_on_failed_disk = _is_read_only(folder) and os.access(folder / "identity.json", os.R_OK)
+    if not is_node_on_failed_disk and not os.access(f"{folder}/.", os.R_OK | os.W_OK):
         why = f"The user {os.geteuid()} cannot write to the folder {folder}."
         sys.exit(f"rs3gw: {why} {_advice(folder, os.geteuid())}")
 
@@ -73,7 +74,8 @@ def _advice(folder: Path, user: int) -> str:
         return "The folder is read-only: mount a volume there that can be written."
     volume = _volume_of(folder)
     if _is_closed(volume, user):
-        if owner := volume.stat().st_uid:
+        owner = volume.stat().st_uid
+        if owner != 0:
             return (
                 f"Only its owner may enter {volume}. Run the node as the user {owner}; for a "
                 f"container, set `user: '{owner}'` or leave `user:` out."
@@ -84,6 +86,7 @@ def _advice(folder: Path, user: int) -> str:
             f"owner: cd {shlex.quote(str(volume))} && {line}\n"
             f"{_ON_HOST} sh IMAGE -c 'cd /v && {line}'"
         )
+    # The folder is the hidden one beside MinIO's files, or has MinIO's files (`.minio.sys`) itself.
     if volume != folder or os.access(volume / minio_drives.SYSTEM_FOLDER, os.F_OK):
         own_folder = shlex.quote(str(volume / minio_drives.OWN_FOLDER))
         return (
@@ -111,7 +114,8 @@ def _is_closed(folder: Path, user: int, group: int | None = None) -> bool:
         status = folder.stat()
     except OSError:
         return False
-    groups = {os.getegid() if group is None else group, *filter(None, os.getgroups())}
+    primary_group = os.getegid() if group is None else group
+    groups = {primary_group, *(gid for gid in os.getgroups() if gid != 0)}
     bit = stat.S_IXGRP if status.st_gid in groups else stat.S_IXOTH
     return stat.S_ISDIR(status.st_mode) and status.st_uid != user and not status.st_mode & bit
 
@@ -129,8 +133,12 @@ def _take_from_root(folder: Path, disks: Sequence[Path], user: int) -> tuple[int
         # The node must be able to read MinIO's files, which keep their owner.
         candidates += [path.with_name(minio_drives.SYSTEM_FOLDER) for path in own_folders]
         candidates += [path.parent for path in own_folders]
-    owner = next(filter(None, map(_owner_unless_root, candidates)), (user, user))
-    _give(str(folder), owner, None)
+    owner = (user, user)
+    for path in candidates:
+        if found := _owner_unless_root(path):
+            owner = found
+            break
+    _give(str(folder), owner, parent=None)
     return owner
 
 
@@ -147,16 +155,22 @@ def _owner_unless_root(path: Path) -> tuple[int, int] | None:
 
 
 def _take_back_if_unusable(own_folders: Sequence[Path]) -> None:
-    """Give the hidden folders back to root, if all are empty and an owner cannot reach one.
+    """Give the hidden folders back to root, so that a new owner can be chosen for them.
 
-    A start of release 0.5.0 could leave them in that state. Afterwards a new owner can be chosen.
+    This is done only if all folders that root does not own are empty, and the owner of at least one
+    may not enter the drive on which it lies. A start of release 0.5.0 could leave them in that
+    state.
     """
     owners = {path: owner for path in own_folders if (owner := _owner_unless_root(path))}
     with suppress(OSError):
         is_unreachable = any(_is_closed(path.parent, *owner) for path, owner in owners.items())
-        if is_unreachable and not any(any(path.iterdir()) for path in owners):
+        if is_unreachable and all(map(_is_empty, owners)):
             for path in owners:
                 os.chown(path, 0, 0, follow_symlinks=False)
+
+
+def _is_empty(folder: Path) -> bool:
+    return not any(folder.iterdir())
 
 
 def _open_volumes(folders: Iterable[Path], owner: tuple[int, int]) -> None:
@@ -208,7 +222,7 @@ def _restart_as(uid: int, gid: int, *, home: Path) -> None:
     """
     minio_root_key.move_files_to_variables()
     certificate = held_certificate.read_as_root()
-    os.setgroups([group for group in os.getgroups() if group])
+    os.setgroups([group for group in os.getgroups() if group != 0])
     os.setgid(gid)
     os.setuid(uid)
     held_certificate.hold(certificate)

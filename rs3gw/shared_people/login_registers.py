@@ -8,6 +8,10 @@ Each node numbers its own registers, as `NODE/0`, `NODE/1` and so on. It reuses 
 login in it has ended or expired, so the number of registers does not grow with time. Each use of a
 register has a higher `turn`, and a record's name is `NODE/NUMBER/TURN`. An old cookie therefore
 never matches a later login in the same register.
+
+A logout normally empties the register. If this node cannot write the register, it revokes the login
+through `rs3gw.people.sources` instead, which keeps a list of revoked IDs that is checked at each
+use of a login.
 """
 
 import hashlib
@@ -71,10 +75,13 @@ def create(record: LoginRecord) -> str:
         return ""
     now_ms, expires_ms = clock.now_ms(), clock.now_ms() + 1000 * settings.SESSION_COOKIE_AGE
     with suppress(WriteRefused), transaction.atomic():
+        # This lock orders all changes that belong to no bucket. It keeps two concurrent logins from
+        # choosing the same register.
         lock_shard(CONTROL_SHARD)
         register = _free_register(record["username"])
         former = LOGINS.read(register)
-        # With the time, the turn also grows on a node that was restored from a backup.
+        # A node that was restored from a backup may have forgotten its latest turns. Using the time
+        # keeps it from repeating one of them.
         turn = max(former["turn"] + 1 if former else 0, now_ms)
         _write(register, LoginValue(turn=turn, expires_ms=expires_ms, record=record))
         return f"{register}/{turn}"
@@ -95,7 +102,8 @@ def _free_register(username: str) -> str:
             if record["username"] == username:
                 of_person.append((value["turn"], write.name))
     if len(of_person) >= LOGINS_PER_PERSON_MAX:
-        return min(of_person)[1]
+        _, oldest_register = min(of_person)
+        return oldest_register
     return next(name for number in count() if (name := f"{prefix}{number}") not in used)
 
 
@@ -117,6 +125,8 @@ def _restored_ms() -> float:
 
     Logins from before that time are refused, because the backup lacks the later logouts.
     """
+    # A restored node is marked as unconfirmed, with the time in seconds. The time of a whole
+    # region's restore is kept with the list of its removed members.
     mark = node_confirmation.unconfirmed_mark()
     return max(cluster.snapshot().removals.restored_ms, 1000 * mark.since if mark else 0)
 
@@ -137,8 +147,8 @@ def end(name: str) -> None:
             if value["record"]:
                 _write(register, {**value, "record": None})
             return
-    # This node has not heard of the login, or takes no writes. The other nodes hear of an ended
-    # source as soon as this node reaches them.
+    # This node has not heard of the login, or the write was refused. So revoke the login's ID. The
+    # other nodes hear of that as soon as this node reaches them.
     sources.end(_source_of(name))
 
 
@@ -159,7 +169,8 @@ def _source_of(name: str) -> str:
 
 def _write(register: str, value: LoginValue) -> None:
     """Write a login's register, and after the commit wait briefly for the other nodes."""
-    # The audit log has the login and the logout themselves.
+    # Collecting the change and discarding it keeps it out of the audit log, which already has
+    # entries for the login and the logout.
     with audit_trail.collect_changes():
         event = write_register(LOGINS, register, value)
     transaction.on_commit(partial(write_modes.wait_for_members, event))
@@ -168,11 +179,14 @@ def _write(register: str, value: LoginValue) -> None:
 def _keeps(current: LoginValue | None, other: LoginValue | None) -> bool:
     """Return whether the stored value of a login's register wins over a concurrent one.
 
-    A logout wins whatever the clocks say, until the next login takes the register.
+    The higher turn wins. Within one turn, a logout (a value without a record) wins over the login,
+    whatever the clocks say.
     """
     if current is None or other is None:
         return False
     return (current["turn"], not current["record"]) > (other["turn"], not other["record"])
 
 
+# Declares the registers of logins, and reads them. Their history keeps no former values, and the
+# admin does not list them among the settings. This comes last because it needs `_keeps`.
 LOGINS = registers.Kind("login", LoginValue, keeps=_keeps, forgets_values=True, is_listed=False)

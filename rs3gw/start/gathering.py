@@ -7,6 +7,15 @@ and so runs the second stage in a child process.
 
 The index is the metadata of all objects in the database; a node without peers can keep a backup of
 the index on its drives. `core.evidence` explains each fact.
+
+These terms recur:
+
+- A `Way` is the command that asks for the start, such as `serve` or `backup restore`.
+- A folder `is_unknown` if it could not be examined. Its `holder` is the running process that has
+  locked it, if there is one.
+- A *stamp* is a file with a generation number, which shows whether a folder is older or newer than
+  the database expects.
+- `silent_drives` remembers the drives that have not answered during this start.
 """
 
 import os
@@ -61,6 +70,7 @@ def gather(way: Way) -> Evidence:
 
 def read_files(way: Way) -> Evidence:
     """Return the evidence from folders and settings, without using the database or a thread."""
+    # Read the node's name and IDs from the file again, and not from an earlier call's cache.
     identity.load.cache_clear()
     expected = _drive_paths()
     data_dir, drives = folders.look_at_node(
@@ -123,6 +133,8 @@ def _drive_paths() -> dict[str, bool]:
     # If the list of disks cannot be read, the node reports that later, when it checks its disks.
     with suppress(OSError, DiskError):
         for disk in disk_list.all_disks():
+            # A disk that is no longer used counts only if the settings still name it. A new disk
+            # has not been set up yet, so nothing is expected at its path.
             if disk.path and (disk.path in paths or disk.use is not DiskUse.UNUSED):
                 paths[str(Path(disk.path))] = disk.use is not DiskUse.NEW
     return paths
@@ -170,7 +182,12 @@ def _unread_settings_file() -> str:
 
 
 def _other_volume_of_minio(own_folders: list[str]) -> str:
-    """Return a volume of MinIO's variables or image that has none of the node's folders, or ""."""
+    """Return the path of a MinIO volume in which the node keeps no data; "" if there is none.
+
+    Such a volume suggests that a container was switched from MinIO's image to rs3gw, and that the
+    node's data lies outside the mounted volume. The candidates are the volume of Bitnami's image
+    and those in MINIO_VOLUMES.
+    """
     of_image = [Path(os.environ.get("MINIO_DATA_DIR") or BITNAMI_VOLUME)]
     named = map(Path, minio_drives.expand(os.environ.get("MINIO_VOLUMES", "").split()))
     volumes = [*filter(os.path.isdir, of_image), *filter(minio_drives.may_be_of_minio, named)]
@@ -208,6 +225,8 @@ def _read_history() -> History:
 def _read_database(evidence: Evidence) -> Database:
     """Return whose the database is, its release, and whether the drives have a newer index."""
     state = newer_index.database_state()
+    # The two enums have members of the same names. The tables count as those of an older release
+    # until it is known that no migration is pending.
     database = replace(evidence.database, contents=Contents[state.name], tables=Tables.OLDER)
     if state is newer_index.Database.DAMAGED:
         database = replace(database, tables=Tables.CURRENT)
@@ -236,12 +255,14 @@ def _add_membership(evidence: Evidence) -> Evidence:
     row, history = member_table.own_row(), evidence.history
     if row is None:
         return evidence
-    # A row with another writer ID (`actor`) shows that a build before commit 1901a5e7 has restored
-    # the node, and that the node has not run since.
+    # A restore gives the node a new writer ID (`actor`). Builds before commit 1901a5e7 left no
+    # other sign of a restore. So a row with the former ID shows that such a build has restored the
+    # node, and that the node has not run since.
     was_restored = not history.has_run and row.actor not in {0, identity.load().actor}
     # A cloned machine has files that look the same as before, but it has a new address.
     has_moved = str(row.address) not in {"", settings.RS3GW_CLUSTER_ADVERTISE_ADDR}
-    is_in_doubt = history.is_marked or history.stays_unconfirmed or history.copy_reason
+    # There is no need to ask if the node is already suspected of being a copy.
+    is_in_doubt = history.is_marked or history.stays_unconfirmed or bool(history.copy_reason)
     may_ask = evidence.way.serves and not evidence.data_dir.holder and not is_in_doubt
     original_at = ""
     if has_moved and may_ask and cluster_conf.initial_signing_key():

@@ -7,6 +7,8 @@ applied) and islands (ranges of applied numbers above the frontier).
 
 Call every function here inside the transaction that applies the events. The statements are raw SQL
 because they run for every batch.
+
+A writer is "remote" if it belongs to another region, that is, to another cluster.
 """
 
 import json
@@ -33,7 +35,7 @@ _SAVE = (
     "region = CASE WHEN excluded.is_remote THEN excluded.region ELSE known.region END"
 )
 # Raises, and never lowers, the number up to which a remote writer has nothing left to send.
-_NOTE_SETTLED = (
+_RAISE_SETTLED = (
     "UPDATE replication_appliedactor SET settled = %s "
     "WHERE actor = %s AND is_remote AND settled < %s"
 )
@@ -47,7 +49,7 @@ def lock_and_load(actors: Collection[int]) -> dict[int, AppliedRanges]:
     if not actors:
         return {}
     ordered = sorted(actors)
-    # SQLite has one writer at a time anyway.
+    # SQLite needs no lock, because it runs only one writing transaction at a time.
     if database.thread_connection().vendor == "postgresql":
         database.execute(_LOCK, (ordered,))
     statement = _LOAD.format(marks=", ".join(["%s"] * len(ordered)))
@@ -76,10 +78,11 @@ def save(
         settled: For writers of other regions, the number up to which nothing is left to send.
     """
     frontiers = {actor: before.frontier for actor, before in ranges.items()}
-    # In one order, so that two batches cannot wait for each other's rows.
+    # The rows are written in sorted order, so that two concurrent batches cannot deadlock.
     for actor in sorted({*ranges, *settled}):
         is_remote = actor in regions and regions[actor] != settings.RS3GW_REGION
-        if (seqs := new.get(actor, set())) or is_remote:
+        seqs = new.get(actor, set())
+        if seqs or is_remote:
             applied = ranges[actor].add_all(seqs)
             frontiers[actor] = applied.frontier
             values = (
@@ -93,7 +96,7 @@ def save(
             )
             database.execute(_SAVE, values)
         if actor in settled:
-            database.execute(_NOTE_SETTLED, (settled[actor], actor, settled[actor]))
+            database.execute(_RAISE_SETTLED, (settled[actor], actor, settled[actor]))
     return frontiers
 
 

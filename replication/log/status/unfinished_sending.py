@@ -9,10 +9,12 @@ This module keeps two finer counts:
   counted for its current run, which is a period of sending without a long pause.
 
 The counts are kept in `live_columns`, a store in memory that all processes of the node can read. If
-they are lost, progress is only shown later.
+they are lost, progress is only shown later. The functions that change a count read it with
+`asks_others=False`, which skips fetching the values of the node's other processes.
 """
 
 import threading
+from collections.abc import Sequence
 
 from rs3gw.common import clock, live_columns
 
@@ -38,7 +40,9 @@ def end_parts(lane_id: int, stream: str) -> None:
     with _lock:
         parts = live_columns.find_value(_PARTS, asks_others=False) or {}
         if key in parts:
-            live_columns.keep_value(_PARTS, {one: parts[one] for one in parts if one != key})
+            live_columns.keep_value(
+                _PARTS, {other: count for other, count in parts.items() if other != key}
+            )
 
 
 def part_bytes(lane_id: int, stream: str) -> int:
@@ -57,8 +61,14 @@ def count_for_rule(name: str, size_bytes: int) -> None:
         began, last, total_bytes = runs.get(name, (now, 0.0, 0))
         if now - last > RUN_GAP_SECONDS:
             began, total_bytes = now, 0
-            runs = {one: run for one, run in runs.items() if now - run[1] <= RUN_GAP_SECONDS}
+            runs = {rule: run for rule, run in runs.items() if not _has_ended(run, now)}
         live_columns.keep_value(_RUNS, {**runs, name: (began, now, total_bytes + size_bytes)})
+
+
+def _has_ended(run: Sequence[float], now: float) -> bool:
+    """Return whether a run's last byte was sent more than `RUN_GAP_SECONDS` ago."""
+    _, last_byte_at, _ = run
+    return now - last_byte_at > RUN_GAP_SECONDS
 
 
 def runs_by_rule() -> dict[str, tuple[float, int]]:

@@ -54,7 +54,15 @@ class DiskProblem(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DiskStep:
-    """The next step for one disk of the region."""
+    """The next step for one disk of the region.
+
+    Attributes:
+        reason: Why the step is needed.
+        command: The command that the operator runs after following the `instructions`.
+        percent: The progress of the job that rebuilds the disk's files, if that is known.
+        seconds_left: The estimated time until that job ends.
+        obstacle: What holds that job up; "" if nothing does.
+    """
 
     node_id: str
     disk_id: str

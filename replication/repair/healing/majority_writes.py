@@ -1,20 +1,27 @@
-"""Works out since when the region provably has not lost any acknowledged write.
+"""Works out since when the region (the cluster) provably has not lost any acknowledged write.
 
 `outdated_files` needs this to delete files safely. After a node has lost its index (its database of
-objects), its disks have files that no object refers to. If every write at a file's time had to
-reach a majority of the members (the nodes of the region), then the other members would know the
-file's object. So the file is from a write that was never acknowledged, or from a deleted object.
+objects), its disks have files that no object refers to. Such a file may be deleted only if it
+cannot be the last trace of a write that a client was told had succeeded.
 
-Each member keeps a record, its `Testimony`: since when, without a break, it has had its index and
-has seen that all writes wait for a majority. A member with such a record is a *witness*. If the
-members that are no witnesses are too few to form a majority, then every acknowledged write has
-reached at least one witness.
+The proof has three steps:
 
-A member that is cut off can get another write mode without anybody else seeing that. So a witness
-does not vouch for a time in which any member was absent, nor for the time before its own start.
+1. Suppose that, when the file was written, every write had to reach a majority of the members
+   (the nodes of the region) before it was acknowledged.
+2. Each member keeps a record, its `Testimony`: since when, without a break, it has had its index
+   and has seen that all writes wait for a majority. A member with such a record is a *witness*.
+3. If the members that are not witnesses are too few to form a majority, then every acknowledged
+   write has reached a witness, which still knows the object. A file whose object nobody knows is
+   then from a write that was never acknowledged, or from a deleted object.
 
-The record is a file that contains the node's writer ID (`actor`). A restored or copied index gets
-another writer ID, so the record does not count for it.
+Whether writes wait for a majority depends on the *write mode*, a setting of each node that a bucket
+can override. A member that is cut off can get another write mode without anybody else seeing that.
+So a witness does not vouch for a time in which any member was absent (a `Gap`), nor for the time
+before its own start.
+
+`observe` keeps this member's record up to date, and `ask_witnesses` combines the records of all
+members. The record is a file that contains the node's writer ID (`actor`). A restored or copied
+index gets another writer ID, so the record does not count for it.
 """
 
 import json
@@ -51,7 +58,7 @@ FILE_NAME = "majority-writes.json"
 # differ, and writes from before the change may still be under way.
 MARGIN_MS = 60_000
 # Returns whether the paired region with this name is a standby of this region, and so sends it no
-# objects.
+# objects. A `Slot` is a callback, which `rs3gw.wiring` connects to its implementation.
 is_own_standby: Slot[[str], bool] = Slot()
 # How many gaps a record keeps. When a further gap opens, the oldest gap is dropped, and the witness
 # vouches only for the time after that gap.
@@ -109,13 +116,17 @@ def observe() -> None:
         _path().unlink(missing_ok=True)
         return
     record = _load()
-    if not _do_all_wait():
+    if not _all_writes_wait():
         wanted = Testimony()
     elif record and record.since_ms is not None:
-        wanted = _with_present_absence(record)
+        wanted = _with_updated_gaps(record)
     elif cluster.self_info().has_all_writes:
-        wanted = _with_present_absence(Testimony(clock.now_ms() + (MARGIN_MS if record else 0)))
+        # This member becomes a witness now. An empty record shows that the node has restarted or
+        # that some writes did not wait until just now, so the margin applies.
+        margin_ms = MARGIN_MS if record else 0
+        wanted = _with_updated_gaps(Testimony(since_ms=clock.now_ms() + margin_ms))
     else:
+        # This member still lacks writes from before it joined, so it cannot be a witness yet.
         return
     if wanted != record:
         _store(wanted)
@@ -127,7 +138,7 @@ def begin_anew() -> None:
         _store(Testimony())
 
 
-def _with_present_absence(record: Testimony) -> Testimony:
+def _with_updated_gaps(record: Testimony) -> Testimony:
     """Return the record with a gap opened if a member is absent now, or closed if all are back."""
     gaps, is_anybody_absent = record.gaps, bool(cluster.absent_peers())
     is_open = bool(gaps) and gaps[-1].until_ms is None
@@ -136,6 +147,7 @@ def _with_present_absence(record: Testimony) -> Testimony:
     if is_open or not is_anybody_absent:
         return record
     if len(gaps) >= GAPS_MAX:
+        # Forget the oldest gap, and vouch only for the time after it.
         record = Testimony(max(record.since_ms or 0, gaps[0].until_ms or 0), gaps[1:])
     return replace(record, gaps=(*record.gaps, Gap(clock.now_ms())))
 
@@ -156,11 +168,13 @@ def ask_witnesses() -> Testimony | None:
     members = {node.node_id for node in snapshot.registered}
     answers = [_own_testimony(), *(one for name, one in replies.answers.items() if name in members)]
     witnessed_ms = [one.since_ms for one in answers if one.since_ms is not None]
+    # `is_counted` says whether a node is included when the size of a majority is computed.
     counted = sum(node.is_counted for node in snapshot.members)
     since_ms = witnessed_since_ms(witnessed_ms, max(counted, len(members)))
     if since_ms == math.inf:
         return Testimony()
-    # A member that was removed may have been the only other one with a write.
+    # A member that was removed may have taken the last record of a write with it. So nothing is
+    # proven for the time before the latest removal.
     removed_ms = max((one.at_ms + MARGIN_MS for one in snapshot.removals), default=0)
     gaps = tuple(gap for one in answers for gap in one.gaps)
     return Testimony(max(removed_ms, int(since_ms)), gaps)
@@ -172,6 +186,7 @@ def witnessed_since_ms(times_ms: Collection[int], member_count: int) -> float:
     Args:
         times_ms: For each witness, since when it has been a witness.
     """
+    # With this many witnesses, the remaining members are one too few to form a majority.
     needed = member_count - majority(member_count) + 1
     return sorted(times_ms)[needed - 1] if len(times_ms) >= needed else math.inf
 
@@ -185,38 +200,53 @@ def handle_majority_query(_: Caller, __: None) -> dict[str, Any]:
 def _own_testimony() -> Testimony:
     """Return what this member can vouch for now, which may be less than its stored record says."""
     record = _load()
-    if record is None or record.since_ms is None or not cluster.has_vote() or not _do_all_wait():
+    if (
+        record is None
+        or record.since_ms is None
+        or not cluster.has_vote()
+        or not _all_writes_wait()
+    ):
         return Testimony()
-    # A bucket may have had another mode for a moment between two observations.
+    # A bucket may have had another write mode for a moment between two calls of `observe`. So vouch
+    # only for the time after the last change of any bucket's mode. `BUCKET_SETTINGS` has the latest
+    # write of each replicated bucket setting, and `hlc` is the timestamp of that write.
     changes = registers.BUCKET_SETTINGS.current(name=bucket_consistency.SETTING)
     changed_ms = (hlc.physical_ms(one.hlc) + MARGIN_MS for one in changes)
     return replace(record, since_ms=max([record.since_ms, *changed_ms]))
 
 
-def _do_all_wait() -> bool:
+def _all_writes_wait() -> bool:
     """Return whether every write in the region waits until a majority of members has it."""
+    # Each member announces its region-wide settings in one label of its metadata.
     labels = (node.metadata.get(LABEL_SETTINGS, "") for node in cluster.registered_peers())
     modes = {from_label(label).get("RS3GW_REPLICATION_MODE") for label in labels}
     modes.add(settings.RS3GW_REPLICATION_MODE)
-    return modes <= {ReplicationMode.QUORUM, ReplicationMode.SYNCHRONOUS} and not _has_exceptions()
+    return (
+        modes <= {ReplicationMode.QUORUM, ReplicationMode.SYNCHRONOUS}
+        and not _some_writes_skip_majority()
+    )
 
 
 @cached_while_quiet
-def _has_exceptions() -> bool:
+def _some_writes_skip_majority() -> bool:
     """Return whether some writes skip the majority, although the region's mode asks for it.
 
     A single node acknowledges the changes that come from another region. It also acknowledges the
-    writes to a bucket that is asynchronous, or that may fall back to a weaker mode.
+    writes to a bucket that is asynchronous, or that may fall back to a weaker mode. The decorator
+    caches the result until the database changes.
     """
     paired = ReplicationRegion.objects.filter(kind=RegionKind.RS3GW).values_list("name", flat=True)
     if not all(map(is_own_standby, paired)):
         return True
     changed = registers.BUCKET_SETTINGS.current(name=bucket_consistency.SETTING, is_deleted=False)
-    buckets = filter(None, (selectors.find_incarnation(one.part) for one in changed))
-    return any(
-        one.write == ReplicationMode.ASYNCHRONOUS or one.degrade_after_seconds
-        for one in map(bucket_consistency.consistency_of, buckets)
-    )
+    for setting in changed:
+        # `part` is the incarnation of the setting's bucket: an ID that, unlike the bucket's name,
+        # is not used again after the bucket was deleted.
+        if bucket := selectors.find_incarnation(setting.part):
+            modes = bucket_consistency.consistency_of(bucket)
+            if modes.write == ReplicationMode.ASYNCHRONOUS or modes.degrade_after_seconds:
+                return True
+    return False
 
 
 def _load() -> Testimony | None:

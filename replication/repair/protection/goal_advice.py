@@ -34,16 +34,21 @@ def for_unprotected_disks() -> Advice:
 
     If neither goal would be accepted, return the obstacle instead.
     """
-    count = sum(len(one.disks) or 1 for one in goal_status.current_plan().machines)
-    lowest = goal_status.plan_for(goal_changes.goal_for(disks=1))
-    if count < 2 or not region_answers.expected_margin(lowest).disks:
+    # A node that lists no disks counts as one disk.
+    disk_count = sum(len(machine.disks) or 1 for machine in goal_status.current_plan().machines)
+    # A plan is the layout of copies that a goal leads to. Its margin is the number of disks that
+    # could then really fail, which can be lower than the goal.
+    weakest_plan = goal_status.plan_for(goal_changes.goal_for(disks=1))
+    if disk_count < 2 or not region_answers.expected_margin(weakest_plan).disks:
+        # Even the weakest goal would not help. Name the disks that share a drive, and the nodes
+        # that share hardware, because each such group fails together.
         reasons = [
             *drive_words.shared(disk_list.all_disks()),
             *drive_sharing.remarks(member_drives.current()),
         ]
         return Advice(" ".join([*reasons, "Add a working disk on another drive first."]), ADD_DISK)
     obstacle = ""
-    failures_to_try = (2, 1) if count >= DISKS_FOR_TWO_FAILURES else (1,)
+    failures_to_try = (2, 1) if disk_count >= DISKS_FOR_TWO_FAILURES else (1,)
     for disks in failures_to_try:
         obstacle = goal_changes.preview(goal_changes.goal_for(disks=disks)).obstacle
         if not obstacle:

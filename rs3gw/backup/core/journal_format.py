@@ -144,8 +144,9 @@ class Chains:
     """
 
     def __init__(self, start: int, records: Iterable[Record]) -> None:
-        # For each reachable position, `_leading_to` has one record that ends there.
-        self._start, self._leading_to = start, dict[int, Record]()
+        self._start = start
+        # For each reachable position, one record that ends there.
+        self._leading_to: dict[int, Record] = {}
         for record in sorted(records, key=lambda record: record.span.after):
             if self.reaches(record.span.after):
                 self._leading_to.setdefault(record.span.last, record)

@@ -55,7 +55,9 @@ class Segment:
 
     def __init__(self, folder: Folder, key_id: str) -> None:
         self._folder, self._path = folder, _new_path(folder, key_id, SUFFIX)
-        self._size_bytes = self._room_bytes = 0
+        self._size_bytes = 0
+        # The size up to which the file may grow before the disk's free space is checked again.
+        self._room_bytes = 0
 
     @property
     def is_full(self) -> bool:
@@ -130,7 +132,9 @@ def read_disk(path: str, key_ids: Iterable[str] = ("*",)) -> OnDisk:
     Raises:
         OSError: The disk does not answer.
     """
-    on_disk, run = OnDisk(), disk_folder(disk_probes.new_disk(path)).run
+    on_disk = OnDisk()
+    # `run` calls a function that accesses the disk, and raises `OSError` if the disk hangs.
+    run = disk_folder(disk_probes.new_disk(path)).run
     for key_id in key_ids:
         for file in run(partial(files_on, path, f"{folder_name(key_id)}/*")):
             on_disk.may_lack_end |= file.suffix == PASSED_OVER_SUFFIX

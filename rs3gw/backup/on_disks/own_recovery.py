@@ -4,6 +4,8 @@ A node without enough peers keeps a backup of its index (the database with the m
 objects) on its object disks. This module finds those disks by the node's settings, moves the old
 database aside, and lets `Recovery` restore the backup. It serves `rs3gw backup restore
 --from-disks` without further arguments, and the automatic recovery of `rs3gw server`.
+
+Each disk has a *marker*, a file with the disk's ID and the name of the node that owns the disk.
 """
 
 from collections.abc import Callable, Mapping
@@ -46,22 +48,31 @@ def recover(
     """
     services.require_stopped()
     database, newer = newer_index.database_state(), newer_index.find()
+    # `OWN` means that the database belongs to this data directory. `newer` lists the backups on the
+    # disks that are newer than the database.
     if database is Database.OWN and not newer and not node_confirmation.was_recovery_interrupted():
         raise BackupError(
             "The disks have no newer index than the database, so nothing was changed. Start the "
             "node. If its database is damaged, move it away or empty it, and run this again."
         )
     if database in {Database.FOREIGN, Database.FORMER}:
+        # The database is another node's, or from an earlier life of this node. A PostgreSQL
+        # database outlives the data directory, and may be newer than the backup.
         first_node.require_unused_database()
     present = _present_disks()
     if not present:
         raise BackupError("No disk of this node was found. Mount them, and set RS3GW_BODY_DIRS.")
-    keys = [key] if key else [BackupKey(secret, False) for secret in secretbox.node_secrets()]
+    keys = (
+        [key]
+        if key
+        else [BackupKey(secret, is_passphrase=False) for secret in secretbox.node_secrets()]
+    )
     recovery = Recovery(list(present.values()), *keys, preferred={backup.path for backup in newer})
     say(recovery.describe()["description"])
     if must_be_whole and (doubt := recovery.doubt()):
         raise MayBeBehind(doubt)
-    _list_disks(recovery.backups[0].head.manifest["disk_paths"], present)
+    # The first backup is the one that leads to the newest state.
+    _complete_disk_list(recovery.backups[0].head.manifest["disk_paths"], present)
     if folder := _move_database_aside():
         say(f"The former database is in {folder}. Delete it once you have checked the node.")
     return recovery.restore(
@@ -81,15 +92,16 @@ def _present_disks() -> dict[str, str]:
         for path, probe in probes.items()
         if probe.marker and probe.state in READABLE_STATES
     }
-    at_home = markers.get(str(settings.RS3GW_DATA_DIR))
-    name = at_home.node_id if at_home else None
+    # The node's name is in its identity file, or else in the marker of its data directory.
+    data_dir_marker = markers.get(str(settings.RS3GW_DATA_DIR))
+    name = data_dir_marker.node_id if data_dir_marker else None
     if identity.path().exists():
         name = identity.load().node_id
     own = {path: marker for path, marker in markers.items() if marker.node_id == name}
     return {marker.disk_id: path for path, marker in (own or markers).items()}
 
 
-def _list_disks(paths: Mapping[str, str], present: Mapping[str, str]) -> None:
+def _complete_disk_list(paths: Mapping[str, str], present: Mapping[str, str]) -> None:
     """Complete the node's list of disks, which may be old or lost, with the disks of the backup.
 
     A dead disk is listed too, or its empty mount point would be taken for a new disk.
@@ -100,7 +112,11 @@ def _list_disks(paths: Mapping[str, str], present: Mapping[str, str]) -> None:
     """
 
     def complete(disks: tuple[Disk, ...]) -> list[Disk]:
-        """Return the new list, with one disk for each path. A present disk wins its path."""
+        """Merge the backup's disks with the listed `disks`, so that each path has one disk.
+
+        A disk that is readable now gets its present path. Any other disk keeps its recorded path,
+        and is left out if another disk is there.
+        """
         by_id = {
             disk_id: Disk(id=disk_id, path=path, use=DiskUse.IN_USE)
             for disk_id, path in paths.items()

@@ -6,7 +6,8 @@ for example, gets a copy of everything. Such a change takes effect only after th
 that the copies fit, and has stored the change as `Admitted`. A node that is too small therefore
 leaves the region as it was.
 
-`body_holders` uses these pure functions when it computes the placement map.
+The region is the cluster of nodes. `body_holders` uses these pure functions when it computes the
+placement map, which says which nodes keep which bodies.
 """
 
 from collections.abc import Sequence
@@ -27,7 +28,8 @@ class Admitted:
 def storing(nodes: Sequence[NodeView]) -> list[str]:
     """Return the names of the nodes that offer to store bodies, the largest node first.
 
-    The size of a failed disk is given as a negative number, and counts too.
+    A node with the weight 0 takes no new bodies. `node.disks` has the size of each disk, negated if
+    the disk has failed; failed disks count towards the node's size too.
     """
     by_size = sorted(nodes, key=lambda node: (-sum(map(abs, node.disks)), node.node_id))
     return [node.node_id for node in by_size if node.weight > 0 and not node.is_leaving]
@@ -38,7 +40,10 @@ def factor_in_force(admitted: Admitted | None, factor: int) -> int:
 
     A factor of 0 means "a copy on every node", and so counts as the highest factor.
     """
-    return min(filter(None, (admitted.factor, factor)), default=0) if admitted else factor
+    if admitted is None:
+        return factor
+    limited_factors = [one for one in (admitted.factor, factor) if one != 0]
+    return min(limited_factors, default=0)
 
 
 def waiting_nodes(
@@ -54,11 +59,13 @@ def waiting_nodes(
     """
     if admitted is None:
         return ()
-    # A new node may always take the place of a former one.
+    # The admitted nodes come first, and then the new nodes, the largest first.
     names = sorted(storing(nodes), key=lambda name: name not in admitted.nodes)
+    # This many nodes never wait: as many as were admitted, so that a new node can replace one that
+    # has left, and at least as many as the goal needs to survive its node failures.
     places = max(len(admitted.nodes), (goal.nodes or 0) + 1)
-    is_same = _demand(goal, len(names), factor) == _demand(goal, places, factor)
-    return () if is_same else tuple(sorted(names[places:]))
+    is_demand_unchanged = _demand(goal, len(names), factor) == _demand(goal, places, factor)
+    return () if is_demand_unchanged else tuple(sorted(names[places:]))
 
 
 def _demand(goal: Goal, node_count: int, factor: int) -> tuple[int, int]:

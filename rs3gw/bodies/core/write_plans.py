@@ -10,7 +10,21 @@ pieces still cannot all be stored, the reason decides. Without room, the write i
 failure, the write stores whole copies, which the repair queue encodes later.
 
 This module is pure. `placing.placer` asks it for a plan, sends the files, and asks again with what
-the nodes have answered. The argument `stored` always has the files that each node has so far.
+the nodes have answered. Begin reading at `WritePlanner.next_files`.
+
+Three types recur:
+
+- `Files` is the plan of one write: for each node, the files that it should have.
+- `Holdings`, always in the argument `stored`, has the files that each node has so far, by disk.
+- `Plan` is the placement map of the region (the cluster). Its field `pieces` is None until an
+  operator has set how many disks and nodes may fail. These fields of `plan.pieces` are used here:
+
+  - `copies` is one more than the number of disks that may fail, and `node_copies` is the same for
+    nodes.
+  - `scheme` is the erasure code: `scheme.pieces` files, of which any `scheme.k` restore the body.
+    It is None if all bodies are kept as whole copies.
+  - `seats` are the places on the nodes that can each take one piece of a body, and `slots(name)`
+    names the node for each piece of one body.
 """
 
 import math
@@ -66,7 +80,7 @@ class NoRoom(Exception):
 
 def code_for(plan: Plan, size_bytes: int) -> int:
     """Return the `k` of the final form of a body of this size; 1 for whole copies."""
-    scheme = plan.pieces and plan.pieces.scheme
+    scheme = plan.pieces.scheme if plan.pieces else None
     return scheme.k if scheme and size_bytes >= CODED_BYTES_MIN else 1
 
 
@@ -111,8 +125,9 @@ class WritePlanner:
                 self._require_room_for_pieces(stored)
             if self.is_safe(stored):
                 return {}
+        # The body is not to be encoded, or its pieces are not enough: plan whole copies.
         copies = self.copies(stored)
-        if not file_sets.are_held(copies, stored) or not self._is_whole(copies):
+        if not file_sets.are_held(copies, stored) or not self._has_all_copies(copies):
             self._require_room_for_copies(stored)
         return copies if file_sets.missing_from(copies, stored) else {}
 
@@ -132,7 +147,7 @@ class WritePlanner:
     def is_kept_out_by_room(self) -> bool:
         """Return whether the write would fail for lack of room even if all nodes were up."""
         repaired = replace(self.obstacles, down=set(), files_max={})
-        return not replace(self, obstacles=repaired).can_do_without((), {})
+        return not replace(self, obstacles=repaired).can_do_without(nodes=(), stored={})
 
     def takes_copy(self, node: str) -> bool:
         """Return whether a node is up and has room for a whole copy."""
@@ -148,17 +163,23 @@ class WritePlanner:
 
         If it does not, the write can send the files before the hash is known.
         """
-        takers, pieces = len(self._order), self.plan.pieces
+        node_count, pieces = len(self._order), self.plan.pieces
         if pieces and pieces.scheme and self.k > 1:
-            return takers > 1 and len(pieces.seats) > pieces.scheme.pieces
-        return takers > 1 and (0 < self.factor < takers or self._copy_count % takers != 0)
+            # With more seats than pieces, the hash chooses among the seats.
+            return node_count > 1 and len(pieces.seats) > pieces.scheme.pieces
+        # The hash chooses the nodes if only some get a copy, or if some get more than others.
+        return node_count > 1 and (
+            0 < self.factor < node_count or self._copy_count % node_count != 0
+        )
 
     def may_lose(self, files: Files) -> int:
         """Return how many of these files the write may abandon because their disks are slow."""
+        # All files of a plan have the same `k`, so any file tells it.
         k = next(iter(files.values()))[0].k
-        return sum(map(len, files.values())) - (k if k > 1 else self._disks_min)
+        needed = k if k > 1 else self._disks_min
+        return sum(map(len, files.values())) - needed
 
-    # The two forms
+    # Planning pieces and whole copies
 
     def _pieces(self, stored: Holdings, *, if_repaired: bool = False) -> Files | None:
         """Return the pieces of each node, with stand-ins; None if not all pieces find a place.
@@ -167,22 +188,26 @@ class WritePlanner:
             if_repaired: Plan as if all nodes were up and all disks worked.
         """
         assert self.plan.pieces is not None
-        seated = file_sets.pieces_on(self.plan.pieces.slots(self.name), self.k, stored)
+        by_map = file_sets.pieces_on(self.plan.pieces.slots(self.name), self.k, stored)
         # The map gives the name "" for a piece for which it has no node.
-        if "" in seated or not seated:
+        if "" in by_map or not by_map:
             return None
         stand_ins = StandIns(self._order, self._zones, self.plan.pieces.node_copies)
         count = self._with_room if if_repaired else self._usable
 
         def fitting(node: str) -> int:
+            """Return how many pieces a node can keep, which is at least as many as it has."""
             return max(count(node, self.k), disks_with_code(stored.get(node, ()), self.k))
 
-        return stand_ins.planned(stand_ins.present(seated, stored), stored, fitting)
+        # Keep the stand-ins that have their pieces already, and then find new ones for the rest.
+        with_present_stand_ins = stand_ins.present(by_map, stored)
+        return stand_ins.planned(with_present_stand_ins, stored, fitting)
 
     def copies(self, stored: Holdings) -> Files:
         """Return the whole copies of each node; fewer than wanted if nodes are down or full."""
 
         def fitting(node: str) -> int:
+            """Return how many copies a node can keep, which is at least as many as it has."""
             return max(self._usable(node, 1), disks_with_code(stored.get(node, ()), 1))
 
         order = self._order
@@ -194,17 +219,18 @@ class WritePlanner:
             nodes.append(self.own)
         return file_sets.copies_on(nodes, self._copy_count, fitting, stored)
 
-    def _is_whole(self, copies: Files) -> bool:
+    def _has_all_copies(self, copies: Files) -> bool:
         """Return whether a plan has as many whole copies as the body should have."""
         return sum(map(len, copies.values())) >= self._copy_count
 
-    # Room
+    # Counting the room on nodes and disks
 
     def _require_room_for_pieces(self, stored: Holdings) -> None:
         """Raise `NoRoom` if the pieces fail for lack of space, and not because of a failure."""
         if self.is_accepted or self._pieces(stored, if_repaired=True):
             return
-        # Machines that are too few for their scheme keep new bodies as copies.
+        # Space is the reason only if the pieces would fit on empty nodes. If they would not, the
+        # nodes or disks are too few for the erasure code, and the write stores whole copies.
         if replace(self, obstacles=Obstacles())._pieces({}, if_repaired=True):
             assert self.plan.pieces is not None and self.plan.pieces.scheme is not None
             scheme = self.plan.pieces.scheme
@@ -217,15 +243,15 @@ class WritePlanner:
         """Raise `NoRoom` if too few nodes, or too few disks, have space for a whole copy."""
         order, pieces = self._order, self.plan.pieces
         rooms = [max(self._with_room(n, 1), disks_with_code(stored.get(n, ()), 1)) for n in order]
-        # If every node is to have a copy, a majority will do.
-        nodes = min(
-            len(order), pieces.node_copies if pieces else self.factor or len(order) // 2 + 1
-        )
-        copies = (
-            min(pieces.copies, sum(self._disks(node, 1) for node in order)) if pieces else nodes
-        )
+        if pieces:
+            nodes_needed = min(len(order), pieces.node_copies)
+            copies_needed = min(pieces.copies, sum(self._disks(node, 1) for node in order))
+        else:
+            # If every node is to have a copy (factor 0), room on a majority of them will do.
+            majority = len(order) // 2 + 1
+            nodes_needed = copies_needed = min(len(order), self.factor or majority)
         nodes_with_room = sum(1 for room in rooms if room)
-        for fitting, needed in ((nodes_with_room, nodes), (sum(rooms), copies)):
+        for fitting, needed in ((nodes_with_room, nodes_needed), (sum(rooms), copies_needed)):
             if fitting < needed and not self.is_accepted:
                 raise NoRoom(fitting=fitting, needed=needed)
 
@@ -241,8 +267,9 @@ class WritePlanner:
     def _with_room(self, node: str, k: int) -> int:
         """Return how many files a node has room for, if it were up and all its disks worked."""
         disks = self._disks(node, k) - self.obstacles.full_disks.get((node, k), 0)
-        by_report = self.obstacles.free_bytes.get(node, math.inf) * k / max(1, self.size_bytes)
-        return max(0, int(min(disks, by_report)))
+        # Each file takes 1/k of the body's size.
+        by_free_space = self.obstacles.free_bytes.get(node, math.inf) * k / max(1, self.size_bytes)
+        return max(0, int(min(disks, by_free_space)))
 
     def _usable(self, node: str, k: int) -> int:
         """Return how many files with this `k` a node can take now, given all obstacles."""
@@ -254,7 +281,7 @@ class WritePlanner:
             usable = min(usable, pieces.working_disks.get(node, 0) - full)
         return max(0, min(usable, self.obstacles.files_max.get((node, k), usable)))
 
-    # Safety
+    # Deciding whether the write may be acknowledged
 
     def _has_enough_copies(self, stored: Holdings) -> bool:
         """Return whether whole copies are on enough nodes, zones and disks to satisfy the rule."""
@@ -271,7 +298,10 @@ class WritePlanner:
         """
         if (plan := self.plan.pieces) is None:
             return False
+        # `group_of` gives one word for each file that counts. Keep the words that stand for pieces.
         coded = frozenset(word for word in holdings.group_of(stored) if holdings.is_coded(word))
+        # How many disks, nodes or zones must fail before the body is lost. If the rule does not ask
+        # for zones, the value 2 passes the test below.
         disks, nodes = holdings.failures_to_lose(coded, stored.keys())
         zones = self._zones_to_lose(stored) if self.rule.needs_two_zones else 2
         if disks >= plan.copies and nodes >= plan.node_copies:
@@ -295,17 +325,23 @@ class WritePlanner:
         if self.plan.pieces is None or not self.is_alone:
             return 1
         copies, disks = self.plan.pieces.copies, self._disks(self.own, 1)
-        return min(2, copies, disks if disks > copies else max(1, self._usable(self.own, 1)))
+        if disks > copies:
+            return min(2, copies)
+        usable_disks = max(1, self._usable(self.own, 1))
+        return min(2, copies, usable_disks)
 
     @property
     def _copy_count(self) -> int:
         """How many whole copies a body should have if it is not erasure-coded."""
-        takers = len(self._order)
-        return self.plan.pieces.copies if self.plan.pieces else min(self.factor or takers, takers)
+        if self.plan.pieces:
+            return self.plan.pieces.copies
+        node_count = len(self._order)
+        return min(self.factor or node_count, node_count)
 
     @property
     def _order(self) -> list[str]:
         """All nodes that take bodies, as the map ranks them for this body, the best first."""
+        # The count 0 asks for all nodes, and not just for those that get a copy.
         return self.plan.holders(self.name, 0)
 
     @property

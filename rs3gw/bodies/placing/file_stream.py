@@ -7,7 +7,15 @@ is written directly, and the others go over the network.
 
 A node that fails drops out of the stream. So does a node that is *overdue*, that is, far behind the
 others, if the write can do without it. The stream itself does not replace such a node. Its caller,
-the placer or a repair, reads the outcome from `shares`.
+a client's write or a repair, reads the outcome from `shares`.
+
+Whether a node is overdue is decided by its *patience*, a budget of seconds for which the stream
+will wait for that node. The budget starts at `OVERDUE_SECONDS`. It grows with the bytes that the
+node has to write, and with the time that other nodes have needed. It shrinks whenever the node is
+the last one to answer.
+
+Nodes write to temporary files, and move them into place with the last segment. The type `Piece`
+names one file of a body, even a whole copy. A node is *near* if the round trip to it is short.
 """
 
 import secrets
@@ -103,14 +111,22 @@ class FileStream:
         is_named: bool,
         may_give_up: Callable[[Collection[str]], bool] | None,
     ) -> None:
-        self.shares = [Share(node, terms[node], own, own) for node, own in files.items()]
+        self.shares = [
+            Share(node, terms[node], asked=pieces, pieces=pieces) for node, pieces in files.items()
+        ]
         for share in self.shares:
             share.patience_seconds = OVERDUE_SECONDS
         name = self.shares[0].terms.name if is_named else secrets.token_hex(8)
-        self._cutter = Cutter({p for own in files.values() for p in own}, name, expected_bytes)
+        all_pieces = {piece for pieces in files.values() for piece in pieces}
+        # The cutter turns each segment of the body into the bytes for each file.
+        self._cutter = Cutter(all_pieces, name, expected_bytes)
         self._own, self._may_give_up = identity.load().node_id, may_give_up
-        self.k, self._is_line_narrow = self._cutter.k, False
-        # No file is in place before this time.
+        self.k = self._cutter.k
+        # Whether the wait after the previous segment was long. More segments in flight would then
+        # only queue up.
+        self._was_last_wait_long = False
+        # `finish` sets this to the time at which it sends the last segment. No file is in place
+        # before that time.
         self.ended_at = clock.monotonic()
 
     def file_count(self, without: Collection[str] = ()) -> int:
@@ -119,11 +135,12 @@ class FileStream:
 
     def send_all(self, chunks: Iterable[bytes], sha256: str) -> None:
         """Send a whole body, and finish the stream. If reading fails, nothing is stored."""
+        # The gatherer groups the chunks into segments.
         gatherer = Gatherer()
         try:
             for chunk in chunks:
-                for some in gatherer.add(chunk):
-                    self.send(some)
+                for segment_chunks in gatherer.add(chunk):
+                    self.send(segment_chunks)
                 if not self.file_count():
                     return
             self.finish(gatherer.rest, sha256)
@@ -139,16 +156,18 @@ class FileStream:
         segment = self._cutter.cut(chunks)
         self._write(segment)
         began_at = clock.monotonic()
-        self._wait(self._under_way_max if segment.offset else lambda _: 0, segment.size_bytes)
-        self._is_line_narrow = clock.monotonic() - began_at > OVERDUE_SECONDS
+        allowed = _none_unanswered if segment.offset == 0 else self._under_way_max
+        self._wait(allowed, segment.size_bytes)
+        self._was_last_wait_long = clock.monotonic() - began_at > OVERDUE_SECONDS
 
     def finish(self, chunks: Sequence[Block], sha256: str) -> None:
         """Send the last segment, and wait until the nodes have their files in place."""
         segment = self._cutter.cut(chunks, sha256)
-        self._wait(lambda _: 0, segment.size_bytes)
+        self._wait(_none_unanswered, segment.size_bytes)
         self.ended_at = clock.monotonic()
         self._write(segment)
-        self._wait(lambda _: 0, segment.size_bytes + min(segment.offset, UNSYNCED_BYTES_MAX))
+        # The nodes now sync their files, so they also get time for earlier bytes not yet synced.
+        self._wait(_none_unanswered, segment.size_bytes + min(segment.offset, UNSYNCED_BYTES_MAX))
 
     def abort(self) -> None:
         """Stop writing, and have all nodes delete their temporary files."""
@@ -160,12 +179,15 @@ class FileStream:
         own_share = own_request = None
         for share in (share for share in self.shares if share.pieces):
             data = {piece: segment.data[piece] for piece in share.pieces}
-            lost = len(share.asked) - len(share.pieces)
-            terms = replace(share.terms, may_lose=share.terms.may_lose - lost) if lost else None
+            # `may_lose` is how many files the node may give up because their disks are slow. The
+            # files that it has lost already count against that number.
+            terms = share.terms
+            if lost := len(share.asked) - len(share.pieces):
+                terms = replace(terms, may_lose=terms.may_lose - lost)
             request = SegmentWrite(
                 Segment(segment.offset, segment.size_bytes, data, segment.ending),
                 share.temporary,
-                terms or share.terms,
+                terms,
                 disk_priority.is_background.get(),
             )
             if share.node_id == self._own:
@@ -177,7 +199,7 @@ class FileStream:
         if own_share and own_request:
             began_at = clock.monotonic()
             own_share.take(own_files.write(own_request))
-            self._excuse(self.shares, clock.monotonic() - began_at)
+            self._extend_patience(self.shares, clock.monotonic() - began_at)
 
     def _wait(self, allowed: Callable[[str], int], size_bytes: int) -> None:
         """Wait until no node has too many unanswered segments; drop the nodes that take too long.
@@ -191,20 +213,25 @@ class FileStream:
         seconds_max = seconds_max_for(size_bytes) if self._may_give_up else PATIENT_SECONDS_MAX
         late = self._behind(allowed)
         while late:
+            # Return this thread's database connection to the pool for the time of the wait.
             database.release_connections()
             began_at, patience = clock.monotonic(), min(one.patience_seconds for one in late)
             has_answer = _wait_for_any(late, min(patience, seconds_max))
             if not has_answer and not self._can_do_without(late):
+                # The patience is used up, but the write needs these nodes: wait until the timeout.
                 has_answer = _wait_for_any(late, seconds_max - patience)
             if not has_answer:
                 for share in late:
                     share.is_overdue = True
                     self._drop(share)
                 return
-            waited_seconds, last, late = clock.monotonic() - began_at, late, self._behind(allowed)
-            self._excuse(late, waited_seconds)
+            waited_seconds = clock.monotonic() - began_at
+            waited_for = late
+            late = self._behind(allowed)
+            self._extend_patience(late, waited_seconds)
             if not late and len(self.shares) > 1:
-                for share in last:
+                # These nodes were the last to answer, so the wait is taken from their patience.
+                for share in waited_for:
                     share.patience_seconds -= waited_seconds
 
     def _can_do_without(self, shares: Sequence[Share]) -> bool:
@@ -216,7 +243,7 @@ class FileStream:
 
         That is one fewer than the limit in flight, because the next segment is then sent at once.
         """
-        needs_more = not self._is_line_narrow and not member_files.is_near(node_id)
+        needs_more = not self._was_last_wait_long and not member_files.is_near(node_id)
         return (SEGMENTS_UNDER_WAY_IF_FAR if needs_more else SEGMENTS_UNDER_WAY) - 1
 
     def _behind(self, allowed: Callable[[str], int]) -> list[Share]:
@@ -226,12 +253,14 @@ class FileStream:
                 before = share.temporary
                 share.take(share.under_way.popleft().result())
                 if not share.pieces and not share.result.holding:
+                    # The node has lost all its files, and has not finished (`holding` is empty).
+                    # Restore the temporary names, so that `_drop` can have those files deleted.
                     share.temporary = before
                     self._drop(share)
         return [s for s in self.shares if s.under_way and len(s.under_way) > allowed(s.node_id)]
 
     @staticmethod
-    def _excuse(shares: Iterable[Share], seconds: float) -> None:
+    def _extend_patience(shares: Iterable[Share], seconds: float) -> None:
         """Give these shares more time, because another node has just needed `seconds` as well.
 
         Under load all nodes are slow, and none of them should be dropped for that.
@@ -258,6 +287,11 @@ def overdue_seconds(size_bytes: int) -> float:
 def seconds_max_for(size_bytes: int) -> float:
     """Return how long a write waits for a node that it cannot do without, for this many bytes."""
     return float(settings.RS3GW_WRITE_TIMEOUT_SECONDS + size_bytes / BYTES_PER_SECOND_MIN)
+
+
+def _none_unanswered(_node_id: str) -> int:
+    """Allow a node no unanswered segment. Passed to `_wait`, this waits for all answers."""
+    return 0
 
 
 def _wait_for_any(shares: Sequence[Share], seconds: float) -> bool:

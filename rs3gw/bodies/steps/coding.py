@@ -6,7 +6,13 @@ queue. `fetches` copies a whole body from another node where that is enough, and
 items to this worker. The worker has `piece_making` read the body and write the missing pieces or
 copies.
 
-The files of the body's old form are deleted later, by *drop* items.
+The files of the body's old form, such as the whole copies of a body that now has pieces, are
+deleted later, by *drop* items. An item may belong to a *job*, a long task such as the rebuild of a
+disk. The items of new writes have the job `NO_JOB`.
+
+A `Decision` compares the files that a body has (`present`) with those that it should have
+(`wanted`). Its `to_make` lists the files that this node lacks, and its `spare` lists the files of
+this node that can be dropped afterwards.
 """
 
 from bisect import bisect
@@ -37,14 +43,18 @@ UNDROPPED_BODIES_MAX, UNDROPPED_BYTES_MAX = 4000, 4 * 2**30
 # Those bytes are also limited to this fraction of the node's free space. New files take up to three
 # times the size of their bodies, and clients need the rest.
 UNDROPPED_ROOM_SHARE = 0.125
+# How long such a pause lasts, before the worker looks again.
 DROP_WAIT_SECONDS = 1.0
 
 
 def is_needed(decision: Decision, region: RegionState) -> bool:
     """Return whether this worker must make a body's missing files, and a plain fetch will not do.
 
-    A plain fetch handles a body without any live copy, for which it searches all sources. It also
-    handles a first whole copy that a running member can send as it is.
+    A plain fetch copies a whole body from another node. That is enough in three cases:
+
+    - No node has, or is to get, anything but one whole copy (`is_plain`).
+    - No readable copy is known, so nothing can be computed. The fetch searches all sources.
+    - This node has no file of the body yet, needs just one whole copy, and a running node has one.
     """
     if decision.wanted.is_plain or not decision.present.live_copies:
         return False
@@ -57,6 +67,9 @@ def next_items(turn: int) -> list[HealingItem]:
 
     Every second turn takes the items of one job, and these turns go round the jobs. So new writes
     need not wait until a long job has ended.
+
+    Args:
+        turn: A counter that the caller raises by one with each call.
     """
     jobs = body_queue.running_jobs()
     due = partial(body_queue.due, ItemKind.FETCH, WORKER)
@@ -73,6 +86,7 @@ def has_overdue_writes() -> bool:
         kind=ItemKind.FETCH,
         disk=WORKER,
         job=body_queue.NO_JOB,
+        # This range covers every count of copies that the queue stores.
         live_copies__in=range(body_queue.COPIES_MAX + 1),
         next_attempt_at__lt=clock.utcnow() - timedelta(seconds=OVERDUE_SECONDS),
     ).exists()
@@ -86,6 +100,7 @@ def _waits_for_drops(job: int, decisions: Collection[Decision]) -> bool:
     """
     drops = HealingItem.objects.filter(kind=ItemKind.DROP, attempts=0, job=job).order_by()
     sizes = drops.values_list("size_bytes", flat=True)[:UNDROPPED_BODIES_MAX]
+    # New writes never pause, and neither does a batch in which some body leaves nothing to drop.
     if not job or not decisions or not all(one.spare for one in decisions):
         return False
     return len(sizes) == UNDROPPED_BODIES_MAX or sum(sizes) > _undropped_bytes_max()
@@ -106,16 +121,23 @@ def run(items: Sequence[HealingItem], finish: Callable[[Sequence[HealingItem]], 
     """
     # Take as many items as fit into the limit together, but at least one.
     fitting = bisect(list(accumulate(item.size_bytes for item in items)), _undropped_bytes_max())
+    # `first_to_prove` cuts the batch to what another node can read from a hard disk within seconds.
+    # The batch does not give way to more urgent items, because its work could not be resumed.
     batch = Batch(first_to_prove(items[: max(1, fitting)]), gives_way=False)
     with body_locks(batch.items) as ours:
+        # `ours` has the items whose bodies no other worker has locked. The region may have changed
+        # since they were queued, so decide about them again.
         view = body_states.current_view()
         wanted = body_states.still_wanted(ours, view)
         decisions = {item: one for item, one in wanted.items() if is_needed(one, view.region)}
-        body_queue.assign_disks(dict.fromkeys(wanted.keys() - decisions.keys(), ""))
+        # Clearing the column `disk` hands an item back to `fetches`.
+        handed_back = wanted.keys() - decisions.keys()
+        body_queue.assign_disks(dict.fromkeys(handed_back, ""))
         if _waits_for_drops(items[0].job, decisions.values()):
             peer_threads.release_database()
             clock.sleep(DROP_WAIT_SECONDS)
             return
+        # Give the items the sizes that the database of objects has for their bodies.
         indexed_sizes.correct(decisions)
 
         def make(item: HealingItem, paced: Paced) -> None:

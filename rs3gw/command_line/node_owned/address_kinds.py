@@ -38,9 +38,9 @@ def kind_of(url: str, nodes: Sequence[Node], *, is_proxied: bool) -> Address:
         nodes: The region's nodes, of which the one with `is_self` has answered at `url`.
         is_proxied: Whether the request for the list of nodes has passed an HTTP proxy.
     """
-    host, port = _place(url)
-    by_url = [node for node in nodes if _place(node["s3_url"]) == (host, port)]
-    by_host = [node for node in nodes if _place(f"//{node['address']}")[0] == host]
+    host, port = _host_and_port(url)
+    by_url = [node for node in nodes if _host_and_port(node["s3_url"]) == (host, port)]
+    by_host = [node for node in nodes if _host_and_port(f"//{node['address']}")[0] == host]
     if len(by_url) == 1 and by_url[0]["is_self"]:
         return Address.OWN
     if len(by_host) == 1 and by_host[0]["is_self"] and not by_url:
@@ -50,11 +50,13 @@ def kind_of(url: str, nodes: Sequence[Node], *, is_proxied: bool) -> Address:
     # nodes on different machines may each listen on their own machine's loopback address.
     is_public_url = len(by_url) > 1 and (host != _LOOPBACK or len(by_host) > 1)
     # Several nodes listen on this host, but none of them on this port.
-    is_other_port = not by_url and sum(_place(node["s3_url"])[0] == host for node in nodes) > 1
+    is_other_port = (
+        not by_url and sum(_host_and_port(node["s3_url"])[0] == host for node in nodes) > 1
+    )
     return Address.SHARED if is_proxied or is_public_url or is_other_port else Address.UNKNOWN
 
 
-def _place(url: str) -> tuple[str, int | None]:
+def _host_and_port(url: str) -> tuple[str, int | None]:
     """Return the host and port of a URL, or ("", None) if the URL is malformed.
 
     `127.0.0.1` and `::1` are returned as `localhost`, so that they compare as equal.

@@ -3,8 +3,16 @@
 After a change, a command tells a person at a terminal what is true now and what to do next. That
 message is an `Outcome`. `OUTCOMES` maps each command to its outcome, or to a function that builds
 the outcome from the "facts": the command's arguments together with the fields of its REST response.
-A `{name}` in the first two texts of an outcome is later replaced by the fact of that name, so
-f-strings write it as `{{name}}`.
+A `{name}` in the first two texts of an outcome is later replaced by the fact of that name.
+
+Those two texts are the sentence that says what is true now, and the words that follow "Next:". For
+example, the outcome of `groups delete` prints:
+
+    Deleted the group editors.
+    Next: see the others with `rs3gw groups`.
+
+The helper `details(facts, names)` formats the named facts as further lines, and `format_cell`
+formats a single value for the terminal.
 
 A "target" receives the notifications of buckets, and a "channel" receives alerts.
 """
@@ -15,6 +23,7 @@ from rs3gw.command_line.for_people import details
 from rs3gw.command_line.outcomes.outcome import Facts, Outcome, Outcomes
 from rs3gw.command_line.printing import format_cell
 
+# Next steps that several commands share.
 _STORE_SECRET = "store the secret key, which is shown only now"  # noqa: S105
 _EXPLAIN = "check a request with `rs3gw explain ACTION --user USER --bucket BUCKET`."
 _SHOW_KEY = "see it with `rs3gw encryption-keys show {account} {name}`."
@@ -46,10 +55,12 @@ def _new_key(sentence: str, next_step: str) -> Callable[[Facts], Outcome]:
 
 def _policy_holder(sentence: str) -> Callable[[Facts], Outcome]:
     """Return a function whose outcome ends `sentence` with the user or group that was given."""
-    return lambda given: Outcome(
-        f"{sentence} the user {{user}}." if given["user"] else f"{sentence} the group {{group}}.",
-        _EXPLAIN,
-    )
+
+    def outcome(given: Facts) -> Outcome:
+        holder = "the user {user}" if given["user"] else "the group {group}"
+        return Outcome(f"{sentence} {holder}.", _EXPLAIN)
+
+    return outcome
 
 
 def _saved_group(group: Facts) -> Outcome:
@@ -72,7 +83,7 @@ def _saved_target(target: Facts) -> Outcome:
     """Return the outcome of `targets set`, with the target's secret if the response has one."""
     state = "" if target["is_enabled"] else ", which is turned off"
     return Outcome(
-        f"Saved the target {{name}} as {{arn}}{state}.",
+        "Saved the target {name} as {arn}" + state + ".",
         "send a test message with `rs3gw targets test {name}`.",
         details=list(details(target, ("secret",))),
     )

@@ -15,6 +15,8 @@ from rs3gw.command_line.declaring import YES, flag, procedure
 from rs3gw.command_line.node_owned import node_choice
 from rs3gw.command_line.procedures.repair_commands import HEALING_JOBS
 
+# The REST route of the removal: GET returns the plan, and POST starts the job. The job then appears
+# under the route `HEALING_JOBS`, like the node's repair jobs.
 REMOVAL = "/api/takeover/remove-files/"
 
 
@@ -30,6 +32,7 @@ def remove_files(*, dry_run: bool, yes: bool) -> None:
     The command first shows what it will remove, and at its end names what it has left. Ctrl-C
     pauses the removal, and the same command resumes it. MinIO cannot be used afterwards.
     """
+    # Direct the following requests to the node of `--node`, or else to the node that answers.
     node_choice.choose()
     api = invocation.api(seconds=invocation.STALL_SECONDS)
     plan = api.send("GET", REMOVAL)

@@ -20,6 +20,9 @@ from rs3gw.storage.disks import disk_list
 
 # How long the two cached answers below are kept, so that frequent calls rarely touch the disks.
 FRESH_SECONDS = 60.0
+# A `Slot` is a callback into a package that this module may not import; `rs3gw.wiring` connects it.
+# The first returns the findings about imported access keys that need an admin's decision, and the
+# second those about the copying and checking of the objects.
 key_findings: Slot[[], list[Finding]] = Slot()
 takeover_findings: Slot[[], Iterator[Finding]] = Slot()
 
@@ -30,9 +33,11 @@ def _why_folders_are_unsafe() -> list[str]:
     return minio_drives.why_any_is_unsafe([settings.RS3GW_DATA_DIR, *disks])
 
 
+# `Expiring.get()` calls the function, and reuses its result for the given number of seconds.
 _unsafe_folders = Expiring(_why_folders_are_unsafe, FRESH_SECONDS)
-# Whether any bucket came from a takeover. That can be so on a node without MinIO's drives, which
-# checks those objects if it has replaced the node that had the drives.
+# Whether any bucket came from a takeover. Even a node without MinIO's drives can have such buckets:
+# if it has replaced the node that had the drives, it carries on checking the copied objects.
+# `prepared_exists` turns the query into a function that returns whether there is any row.
 _has_taken_buckets = Expiring(prepared_exists(TakenBucket.objects.all()), FRESH_SECONDS)
 
 

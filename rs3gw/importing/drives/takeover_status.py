@@ -7,6 +7,11 @@ and finally the operator lets a removal job delete MinIO's files.
 `current` derives one headline and one piece of advice for the admin, the REST API and the commands.
 It uses the jobs, the record of each version (`taken_versions`), the catalog (the list of all
 versions on the drives), and MinIO's "traces", which are file times that change when MinIO runs.
+
+An import job goes through the phases `COUNT`, `COPY`, `READY` (it waits for an operator), `LAST` (a
+final pass) and `PROTECT` (it waits until the copies have their redundancy). A version is "settled"
+once MinIO's files of it are no longer needed: its copy is verified or repaired, or a client has
+replaced it.
 """
 
 from collections.abc import Sequence
@@ -80,7 +85,7 @@ class Takeover:
 
 
 def jobs() -> list[CopyJob]:
-    """Return all import jobs from MinIO's drives, open or ended, sorted by bucket."""
+    """Return all import jobs from MinIO's drives, open (unfinished) or ended, sorted by bucket."""
     found = CopyJob.objects.filter(kind=CopyKind.IMPORT, region="").order_by("bucket")
     return [job for job in found if job.options.get("is_from_drives")]
 
@@ -95,7 +100,8 @@ def bucket_of(job: CopyJob) -> Bucket | None:
         return None
     if job.is_open or job.finished_at is None or bucket.created_at <= job.finished_at:
         return bucket
-    # The dates alone could mislead after a clock was set back.
+    # The bucket seems to be newer than the import, but a clock may have been set back. It is still
+    # the import's bucket if it has an imported version.
     imported = ObjectVersion.objects.filter(bucket=bucket, headers__imported__has_key="version")
     return bucket if imported.exists() else None
 
@@ -133,10 +139,15 @@ def _read_state() -> tuple[minio_catalog.State | None, list[str]]:
 
 
 def _read_notable() -> dict[TakenState, minio_catalog.Named]:
+    """Return, for each notable state, the number of its versions and the names of some of them.
+
+    In an f-string, such a `Named` value prints the names.
+    """
     return {state: taken_versions.named(state) for state in _NOTABLE}
 
 
-# These results are cached until the database changes.
+# These functions cache their results until the database changes. `_jobs` leaves out the imports
+# whose buckets were deleted.
 _jobs = cached_while_quiet(lambda: list(filter(bucket_of, jobs())))
 _state = cached_while_quiet(_read_state)
 _unchecked = cached_while_quiet(unchecked_buckets)
@@ -150,9 +161,10 @@ def current() -> Takeover | None:
     There is something to report while the node has MinIO's files or still needs them, and while
     objects from MinIO are unchecked or wrong.
     """
-    now = _traces.get() if settings.RS3GW_MINIO_DRIVES else {}
+    # The traces are empty if MinIO's files are gone, or if no drive can be read.
+    present_traces = _traces.get() if settings.RS3GW_MINIO_DRIVES else {}
     state, skipped = _state()
-    if state and traces.have_changed(state.traces, now):
+    if state and traces.have_changed(state.traces, present_traces):
         return _after_minio_has_run()
     if not settings.RS3GW_MINIO_DRIVES and any(map(is_copying, _jobs())):
         return Takeover(
@@ -162,11 +174,12 @@ def current() -> Takeover | None:
             "the node. Keep MinIO's files.",
         )
     if _unchecked():
-        return _while_checking(has_files=bool(now))
-    needs_files = settings.RS3GW_MINIO_DRIVES and any(job.is_open for job in _jobs())
-    if not now and not needs_files:
-        return _with_wrong_bytes(has_files=False)
-    if not now or state is None or not state.report:
+        return _while_checking(has_files=bool(present_traces))
+    needs_files = bool(settings.RS3GW_MINIO_DRIVES) and any(job.is_open for job in _jobs())
+    if not present_traces and not needs_files:
+        return _warn_of_wrong_bytes(has_files=False)
+    # `state.report` is empty until MinIO's buckets and users have been imported.
+    if not present_traces or state is None or not state.report:
         return Takeover(
             Stage.INCOMPLETE,
             "MinIO's drives cannot be read",
@@ -184,11 +197,12 @@ def _with_files(
         skipped: MinIO's buckets that have no import.
     """
     is_over = not any(job.is_open for job in all_jobs)
+    # Each of these functions returns a warning or None. The first warning is reported.
     trouble = (
-        _with_wrong_bytes(has_files=True)
-        or _with_missing_objects(skipped, all_jobs)
-        or _with_unexplained_versions()
-        or _with_hiding_drives(state)
+        _warn_of_wrong_bytes(has_files=True)
+        or _warn_of_missing_objects(skipped, all_jobs)
+        or _warn_of_unexplained_versions()
+        or _warn_of_missing_drives(state)
     )
     if trouble:
         return Takeover(trouble.stage, trouble.headline, trouble.advice, may_remove=is_over)
@@ -235,7 +249,7 @@ def _while_checking(*, has_files: bool) -> Takeover:
     return Takeover(Stage.CHECKING, headline, f"{why} {job.last_error}".strip())
 
 
-def _with_wrong_bytes(*, has_files: bool) -> Takeover | None:
+def _warn_of_wrong_bytes(*, has_files: bool) -> Takeover | None:
     """Return a warning about the copies with wrong bytes, or None if there are none."""
     wrong = _notable()[TakenState.WRONG]
     if not wrong.count:
@@ -251,11 +265,14 @@ def _with_wrong_bytes(*, has_files: bool) -> Takeover | None:
     )
 
 
-def _with_missing_objects(skipped: Sequence[str], all_jobs: Sequence[CopyJob]) -> Takeover | None:
+def _warn_of_missing_objects(
+    skipped: Sequence[str], all_jobs: Sequence[CopyJob]
+) -> Takeover | None:
     """Return a warning about the buckets that are not completely copied, or None."""
     stopped = (job for job in all_jobs if job.state == JobState.CANCELLED)
     failing = (job for job in all_jobs if job.is_open and job.left)
     missing = _notable()[TakenState.MISSING]
+    # Each name begins with the version's bucket and a slash.
     of_missing = (name.partition("/")[0] for name in missing.names)
     buckets = sorted({*skipped, *of_missing, *(job.bucket for job in (*stopped, *failing))})
     if not buckets:
@@ -272,7 +289,7 @@ def _with_missing_objects(skipped: Sequence[str], all_jobs: Sequence[CopyJob]) -
     return Takeover(Stage.INCOMPLETE, f"Some of MinIO's objects are not copied: in {names}", advice)
 
 
-def _with_unexplained_versions() -> Takeover | None:
+def _warn_of_unexplained_versions() -> Takeover | None:
     """Return a request to decide about versions that are absent for an unknown reason, or None."""
     absent = _notable()[TakenState.UNEXPLAINED]
     if not absent.count:
@@ -286,7 +303,7 @@ def _with_unexplained_versions() -> Takeover | None:
     )
 
 
-def _with_hiding_drives(state: minio_catalog.State) -> Takeover | None:
+def _warn_of_missing_drives(state: minio_catalog.State) -> Takeover | None:
     """Return a warning if missing drives may hold objects that the scan could not see."""
     if not state.hiding_drives:
         return None
@@ -309,6 +326,7 @@ def _copied_keys_and_bytes(job: CopyJob) -> tuple[int, int]:
 
 
 def _while_copying(state: minio_catalog.State, all_jobs: Sequence[CopyJob]) -> Takeover:
+    """Return the state of a running copy, with the lower of its progress in keys and in bytes."""
     keys, sizes = zip(*map(_copied_keys_and_bytes, all_jobs), strict=True)
     percent = min(
         percent_done(sum(keys), state.total_keys, is_over=False),
@@ -324,6 +342,7 @@ def _while_copying(state: minio_catalog.State, all_jobs: Sequence[CopyJob]) -> T
 
 def _when_done(state: minio_catalog.State) -> Takeover:
     """Return the state of a complete copy, with the advice to remove MinIO's files."""
+    # How many disks may fail here. `state.parity` is the same figure for MinIO.
     survived = region_answers.expected_margin().disks
     advice = _describe_verification()
     if HealingJob.objects.filter(kind=JobKind.REMOVAL).exists():
@@ -340,6 +359,7 @@ def _when_done(state: minio_catalog.State) -> Takeover:
 
 
 def _after_removal() -> Takeover:
+    """Return the state of a takeover whose removal job has deleted all that it may delete."""
     return Takeover(
         Stage.REMOVED,
         "All of MinIO's objects are here, and the files of the verified ones are removed",

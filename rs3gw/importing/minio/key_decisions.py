@@ -2,7 +2,8 @@
 
 When a node takes over the drives of a stopped MinIO, it imports MinIO's access keys and bucket
 policies. MinIO may have refused some of them by means that rs3gw does not have, such as an
-authorization plugin. Such keys now arrive turned off, but release 0.5.0 imported them turned on.
+authorization plugin. Such keys are now imported ("arrive") turned off, but release 0.5.0 of rs3gw
+imported them turned on.
 
 `key_records` has a `Record` with the reason for each such key or public bucket. This module
 combines the records with the present state of the keys and buckets into the "review". `AUTHOR` is
@@ -38,7 +39,14 @@ class State(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReviewedItem:
-    """A key, or a bucket whose policy admits anonymous requests."""
+    """A key, or a bucket whose policy admits anonymous requests.
+
+    Attributes:
+        reason: Why MinIO may have restricted the key or the bucket.
+        is_certain: Whether MinIO is known to have refused the key.
+        decided_by: The person who has decided about the item; "" if nobody has yet.
+        removed_policy: The policy that the bucket had before `turn_off` made it private.
+    """
 
     kind: Subject
     name: str
@@ -53,7 +61,14 @@ class ReviewedItem:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeyReview:
-    """The keys and the public buckets that MinIO has restricted, or may have."""
+    """The keys and the public buckets that MinIO has restricted, or may have.
+
+    Attributes:
+        to_review: The number of items in the state `TO_REVIEW`.
+        held: The number of items in the state `HELD`.
+        unknown: Why the review is incomplete; "" if it is complete.
+        unknown_accepted_by: The person who has accepted the incomplete review, or "".
+    """
 
     items: list[ReviewedItem]
     to_review: int
@@ -70,6 +85,7 @@ class KeyReview:
 def current() -> KeyReview:
     """Return the recorded keys and buckets that still exist, each with its present state."""
     records = key_records.read_all()
+    # One special record is about the review as a whole, and not about a key or a bucket.
     whole = records.pop(WHOLE_REVIEW, Record())
     keys = {key.access_key_id: key for key in AccessKey.objects.all()} if records else {}
     items = []
@@ -122,6 +138,7 @@ def _bucket_item(name: str, record: Record) -> ReviewedItem | None:
     """Return a bucket's entry in the review, or None if the bucket no longer exists."""
     if (bucket := selectors.find_bucket(name)) is None:
         return None
+    # The last write of a replicated setting tells who made the change, and whether it was a delete.
     policy = registers.settings_of(bucket).last_write("policy")
     if policy is None or policy.is_deleted:
         state = State.OFF

@@ -57,7 +57,12 @@ class VersionState:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TakeoverReport:
-    """The state of this node's takeover of MinIO's drives."""
+    """The state of this node's takeover of MinIO's drives.
+
+    Attributes:
+        left_count: How many of MinIO's files the last removal of those files has left.
+        left_files: The paths of the first of those files.
+    """
 
     stage: str
     headline: str
@@ -118,10 +123,13 @@ def start_check(*, unexplained: Decision | None, author: str) -> HealingJob:
     Raises:
         ControlError: This node has taken over nothing.
     """
+    # An import that has left no records of its versions counts as unchecked.
     recheck.adopt_unrecorded_imports()
     if unexplained is not None:
         recheck.decide_unexplained(should_fetch=unexplained is Decision.FETCH)
     if unexplained is not None or not takeover_status.unchecked_buckets():
+        # After a decision, or if the previous check is complete, check all buckets again. Otherwise
+        # the unfinished check just continues.
         recheck.check_again()
     job = recheck.start_if_needed(author) if TakenBucket.objects.exists() else None
     if job is None:

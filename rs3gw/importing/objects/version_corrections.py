@@ -1,15 +1,18 @@
 """Corrects the bytes of a stored version that was imported wrongly, or marks them as wrong.
 
-The version is written again under its id and date, with its tags, access list and locks. The
-replication log then carries the write to the other nodes and regions like any other write. The
-latest write of a key is its current version, so the key's newer versions are written again too,
-unchanged. An `Entry` is the metadata of a version, and its "body" is the bytes. The marks are in
-`headers.imported`: a version with `WRONG_BYTES` is not served, and `UNVERIFIED` says that nothing
-could verify the bytes.
+An `Entry` is the metadata of one version of an object, and its "body" is the bytes. The marks are
+in `headers.imported`: a version with `WRONG_BYTES` is not served, and `UNVERIFIED` says that
+nothing could verify the bytes.
 
-Each rewritten version gets the logical timestamp (`hlc`) directly after its old one. So a
-correction does not undo what a client has written at a site that could not be reached, and a
-bucket's history shows the right bytes for earlier times too.
+A correction writes the version again under its id and date, with its tags, access list and locks.
+The replication log then carries the write to the other nodes and regions like any other write.
+Because the latest write of a key is its current version, rewriting an old version would make it
+current. So the key's newer versions are written again too, unchanged.
+
+Of two conflicting writes, the one with the higher logical timestamp (`hlc`) wins. Each rewritten
+version gets the timestamp directly after its old one, and not the present time. So a correction
+does not undo what a client has written at a site that could not be reached, and a bucket's history
+shows the right bytes for earlier times too.
 """
 
 from collections.abc import Callable, Mapping
@@ -39,6 +42,11 @@ def fetch_again(
     """
 
     def save(_: SourceObject, fetched: Entry, inline: bytes | None) -> None:
+        """Store the fetched bytes in the old version. `import_version` calls this after the fetch.
+
+        `inline` has the bytes of a small object, which are kept in the database and not in a file.
+        """
+
         def with_fetched_bytes(entry: Entry) -> Entry:
             mark = UNVERIFIED if UNVERIFIED in fetched.headers.imported else ""
             headers = replace(
@@ -46,7 +54,8 @@ def fetch_again(
                 encryption=fetched.headers.encryption,
                 imported=_with_mark(entry.headers.imported, mark),
             )
-            # The additional checksums of a client's copy were computed from the wrong bytes.
+            # If a client has made this version by copying a wrong object, its additional checksums
+            # were computed from the wrong bytes.
             entry = replace(entry, headers=headers, checksums={}, checksum_type="")
             return replace(entry, sha256=fetched.sha256, parts=fetched.parts)
 
@@ -78,7 +87,7 @@ def _with_mark(imported: Mapping[str, str], mark: str) -> dict[str, str]:
     others = {
         name: text for name, text in imported.items() if name not in (UNVERIFIED, WRONG_BYTES)
     }
-    return others | {mark: "true"} if mark else others
+    return {**others, mark: "true"} if mark else others
 
 
 def _rewrite(
@@ -90,12 +99,18 @@ def _rewrite(
     """
 
     def make(current: Bucket) -> list[Entry]:
+        """Return the entries to write. This runs inside the transaction."""
         versions = _from_version_on(current, stored)
-        return list(map(_for_rewrite, [*map(change, versions[:1]), *versions[1:]]))
+        if not versions:
+            return []
+        corrected, *newer = versions
+        return [_for_rewrite(entry) for entry in [change(corrected), *newer]]
 
+    # First fetch the changes of this key that other nodes have and this node lacks.
     read_repair.prepare_read(bucket, stored.key, is_behind=True)
     _fetch_moved_bodies(_from_version_on(bucket, stored)[1:])
-    # An indeterminate write is stored on this node, and the log still delivers it to the others.
+    # `WriteIndeterminate` means that too few nodes have confirmed the write. It is stored on this
+    # node all the same, and the log still delivers it to the others.
     with suppress(WriteIndeterminate):
         object_writes.write_entries(bucket, stored.key, make, inline, keeps_times=True)
 
@@ -106,6 +121,8 @@ def _from_version_on(bucket: Bucket, stored: Entry) -> list[Entry]:
     The result is empty if the version was deleted or overwritten.
     """
     entries = sorted(read_key_entries(bucket, stored.key), key=lambda one: (one.is_latest, one.hlc))
+    # A version id can have several entries, of which the last in this order counts. A tombstone is
+    # the entry that a deleted version leaves behind.
     winners = {entry.version_id: entry for entry in entries}
     live = [one for one in entries if one is winners[one.version_id] and not one.is_tombstone]
     for place, entry in enumerate(live):
@@ -115,9 +132,10 @@ def _from_version_on(bucket: Bucket, stored: Entry) -> list[Entry]:
 
 
 def _fetch_moved_bodies(entries: list[Entry]) -> None:
-    """Fetch the bodies of tiered versions back from their storage class before a rewrite.
+    """Fetch back the bodies that were moved to another storage class (a tier), before a rewrite.
 
-    The storage class keeps a body only for the write that was moved there, not for a rewrite.
+    The tier keeps a body only for the original write. The rewritten version would have no bytes
+    there.
     """
     for entry in entries:
         if entry.headers.tier:
@@ -126,6 +144,7 @@ def _fetch_moved_bodies(entries: list[Entry]) -> None:
 
 def _for_rewrite(entry: Entry) -> Entry:
     """Prepare an entry for a rewrite: keep its date, and drop its reference to a storage tier."""
-    # With this cause, a standby does not take a delete marker for a new delete.
+    # The cause says why a write was made. With `UNDO`, a standby region (a protected copy of this
+    # region) does not mistake the rewritten delete marker for a new delete.
     cause = write_causes.UNDO if entry.is_delete_marker else ""
     return with_preserved_date(replace(entry, headers=replace(entry.headers, tier="", cause=cause)))

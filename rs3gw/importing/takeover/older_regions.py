@@ -8,6 +8,9 @@ regions, which are other rs3gw clusters. `fallback_for` marks code that is neede
 Release 0.5.0 refuses new bytes for a version that a lock or a bucket's history protects. The check
 repairs this region without waiting for the older regions. Its job then stays open until all paired
 regions are upgraded and the corrections are sent again.
+
+The check is stored as a `HealingJob`, and a worker runs it in time slices, each called a `Turn`. A
+`TakenVersion` is the check's record of one version from MinIO's drives.
 """
 
 from django.db.models import QuerySet
@@ -33,9 +36,12 @@ from rs3gw.importing.objects import version_corrections
 from rs3gw.importing.takeover.job_threads import KEYS_PER_STEP
 from rs3gw.storage import selectors
 
-# The phases of the check's job. In `_SENDING_AGAIN`, the job's cursor is the id of the last
-# `TakenVersion` that was sent again.
-_ALL_ACCEPT, _MUST_SEND_AGAIN, _SENDING_AGAIN = range(3)
+# The values of the job's field `phase`. At first, all regions are taken to accept corrections.
+_ALL_ACCEPT = 0
+# Some region may have refused a correction, so all corrections must be sent again later.
+_MUST_SEND_AGAIN = 1
+# They are being sent again. The job's cursor is the id of the last `TakenVersion` that was sent.
+_SENDING_AGAIN = 2
 # The records of the versions that the check has rewritten: repaired, or marked as wrong.
 _corrected = TakenVersion.objects.filter(state__in=(TakenState.REPAIRED, TakenState.WRONG))
 
@@ -52,7 +58,10 @@ def note_before_repairs(job: HealingJob) -> None:
 
 @fallback_for(Level.V0_5_0)
 def postpone_sending(jobs: QuerySet[HealingJob]) -> None:
-    """Let a check that begins again resend its corrections only after its new search."""
+    """Put off the resending of these jobs, because their check starts again from the beginning.
+
+    The corrections are then resent after the new search for wrong versions has ended.
+    """
     jobs.filter(phase=_SENDING_AGAIN).update(phase=_MUST_SEND_AGAIN)
 
 
@@ -80,6 +89,8 @@ def send_again(turn: Turn[HealingJob]) -> bool:
         return False
     if job.phase == _MUST_SEND_AGAIN:
         job.phase, job.cursor = _SENDING_AGAIN, ""
+        # A change that a region has refused is parked until someone retries it. Retry the changes
+        # that were refused because of a lock.
         refused = Delivery.objects.filter(state=DeliveryState.PARKED, cause=Cause.LOCKED.value)
         operator_actions.retry_all(refused)
     while turn.should_continue():
@@ -90,8 +101,11 @@ def send_again(turn: Turn[HealingJob]) -> bool:
             return True
         for record in records:
             bucket = selectors.find_bucket(record.bucket)
-            entry = bucket and selectors.find_entry(bucket, record.key, record.version_id)
-            if bucket and entry and entry.etag == record.etag and not turn.is_halted():
+            if bucket is None:
+                continue
+            entry = selectors.find_entry(bucket, record.key, record.version_id)
+            # Another entity tag shows that a client has overwritten the version since.
+            if entry and entry.etag == record.etag and not turn.is_halted():
                 version_corrections.write_again(bucket, entry)
         if not turn.is_halted():
             job.cursor = str(records[-1].pk)
@@ -100,6 +114,7 @@ def send_again(turn: Turn[HealingJob]) -> bool:
 
 def _refusing_regions() -> list[str]:
     """Return the paired regions that are not known to accept corrections."""
+    # A region without a pairing key is not paired, and is left out.
     paired = ReplicationRegion.objects.filter(kind=RegionKind.RS3GW, is_enabled=True)
     return [region.name for region in paired.exclude(sealed_pairing_key="") if not _accepts(region)]
 

@@ -2,6 +2,8 @@
 
 The facts (the `Evidence`) cover the node's data directory, its database, its drives and its peers.
 The values of the enums that appear here are parts of sentences, such as "is empty".
+
+An "index" is the database's metadata of all objects, of which the drives may have a backup.
 """
 
 from collections.abc import Iterator
@@ -44,6 +46,7 @@ def _describe_folder(folder: Folder) -> str:
 
 def _states_of(folder: Folder) -> Iterator[str]:
     """Yield the phrases that describe a readable folder: its owner, backup, age, space and lock."""
+    # A node's name is "" if it cannot be read. `rstrip` then removes the space before it.
     if folder.node is not None:
         yield f"has the node {folder.node}".rstrip()
     elif folder.disk_of is not None:

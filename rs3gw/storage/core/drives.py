@@ -32,7 +32,12 @@ class Drive:
 
     def describe(self) -> str:
         """Return a description for people, such as `/dev/sdb (ST4000VN008, serial ZGY1234)`."""
-        known = ", ".join(filter(None, [self.model, self.serial and f"serial {self.serial}"]))
+        details = []
+        if self.model:
+            details.append(self.model)
+        if self.serial:
+            details.append(f"serial {self.serial}")
+        known = ", ".join(details)
         name = f"formerly {self.device}" if self.has_lost_name else self.device
         return f"{name} ({known})" if known else name
 

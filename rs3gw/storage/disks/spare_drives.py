@@ -45,7 +45,8 @@ def keep_room(chosen: Sequence[Disk]) -> list[Disk]:
 
     if any(renewed(disk) != disk for disk in disk_list.all_disks()):
         disk_list.update(lambda disks: map(renewed, disks))
-    return list(filter(None, map(disk_list.find, disk_ids)))
+    updated = [disk_list.find(disk_id) for disk_id in disk_ids]
+    return [disk for disk in updated if disk is not None]
 
 
 def successor() -> Disk | None:
@@ -71,6 +72,7 @@ def _other_drives() -> list[Disk]:
 
     The list is empty unless the index is an SQLite database on one of the node's storage disks.
     """
+    # Every storage disk has a marker file in its top folder.
     if connection.vendor != "sqlite" or not Path(settings.RS3GW_DATA_DIR, MARKER_NAME).exists():
         return []
     beside_index = disk_devices.beside_data_directory()

@@ -65,7 +65,8 @@ def progress_of(  # noqa: PLR0913  (its figures come from as many places)
         is_covered: Whether the objects from before the rule are known to be in the other region.
     """
     has_gaps = not is_covered and job_bytes is None
-    # A new rule's lanes and its job begin with the same recent objects, so these do not add up.
+    # For a new rule, the logs and the copy job both contain the recent objects. A sum would count
+    # those objects twice, so the larger figure is used.
     size_bytes = max(waiting_bytes, job_bytes or 0)
     is_copying = bool(changes) or job_bytes is not None
     total_bytes = max(bucket_bytes, size_bytes)

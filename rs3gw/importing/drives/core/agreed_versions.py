@@ -65,34 +65,33 @@ def agree(copies: Sequence[Copy], healing: Collection[int] = ()) -> Agreement:
     Raises:
         BadFormat: A version cannot be decoded.
     """
-    by_header: dict[bytes, dict[int, Record]] = defaultdict(dict)
-    for place, records in enumerate(copies):
-        for record in reversed(records or ()):
-            by_header[record.header][place] = record
-    # A drive that has missed a change of tags or locks has another header, but good shards.
-    by_write: dict[tuple[str, int], list[dict[int, Record]]] = defaultdict(list)
-    for header, same in by_header.items():
-        by_write[xl_meta.identify(header)].append(same)
+    by_write = _group_by_write(copies)
     found = Agreement()
     unreadable = sum(copy is None for copy in copies)
     decided_ids = set()
-    # Each write is named by its version id and its time.
+    # Sort the writes by their time.
     writes = sorted(by_write, key=lambda write: write[1])
-    # The newest first, because a write may replace the version `null`.
+    # Take the newest write first. In a bucket without versioning every write has the version id
+    # `null`, and only the newest write that counts is kept.
     for version_id, modified_ns in reversed(writes):
         if version_id in decided_ids:
             continue
         groups = by_write[version_id, modified_ns]
         holders = {place: record for group in groups for place, record in group.items()}
+        # The metadata on which most drives agree is used.
         largest_group = max(groups, key=len)
         version = xl_meta.parse_version(next(iter(largest_group.values())))
-        to_read, to_write = _quorums(version, len(copies))
+        read_quorum, write_quorum = _quorums(version, len(copies))
         if version.is_deleted:
+            # This is no delete marker, but a record that MinIO hides from clients.
             continue
+        # The healing drives that lack this version. The drives that they replace may have had it.
         unhealed = sum(place not in holders and copies[place] is not None for place in healing)
-        if len(holders) >= to_read:
+        if len(holders) >= read_quorum:
             found.versions.append(Held(version, holders))
-        elif len(holders) + unreadable >= min(to_read, to_write - unhealed):
+        elif len(holders) + unreadable >= min(read_quorum, write_quorum - unhealed):
+            # With the unreadable drives the version might be readable. Or, with the healing drives
+            # as well, it might have reached the write quorum, and so have been acknowledged.
             found.doubtful.append(version)
         else:
             found.has_leftovers = True
@@ -100,6 +99,23 @@ def agree(copies: Sequence[Copy], healing: Collection[int] = ()) -> Agreement:
         decided_ids.add(version_id)
     found.versions.reverse()
     return found
+
+
+def _group_by_write(copies: Sequence[Copy]) -> dict[tuple[str, int], list[dict[int, Record]]]:
+    """Sort the drives' records by the write that made them, named by version id and time.
+
+    Each write has a list of groups. A group has the records with the same header, by their drives'
+    places. A write can have several groups, because a drive that has missed a change of tags or
+    locks has another header. The shards on such a drive are still good.
+    """
+    by_header: dict[bytes, dict[int, Record]] = defaultdict(dict)
+    for place, records in enumerate(copies):
+        for record in reversed(records or ()):
+            by_header[record.header][place] = record
+    by_write: dict[tuple[str, int], list[dict[int, Record]]] = defaultdict(list)
+    for header, same in by_header.items():
+        by_write[xl_meta.identify(header)].append(same)
+    return by_write
 
 
 def is_unknown(copies: Sequence[Copy], healing: Collection[int] = ()) -> bool:
@@ -127,6 +143,7 @@ def _quorums(version: Version, drives: int) -> tuple[int, int]:
     acknowledged the write, and is always more than half of the drives.
     """
     if (stored := version.stored) is None:
+        # A delete marker has no shards.
         return (drives + 1) // 2, drives // 2 + 1
     if stored.data_shards == stored.parity_shards:
         return stored.data_shards, stored.data_shards + 1

@@ -6,6 +6,9 @@ encrypted, the entity tag if it is an MD5, and an additional checksum such as a 
 
 The shards' own checksums and a spare shard cannot verify the bytes. They show that each shard is
 intact, but not that the right shards were put together in the right order.
+
+An `OpenedObject` is one version on MinIO's drives. Its `object_key` is the encryption key, which is
+empty if the object is not encrypted, and `listed.tag` is its entity tag (ETag).
 """
 
 import base64
@@ -53,8 +56,11 @@ class Comparison:
     def __init__(self, opened: OpenedObject, *, has_random_etags: bool) -> None:
         self._opened, self._has_random_etags = opened, has_random_etags
         checksum = opened.checksum
+        # The additional checksum covers either the whole object, or each part if it has a
+        # `part_count`. These two lists name the algorithms to compute for each case.
         of_whole = [checksum.algorithm] if checksum and not checksum.part_count else []
         self._of_parts = [checksum.algorithm] if checksum and checksum.part_count else []
+        # The entity tag of a multipart upload is made from the MD5 of each part.
         self._has_md5_of_parts = bool(part_count_of(opened.listed.tag))
         self._whole = Digests(of_whole, also=() if self._has_md5_of_parts else ("md5",))
         self._parts: list[Digests] = []
@@ -68,7 +74,9 @@ class Comparison:
 
     def finish(self) -> Verdict:
         """Return whether a record verifies the bytes, or raise `Mismatch`."""
-        opened, whole = self._opened, self._whole.finish()
+        opened = self._opened
+        # `Digests.finish` returns the size, the MD5, the SHA-256, and the checksums by algorithm.
+        whole = self._whole.finish()
         parts = [part.finish() for part in self._parts]
         hashed = parts if self._has_md5_of_parts else [whole]
         digests = [PartDigest(size_bytes, md5) for size_bytes, md5, _, _ in hashed]
@@ -78,6 +86,7 @@ class Comparison:
         if checksum := opened.checksum:
             name = checksum.algorithm
             if checksum.part_count:
+                # A checksum of parts is the checksum of the parts' checksums, joined together.
                 of_parts = (base64.b64decode(checksums[name]) for *_, checksums in parts)
                 computed = checksum_of(name, b"".join(of_parts))
             else:
@@ -85,6 +94,7 @@ class Comparison:
                 computed = checksums_of_whole[name]
             if base64.b64decode(computed) == checksum.digest:
                 return Verdict(is_verified=True, digests=digests)
+        # Nothing has matched. That is an error only if some record should have matched.
         if can_be_refuted(opened, has_random_etags=self._has_random_etags):
             raise Mismatch("its bytes do not match its entity tag or its checksum")
         return Verdict(is_verified=False, digests=digests)

@@ -211,6 +211,7 @@ def look_up_variable(variable: str) -> Treatment:
     for treatment in (look_up(VARIABLES, name), look_up(SETTINGS, name.lower())):
         if treatment is not Treatment.UNKNOWN:
             return treatment
+    # No table lists the variable, so judge it by the words in its name.
     words = name.replace("ACCESS_KEY", "KEY").split("_")
     if any(map(_WORDS_OF_ACCESS.fullmatch, words)) or may_change_objects(name):
         return Treatment.UNKNOWN
