@@ -437,6 +437,7 @@ PARTS = (
             "rs3gw/bodies/core/write_plans.py",
             "rs3gw/bodies/placing",
             "rs3gw/storage/core/file_segments.py",
+            "rs3gw/storage/disks/held_files.py",
             "rs3gw/storage/disks/new_files.py",
             "rs3gw/storage/disks/parallel_disks.py",
             "rs3gw/storage/disks/segment_writes.py",

@@ -31,6 +31,7 @@ from rs3gw.server.http_limits import ServerLimits
 from rs3gw.server.tls import Certificate, TlsChannel
 from rs3gw.start import awaited_credentials, first_buckets
 from rs3gw.start.owned_disks import OwnedDisks
+from rs3gw.storage.disks import held_files
 from rs3gw.usage import request_rates
 
 logger = logging.getLogger(__name__)
@@ -86,8 +87,8 @@ def open_ports(certificate: Certificate | None) -> HttpServer:
     clock_jumps.start_watching()
     process_metrics.create_wakeup_fds(settings.RS3GW_WEB_PROCESSES)
     # Allow for the connections of two ports, and for the files and outgoing connections that their
-    # requests open.
-    _raise_open_file_limit(6 * settings.RS3GW_CONNECTIONS_MAX + 4096)
+    # requests open, and for the files that stay open between the segments of an upload.
+    _raise_open_file_limit(6 * settings.RS3GW_CONNECTIONS_MAX + 4096 + held_files.FILES_MAX)
     warn_of_task_limit()
     limits = ServerLimits(connections_max=settings.RS3GW_CONNECTIONS_MAX)
     host, _, port = settings.RS3GW_BIND_ADDR.rpartition(":")

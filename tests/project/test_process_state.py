@@ -34,6 +34,7 @@ NOT_RESET = {
     "work in progress, which removes its own entry": """
         delivery._running lanes._in_use large_transfers._sending link_breakers._probing
         supervision._threads crowd.transfers fetch_room._reserved_bytes
+        held_files._watched_folders
     """,
     "about the process's own log and metrics": """
         auth._other_cluster_logged_at ignored_headers._labels process_metrics._reports

@@ -1,7 +1,8 @@
 """Writes the segments of a body's files into temporary files, each on another disk.
 
-No file stays open between two segments, so any process of the node can write the next one, and a
-slow client holds nothing. `new_files` moves the complete files into place.
+Each segment opens its files anew, so any process of the node can write the next one, and a slow
+client occupies no thread. A file is synced once, with its last segment. Until then, `held_files`
+keeps Linux from forgetting a write error. `new_files` moves the complete files into place.
 """
 
 import errno
@@ -26,6 +27,7 @@ from rs3gw.storage.disks import (
     disk_list,
     disk_reserve,
     file_sums,
+    held_files,
     parallel_disks,
     writeback,
 )
@@ -138,7 +140,15 @@ def discard(files: Iterable[TemporaryFile]) -> None:
     """Delete temporary files without waiting; if a disk fails, the collector does it later."""
     for file in files:
         if folder := body_locations.folder_of(file.disk):
-            folder.run_later(Path(file.path_in(folder)).unlink)
+            folder.run_later(partial(_delete, file.path_in(folder)))
+
+
+def _delete(path: str) -> None:
+    """Delete a temporary file, and close it if this process holds it."""
+    try:
+        Path(path).unlink()
+    finally:
+        held_files.release(path)
 
 
 def _known_full_disks() -> int:
@@ -242,7 +252,7 @@ class _FileWrite:
         self._require_space(max(self.terms.file_bytes, self.segment.size_bytes))
         path = self.file.path_in(self.folder)
         create = partial(os.open, path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
-        self._write(self.folder.create_in(path.rpartition("/")[0], create))
+        self._write(self.folder.create_in(path.rpartition("/")[0], create), is_new=True)
 
     def append(self) -> None:
         self._require_space(self.segment.size_bytes)
@@ -251,19 +261,29 @@ class _FileWrite:
         except FileNotFoundError:
             self.folder.require_mounted()
             raise _FileGone(errno.ENOENT, "its temporary file is gone") from None
-        self._write(descriptor)
+        self._write(descriptor, is_new=False)
 
     def _require_space(self, size_bytes: int) -> None:
         if size_bytes:
             disk_reserve.require_space(self.folder.root, size_bytes, self.terms.kept_share)
 
-    def _write(self, descriptor: int) -> None:
+    def _write(self, descriptor: int, *, is_new: bool) -> None:
+        """Write the segment and close the descriptor. The last segment also syncs the file."""
         start, end = self.segment.offset, self.segment.offset + self.segment.size_bytes
+        path = self.file.path_in(self.folder)
         with io.FileIO(descriptor, "wb") as file:
             _write_at(descriptor, self.segment.data[self.piece], start)
             if self.segment.ending:
                 self._finish(file, self.segment.ending, end)
-            elif self.terms.purpose is not Purpose.SPOOL:
+                if not is_new:
+                    held_files.release(path)
+                return
+            if is_new:
+                held_files.hold(path, descriptor)
+            if not held_files.is_held(path, descriptor):
+                # Once the file is closed, Linux may forget that it failed to write these bytes.
+                os.fdatasync(descriptor)
+            if self.terms.purpose is not Purpose.SPOOL:
                 writeback.start_writeback(descriptor, start, end)
                 if not self._stays_cached:
                     writeback.drop_written_pages(descriptor, start, end)

@@ -1,0 +1,123 @@
+"""Keeps unfinished files open, so that Linux remembers their write errors until they are synced.
+
+Linux writes a file's pages in the background, and records a failure in the file's inode, where the
+next `fsync` finds it. But if no process has the file open, Linux may evict the inode from memory.
+The error is then lost, and `fsync` succeeds although bytes are missing.
+
+So the process that creates a file of several segments *holds* the file: it keeps one descriptor
+open until the file is finished or deleted. Any process of the node may write the later segments. A
+lock on the file tells those processes that the file is held. A file that nobody holds, because its
+creator had no descriptor to spare, must be synced after every segment.
+"""
+
+import errno
+import fcntl
+import os
+import resource
+import struct
+import threading
+from contextlib import suppress
+
+from rs3gw.common import process_state
+
+# A process holds at most this many files, and uses at most an eighth of its limit of open files for
+# them, which leaves the rest to its connections.
+FILES_MAX = 1024
+_OPEN_FILES_PER_HELD_FILE = 8
+# How often a process looks for held files that another process has finished or deleted.
+CHECK_SECONDS = 2.0
+# With these errors, a file's disk has failed, and the file cannot be finished.
+_DISK_FAILURES = frozenset({errno.EIO, errno.EROFS, errno.ENODEV, errno.ENOTCONN, errno.ESTALE})
+# A `struct flock` for one byte far beyond the end of any file, because on SMB a lock on the file's
+# contents would block other writers.
+_FLOCK = struct.Struct("hhqqi4x")
+_HOLDERS_LOCK = _FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, 2**62, 1, 0)
+
+_lock = threading.Lock()
+# The descriptor of each held file, by the file's path.
+_descriptors: dict[str, int] = {}
+# The folders for which a thread runs `_watch`.
+_watched_folders: set[str] = set()
+
+
+def hold(path: str, descriptor: int) -> None:
+    """Keep a new file open, if this process has a descriptor to spare. `is_held` tells the result.
+
+    The caller still closes its own `descriptor`.
+    """
+    soft_limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if len(_descriptors) >= min(FILES_MAX, soft_limit // _OPEN_FILES_PER_HELD_FILE):
+        return
+    try:
+        kept = os.dup(descriptor)
+    except OSError:
+        return
+    folder = path.rpartition("/")[0]
+    try:
+        with _lock:
+            _descriptors[path] = kept
+            if folder not in _watched_folders:
+                threading.Thread(target=_watch, args=[folder], name="held", daemon=True).start()
+                _watched_folders.add(folder)
+        fcntl.fcntl(kept, fcntl.F_OFD_SETLK, _HOLDERS_LOCK)
+    except (OSError, RuntimeError):
+        # The file system has no locks, or the process may start no more threads.
+        release(path)
+
+
+def is_held(path: str, descriptor: int) -> bool:
+    """Return whether this process or another one holds the file, which is open as `descriptor`."""
+    if path in _descriptors:
+        return True
+    try:
+        found = fcntl.fcntl(descriptor, fcntl.F_OFD_GETLK, _HOLDERS_LOCK)
+    except OSError:
+        return False
+    return bool(_FLOCK.unpack(found)[0] != fcntl.F_UNLCK)
+
+
+def release(path: str) -> None:
+    """Close a file that is synced or deleted. Nothing happens if this process does not hold it."""
+    with _lock:
+        descriptor = _descriptors.pop(path, None)
+    if descriptor is not None:
+        with suppress(OSError):
+            os.close(descriptor)
+
+
+@process_state.on_reset
+def _release_all() -> None:
+    """Close all files that this process holds."""
+    for path in list(_descriptors):
+        release(path)
+
+
+def _watch(folder: str) -> None:
+    """Release a folder's files when nobody can write them any more; return when none is held.
+
+    An open file keeps its space after it was deleted, and prevents the unmounting of its disk. Each
+    folder has a thread of its own, so that a disk that hangs does not delay the others.
+    """
+    while True:
+        threading.Event().wait(CHECK_SECONDS)
+        with _lock:
+            paths = [path for path in _descriptors if path.rpartition("/")[0] == folder]
+            if not paths:
+                _watched_folders.discard(folder)
+                return
+        for path in paths:
+            _release_if_ended(path)
+
+
+def _release_if_ended(path: str) -> None:
+    """Release a file if it was moved into place or deleted, or if its disk has failed."""
+    try:
+        os.close(os.open(path, os.O_WRONLY))
+    except FileNotFoundError:
+        release(path)
+    except OSError as error:
+        if error.errno in _DISK_FAILURES:
+            # If the disk recovers, nobody may finish a file whose errors can have been lost.
+            with suppress(OSError):
+                os.unlink(path)  # noqa: PTH108
+            release(path)
