@@ -11,7 +11,8 @@ _SECTOR_COUNTS = {
     198: (1, "uncorrectable sectors"),
 }
 # Some makers use those numbers for other things, and smartctl then gives them other names.
-_SECTOR_WORDS = ("Realloc", "Sector", "Uncorrect")
+# A name must therefore say that something is wrong: `Read_Sectors_Tot_Ct` counts all sectors read.
+_DEFECT_WORDS = ("Realloc", "Pending_Sector", "Uncorrect")
 GROWN_DEFECTS_MIN = 100
 WORN_OUT_PERCENT = 100
 
@@ -30,8 +31,8 @@ def _signs_of_failure(report: Any) -> Iterator[str]:
     if report.get("smart_status", {}).get("passed") is False:
         yield "a failed health check"
     for attribute in report.get("ata_smart_attributes", {}).get("table", ()):
-        is_about_sectors = any(word in attribute.get("name", "") for word in _SECTOR_WORDS)
-        if attribute["id"] in _SECTOR_COUNTS and is_about_sectors:
+        counts_defects = any(word in attribute.get("name", "") for word in _DEFECT_WORDS)
+        if attribute["id"] in _SECTOR_COUNTS and counts_defects:
             count_min, what = _SECTOR_COUNTS[attribute["id"]]
             # Some drives keep other counters in the upper bytes.
             if (count := attribute["raw"]["value"] & 0xFFFF) >= count_min:
