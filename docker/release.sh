@@ -42,10 +42,14 @@ else
     echo "No container engine answers here, so there are no images. Where one does, run:"
 fi
 # Takes the stage of the Dockerfile, and what the image's name ends with.
+# Docker's default builder cannot write an image to a file unless the engine uses containerd's image
+# store. So each image is loaded into the engine, and saved from there. The image for amd64 is built
+# last, and keeps the tag in the engine.
 build_images() {
-    for machine in amd64 arm64; do
+    for machine in arm64 amd64; do
         "${run[@]}" docker buildx build --file docker/Dockerfile --target "$1" --platform "linux/$machine" --tag "rs3gw:$version$2" \
-            --build-arg "COMMIT=$(git rev-parse --short HEAD)" --output "type=docker,dest=dist/rs3gw-$version$2-image-$machine.tar" .
+            --build-arg "COMMIT=$(git rev-parse --short HEAD)" --load .
+        "${run[@]}" docker save --output "dist/rs3gw-$version$2-image-$machine.tar" "rs3gw:$version$2"
     done
 }
 build_images node ""

@@ -91,3 +91,17 @@ def test_workflow_is_valid_and_runs_the_projects_own_commands():
     assert {"run": "make release"} in jobs["release"]["steps"] and jobs["release"][
         "needs"
     ] == "test"
+
+
+def test_release_saves_each_image_from_the_engine_before_it_builds_the_next():
+    """Docker's default builder refuses to write an image to a file."""
+    script = (DOCKER / "release.sh").read_text()
+    function = re.search(r"^build_images\(\) \{.*?^\}", script, re.DOTALL | re.MULTILINE)[0]
+    call = f"run=(echo); version=1.2.3\n{function}\nbuild_images node -x"
+    commands = subprocess.check_output(["bash", "-c", call], cwd=ROOT, text=True).splitlines()
+
+    assert len(commands) == 4
+    for build, save in zip(commands[::2], commands[1::2], strict=True):
+        machine = re.search(r"--platform linux/(\w+) --tag rs3gw:1.2.3-x ", build)[1]
+        assert "--load" in build and "--output" not in build
+        assert save == f"docker save --output dist/rs3gw-1.2.3-x-image-{machine}.tar rs3gw:1.2.3-x"
