@@ -1,7 +1,9 @@
 """Other regions, the pairings with them, what they may write here, and their reports."""
 
-from django.core.validators import MinValueValidator, RegexValidator
+from django.core.validators import MinValueValidator
 from django.db import models
+
+from rs3gw.common.name_validator import NameValidator
 
 
 class RegionKind(models.TextChoices):
@@ -30,7 +32,7 @@ class ReplicationRegion(models.Model):
     name = models.CharField(
         max_length=63,
         unique=True,
-        validators=[RegexValidator(r"^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$")],
+        validators=[NameValidator(r"^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$")],
         help_text=(
             "The region's own name, as its nodes have it in RS3GW_REGION. Any name for an S3 "
             "endpoint."
@@ -52,7 +54,7 @@ class ReplicationRegion(models.Model):
         max_length=63,
         blank=True,
         default="us-east-1",
-        validators=[RegexValidator(r"^[A-Za-z0-9][A-Za-z0-9._-]*$")],
+        validators=[NameValidator(r"^[A-Za-z0-9][A-Za-z0-9._-]*$")],
         help_text="Region name that goes into signatures; many servers take any.",
     )
     addressing = models.CharField(

@@ -1,7 +1,8 @@
 """Storage classes at S3 endpoints; `rs3gw.s3.tiers` moves objects there."""
 
-from django.core.validators import RegexValidator
 from django.db import models
+
+from rs3gw.common.name_validator import NameValidator
 
 
 class StorageClass(models.Model):
@@ -16,7 +17,7 @@ class StorageClass(models.Model):
     name = models.CharField(
         max_length=32,
         validators=[
-            RegexValidator(
+            NameValidator(
                 r"^(?!STANDARD\Z)[A-Z][A-Z0-9_-]*\Z",
                 "Use capital letters, digits, _ and -. STANDARD always stays on the nodes.",
             )
@@ -27,7 +28,7 @@ class StorageClass(models.Model):
     bucket = models.CharField(
         max_length=63,
         validators=[
-            RegexValidator(
+            NameValidator(
                 r"^[a-z0-9][a-z0-9.-]+[a-z0-9]\Z",
                 "Use 3 to 63 lower-case letters, digits, dots and hyphens.",
             )
@@ -39,7 +40,7 @@ class StorageClass(models.Model):
         blank=True,
         default="",
         validators=[
-            RegexValidator(
+            NameValidator(
                 r"(?a)^[\w-][\w.-]*(/[\w-][\w.-]*)*/?\Z",
                 "Use letters, digits, _, - and dots, with / between folders.",
             )
@@ -52,9 +53,7 @@ class StorageClass(models.Model):
         blank=True,
         default="",
         db_default="",
-        validators=[
-            RegexValidator(r"^[A-Z][A-Z0-9_-]*\Z", "Use capital letters, digits, _ and -.")
-        ],
+        validators=[NameValidator(r"^[A-Z][A-Z0-9_-]*\Z", "Use capital letters, digits, _ and -.")],
         help_text="The endpoint's own class for objects that move from now on, such as "
         "STANDARD_IA or GLACIER_IR at Amazon. Empty for its default.",
     )

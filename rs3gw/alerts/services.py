@@ -22,6 +22,7 @@ from rs3gw.alerts.core.channel_choice import Channel, Secrets
 from rs3gw.alerts.errors import AlertError, ChannelError
 from rs3gw.alerts.models import AlertChannel, AlertRule, ChannelKind
 from rs3gw.common import clock, pasted_text
+from rs3gw.common.pasted_text import name_invisible
 from rs3gw.people import current_login
 
 RULES_MAX = 200
@@ -143,7 +144,7 @@ def save_mail_server(fields: Mapping[str, Any], *, author: str) -> None:
 def channel_to_change(name: str, kind: ChannelKind) -> AlertChannel | None:
     """Return the stored channel of a name, None for a new one; raise if it cannot be saved."""
     if not NAME_PATTERN.fullmatch(name):
-        raise AlertError(NAME_ERROR, "name")
+        raise AlertError(name_invisible(NAME_ERROR, name), "name")
     channel = AlertChannel.objects.filter(name=name).first()
     if channel is None and AlertChannel.objects.count() >= CHANNELS_MAX:
         raise AlertError(f"There are {CHANNELS_MAX} channels already. Delete one first.")

@@ -1,4 +1,7 @@
-"""Removes what chats, mail programs and terminals add to a token, a key or an address."""
+"""Removes what chats, mail programs and terminals add to a token, a key or an address.
+
+A name is never changed like that. If such an addition makes a name invalid, the refusal says so.
+"""
 
 import re
 import unicodedata
@@ -42,6 +45,20 @@ def secret(text: str) -> str:
     text = _unquoted("".join(char for char in text if unicodedata.category(char) != "Cf"))
     label = _LABEL.match(text)
     return _unquoted(text[label.end() :]) if label else text
+
+
+def name_invisible(problem: str, name: str) -> str:
+    """Return why a name is refused, followed by a sentence on its first invisible character.
+
+    A name with a non-breaking or zero-width space looks valid, so the rule alone does not help the
+    person who typed it. If the name has no such character, `problem` is returned unchanged.
+    """
+    for position, character in enumerate(name, start=1):
+        if not character.isprintable():
+            described = f"U+{ord(character):04X} {unicodedata.name(character, '')}".strip()
+            separator = " " if problem.endswith(".") else ". "
+            return f"{problem}{separator}Character {position} is the invisible {described}."
+    return problem
 
 
 def _unquoted(text: str) -> str:

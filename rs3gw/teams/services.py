@@ -13,6 +13,7 @@ from django.core.exceptions import ValidationError
 from django.db import transaction
 
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.pasted_text import name_invisible
 from rs3gw.people import members, sources
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role, TeamRole
@@ -218,7 +219,9 @@ def _existing_member(username: str, password: str) -> User | None:
 
 def _check_username(username: str) -> None:
     if not re.fullmatch(people.USERNAME_PATTERN, username):
-        raise BadUsername("A username has letters, digits and any of @ . + - _")
+        raise BadUsername(
+            name_invisible("A username has letters, digits and any of @ . + - _", username)
+        )
 
 
 def check_new_login(username: str, password: str) -> None:

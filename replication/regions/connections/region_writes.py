@@ -43,6 +43,7 @@ from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SealError
 from rs3gw.common.logs import audit_trail
+from rs3gw.common.pasted_text import name_invisible
 from rs3gw.common.typed_addresses import address_problem
 from rs3gw.people import current_login
 
@@ -262,7 +263,9 @@ def check_new_s3_region(name: str, endpoints: Sequence[str], options: S3Options)
     if _find_s3_region(name) is not None:
         raise ControlError(f"The region {name} already exists. Change it on its page.")
     if not _REGION_NAME.fullmatch(name):
-        raise ControlError("A name has 1 to 63 lower-case letters, digits, dots and hyphens.")
+        raise ControlError(
+            name_invisible("A name has 1 to 63 lower-case letters, digits, dots and hyphens.", name)
+        )
     check_s3_region(endpoints, options)
     _credentials(options, None)
 

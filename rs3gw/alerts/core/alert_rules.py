@@ -8,6 +8,7 @@ from typing import Any
 
 from rs3gw.alerts.core.measures import MEASURES
 from rs3gw.alerts.errors import AlertError
+from rs3gw.common.pasted_text import name_invisible
 from rs3gw.common.units import format_exact_duration
 from rs3gw.conditions.core.condition import (
     DAY_SECONDS,
@@ -91,9 +92,12 @@ def make_rule(name: str, values: Mapping[str, Any]) -> Rule:
 def validate_rule(rule: Rule) -> None:
     """Raise `AlertError` if a rule is invalid."""
     if not NAME_PATTERN.fullmatch(rule.name):
-        raise AlertError(NAME_ERROR, "name")
+        raise AlertError(name_invisible(NAME_ERROR, rule.name), "name")
     if not rule.title.strip() or len(rule.title) > TITLE_CHARS_MAX or not rule.title.isprintable():
-        raise AlertError(f"A title has 1 to {TITLE_CHARS_MAX} visible characters.", "title")
+        raise AlertError(
+            name_invisible(f"A title has 1 to {TITLE_CHARS_MAX} visible characters.", rule.title),
+            "title",
+        )
     if rule.measure not in MEASURES:
         raise AlertError(f"There is no such measure. Use one of: {', '.join(MEASURES)}.", "measure")
     if not 0 <= rule.threshold <= THRESHOLD_MAX:

@@ -13,6 +13,7 @@ from rs3gw.backup_status.core.backup_lines import EndedLine
 from rs3gw.backup_status.core.retention import Promise
 from rs3gw.common import pasted_text, typed_values
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.pasted_text import name_invisible
 from rs3gw.common.typed_addresses import address_problem
 
 DEFAULT_NAME = "default"
@@ -186,7 +187,12 @@ class Source:
 
 def check_name(name: str) -> None:
     if not _NAME.fullmatch(name):
-        raise BadPlan("name", "A schedule's name has up to 40 lower-case letters, digits and -.")
+        raise BadPlan(
+            "name",
+            name_invisible(
+                "A schedule's name has up to 40 lower-case letters, digits and -.", name
+            ),
+        )
 
 
 def changed(plan: Plan, fields: Mapping[str, Any]) -> Plan:

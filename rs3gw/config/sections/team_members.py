@@ -4,6 +4,7 @@ import re
 
 from django.contrib.auth.models import User
 
+from rs3gw.common.pasted_text import name_invisible
 from rs3gw.config.core.document import BadField, Fields, SectionSchema
 from rs3gw.config.core.plan import Action, Change
 from rs3gw.config.sections.section import SECRET, Section, check_fields
@@ -15,7 +16,9 @@ from rs3gw.teams import services as teams
 
 def _validate_fields(name: str, fields: Fields) -> Fields:
     if not re.fullmatch(people.USERNAME_PATTERN, name):
-        raise ValueError("a username has letters, digits and any of @ . + - _")
+        raise ValueError(
+            name_invisible("a username has letters, digits and any of @ . + - _", name)
+        )
     check_fields(User(email=fields["email"]), {"email"})
     for account, role in fields["accounts"].items():
         if not isinstance(account, str) or role not in list(TeamRole):

@@ -2,6 +2,8 @@
 
 import re
 
+from rs3gw.common.pasted_text import name_invisible
+
 DEFAULT_NAME = "default"
 # Amazon's name for the key that S3 uses when a request names none.
 DEFAULT_ALIAS = "aws/s3"
@@ -32,24 +34,35 @@ def bare_name(reference: str, own_accounts: tuple[str, ...]) -> str | None:
 def check_name(name: str) -> str:
     if not _NAME.fullmatch(name) or _ID.fullmatch(name):
         raise ValueError(
-            "A name has up to 64 letters, digits, dots, hyphens and underscores, begins with a "
-            "letter or digit, and is not a key's ID."
+            name_invisible(
+                "A name has up to 64 letters, digits, dots, hyphens and underscores, begins with a "
+                "letter or digit, and is not a key's ID.",
+                name,
+            )
         )
     return name
 
 
 def check_vault_key(name: str) -> str:
     if name and not _NAME.fullmatch(name):
-        raise ValueError("Give the name of the key in Vault without its path, such as payroll.")
+        raise ValueError(
+            name_invisible(
+                "Give the name of the key in Vault without its path, such as payroll.", name
+            )
+        )
     return name
 
 
 def check_aliases(aliases: list[str]) -> list[str]:
     """Return aliases in order, without `alias/`."""
     found = sorted({str(one).removeprefix("alias/") for one in aliases})
-    if len(found) > ALIASES_MAX or any(not _ALIAS.fullmatch(a) or _ID.fullmatch(a) for a in found):
+    invalid = [alias for alias in found if not _ALIAS.fullmatch(alias) or _ID.fullmatch(alias)]
+    if len(found) > ALIASES_MAX or invalid:
         raise ValueError(
-            f"A key has up to {ALIASES_MAX} aliases, each of up to 128 letters, digits, slashes, "
-            "dots, hyphens and underscores."
+            name_invisible(
+                f"A key has up to {ALIASES_MAX} aliases, each of up to 128 letters, digits, "
+                "slashes, dots, hyphens and underscores.",
+                invalid[0] if invalid else "",
+            )
         )
     return found

@@ -6,6 +6,7 @@ from typing import Any, NamedTuple
 from urllib.parse import SplitResult, urlsplit
 
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.pasted_text import name_invisible
 from rs3gw.common.typed_addresses import address_problem
 
 EVERY_ACCOUNT = "*"
@@ -95,7 +96,10 @@ def needs_secret(fields: Mapping[str, Any]) -> bool:
 def validate_settings(name: str, fields: Mapping[str, Any]) -> dict[str, Any]:
     """Return the settings of a target in their normal form, or raise `BadTarget`."""
     if not re.fullmatch(r"[A-Za-z0-9_][A-Za-z0-9_-]{0,62}", name):
-        raise BadTarget("A name has 1 to 63 letters, digits, hyphens and underscores.", "name")
+        raise BadTarget(
+            name_invisible("A name has 1 to 63 letters, digits, hyphens and underscores.", name),
+            "name",
+        )
     kind = _check_url(fields["endpoint"])
     if kind == "webhook" and fields["topic"]:
         raise BadTarget("A webhook has no topic. Leave it empty.", "topic")

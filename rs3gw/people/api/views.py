@@ -15,6 +15,7 @@ from rest_framework.request import Request
 from rest_framework.throttling import AnonRateThrottle
 from rest_framework.views import APIView
 
+from rs3gw.common.name_validator import NameValidator
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, operation
 from rs3gw.people import current_login, members, passwords, services
@@ -226,7 +227,7 @@ class ChangePersonSerializer(serializers.Serializer[Any]):
 class NewPersonSerializer(ChangePersonSerializer):
     """A new person."""
 
-    username = serializers.RegexField(services.USERNAME_PATTERN)
+    username = serializers.CharField(validators=[NameValidator(services.USERNAME_PATTERN)])
     role = serializers.ChoiceField(list(Role))
     revoke = None  # type: ignore[assignment]
 

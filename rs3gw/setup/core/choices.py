@@ -10,6 +10,7 @@ from cluster.core.config import NODE_ID, PORT_MAX
 from replication.regions.core import pairing_tokens
 from rs3gw.common import pasted_text, typed_addresses
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.pasted_text import name_invisible
 from rs3gw.common.typed_values import Unreadable
 
 DEFAULT_PORT = 9000
@@ -104,8 +105,11 @@ class Choices:
 def checked_name(text: str) -> str:
     if not NODE_ID.fullmatch(text):
         raise SetupError(
-            f"{text} cannot be a name. Use up to 63 lower-case letters, digits, dots and hyphens, "
-            f"as in {name_after(text)}."
+            name_invisible(
+                f"{text} cannot be a name. Use up to 63 lower-case letters, digits, dots and "
+                f"hyphens, as in {name_after(text)}.",
+                text,
+            )
         )
     return text
 

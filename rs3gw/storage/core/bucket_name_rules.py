@@ -3,6 +3,8 @@
 import re
 from datetime import UTC, datetime
 
+from rs3gw.common.pasted_text import name_invisible
+
 RESERVED_NAMES = frozenset({"admin", "api", "metrics", "healthz", "static"})
 # Has what a mirror's deletes have removed. The name is invalid, so no client or region can use it.
 INTERNAL_BUCKET = "(kept deletes)"
@@ -18,11 +20,12 @@ _ADDRESS = re.compile(r"\d+\.\d+\.\d+\.\d+")
 def check_bucket_name(name: str) -> str:
     """Return why a bucket name is invalid; "" if it is valid."""
     if not 3 <= len(name) <= 63:
-        return "A bucket name has 3 to 63 characters."
+        return name_invisible("A bucket name has 3 to 63 characters.", name)
     if not _LABELS.fullmatch(name):
-        return (
+        return name_invisible(
             "A bucket name is made of lower-case letters, digits, hyphens and single dots, and "
-            "begins and ends with a letter or digit."
+            "begins and ends with a letter or digit.",
+            name,
         )
     if _ADDRESS.fullmatch(name):
         return "A bucket name cannot look like an IP address."

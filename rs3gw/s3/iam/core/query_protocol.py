@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.pasted_text import name_invisible
 from rs3gw.s3.accounts.core import checks
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.policies.policy_parser import POLICY_BYTES_MAX, parse_user_policy
@@ -117,7 +118,9 @@ class Parameters:
                 message = f"{self['Action']} does not support {name[:60]!a}. Leave it out."
                 raise IamError("ValidationError", message)
             if expected and not re.fullmatch(expected[0], value):
-                raise IamError("ValidationError", f"{name} must be {expected[1]}.")
+                raise IamError(
+                    "ValidationError", name_invisible(f"{name} must be {expected[1]}.", value)
+                )
 
     def tags(self) -> dict[str, str]:
         members = sorted(
