@@ -8,6 +8,9 @@ RUN echo "$COMMIT" >/src/COMMIT && sh /src/docker/build.sh /opt/rs3gw/venv
 FROM python:3.14-slim-bookworm AS node
 # The worker's private broker, and curl for the health checks of compose files.
 RUN apt-get update && apt-get install -y --no-install-recommends curl redis-server && rm -rf /var/lib/apt/lists/*
+# Python's image has no compiled standard library, and the node's user may not write one. Without this
+# step, every command would compile the modules that it imports.
+RUN python -m compileall -q -j 0 -x '/(site-packages|tests?)/' "$(python -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
 # Any user may run it: one that the image does not know is in group 0.
 RUN install -d -o 10001 -g 0 -m 770 /var/lib/rs3gw /data $(seq -f /mnt/disk-%g 12)
 COPY --from=build /opt/rs3gw/venv /opt/rs3gw/venv

@@ -10,6 +10,7 @@ from cluster import selectors as cluster
 from cluster.core.node import NodeState
 from replication.repair import catch_up
 from rs3gw.common import stopping
+from rs3gw.common.background_tasks import worker_exits
 from rs3gw.common.identity import IdentityError
 from rs3gw.storage import write_health
 
@@ -18,6 +19,20 @@ from rs3gw.storage import write_health
 @require_safe
 def liveness(request: HttpRequest) -> HttpResponse:
     """Return 200 while this process answers."""
+    return HttpResponse("ok", content_type="text/plain")
+
+
+@never_cache
+@require_safe
+def processes(request: HttpRequest) -> HttpResponse:
+    """Return 503 while the worker of `rs3gw serve` crashes again and again, and otherwise 200.
+
+    This is the health check of the container. It is separate from `liveness` and `readiness`,
+    because a node without a worker still serves its clients, and must not be taken from them.
+    """
+    if worker_exits.is_crash_loop():
+        reason = "the worker crashes again and again; the log says why"
+        return HttpResponse(reason, status=503, content_type="text/plain")
     return HttpResponse("ok", content_type="text/plain")
 
 

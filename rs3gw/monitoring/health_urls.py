@@ -9,5 +9,6 @@ urlpatterns = [
     path("minio/health/live", health_checks.liveness),
     re_path(r"^minio/health/(?:ready|cluster|cluster/read)$", health_checks.readiness),
     re_path(r"^healthz/live/?$", health_checks.liveness, name="live"),
+    re_path(r"^healthz/processes/?$", health_checks.processes),
     re_path(r"^healthz/ready/?$", health_checks.readiness, name="ready"),
 ]

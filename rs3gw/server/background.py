@@ -18,6 +18,7 @@ from rs3gw.common import live_columns, shared_state, stopping
 from rs3gw.common.background_tasks import clock_jumps, status_socket
 from rs3gw.common.environment.broker_url import redis_program
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.logs import operator_lines
 from rs3gw.server.broker import EmbeddedBroker
 from rs3gw.start import starting
 from rs3gw.start.core.evidence import Way
@@ -35,6 +36,7 @@ def prepare() -> EmbeddedBroker | None:
     Raises:
         Rs3gwError: The web process has not prepared the node in time, or cannot.
     """
+    operator_lines.log_what_python_prints()
     # Under `rs3gw serve`, the main process has started the node before it forked this worker.
     if not shared_state.has_supervisor():
         starting.start(Way.WORK)

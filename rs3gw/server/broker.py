@@ -10,10 +10,13 @@ import os
 import socket
 import subprocess
 import threading
+from collections import deque
 from pathlib import Path
+from typing import IO
 
 from rs3gw.common import clock
 from rs3gw.common.environment.broker_url import socket_path
+from rs3gw.common.logs.log_format import fields
 from rs3gw.server.supervisor import die_with_parent
 
 logger = logging.getLogger(__name__)
@@ -21,6 +24,8 @@ START_SECONDS = 10.0
 WATCH_SECONDS = 0.5
 BACKOFF_SECONDS_MAX = 10.0
 MEMORY_MAX = "64mb"
+# When the broker exits unexpectedly, the warning quotes this many of its last lines.
+LAST_LINES_MAX = 5
 
 
 class EmbeddedBroker:
@@ -32,6 +37,7 @@ class EmbeddedBroker:
         self._pid_file = data_dir / "run" / "broker.pid"
         self._process: subprocess.Popen[bytes] | None = None
         self._has_exited = False
+        self._last_lines: deque[str] = deque(maxlen=LAST_LINES_MAX)
         self._stopping = threading.Event()
 
     def start(self) -> None:
@@ -63,16 +69,41 @@ class EmbeddedBroker:
         # Redis exits if the locale is not installed, such as one that ssh has forwarded.
         variables = os.environ | {"LC_ALL": "C"}
         self._process = subprocess.Popen(  # noqa: S603  (no user input)
-            command, env=variables, stdin=subprocess.DEVNULL, preexec_fn=die_with_parent
+            command,
+            env=variables,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            preexec_fn=die_with_parent,
         )
         self._pid_file.write_text(str(self._process.pid))
         return self._process
 
     def _wait_for(self, process: "subprocess.Popen[bytes]") -> None:
+        """Wait until the broker exits, and log what it prints."""
+        assert process.stdout is not None
+        self._last_lines.clear()
+        with process.stdout as output:
+            os.set_blocking(output.fileno(), False)
+            self._wait_for_exit(process, output)
+            self._log_output(output)
+
+    def _log_output(self, output: IO[bytes]) -> None:
+        """Pass the broker's new lines to the node's log, so that they get the log's format.
+
+        They are logged at the level `debug`, because at every start Redis prints a banner, and
+        advice on saving data that does not apply to this broker.
+        """
+        for line in (output.read() or b"").decode(errors="replace").splitlines():
+            logger.debug("Redis says: %s", line)
+            self._last_lines.append(line)
+
+    def _wait_for_exit(self, process: "subprocess.Popen[bytes]", output: IO[bytes]) -> None:
         """Wait until the broker exits; terminate it if its socket file was deleted."""
         must_listen_at = clock.monotonic() + START_SECONDS
         while process.poll() is None:
             self._stopping.wait(WATCH_SECONDS)
+            self._log_output(output)
             if self._socket.exists():
                 must_listen_at = 0.0
             elif clock.monotonic() > must_listen_at:
@@ -94,7 +125,10 @@ class EmbeddedBroker:
             self._has_exited = True
             if self._stopping.is_set():
                 return
-            logger.warning("the embedded broker exited; restarting it")
+            logger.warning(
+                "the embedded broker exited; restarting it",
+                extra=fields(last_lines="\n".join(self._last_lines)),
+            )
             if clock.monotonic() - started > 10:
                 backoff_seconds = 0.0
             backoff_seconds = min(BACKOFF_SECONDS_MAX, max(WATCH_SECONDS, backoff_seconds * 2))

@@ -24,6 +24,7 @@ from rs3gw.common.environment import (
 )
 from rs3gw.common.environment.minio_drives import FOLDERS_MAX
 from rs3gw.common.errors import SettingError
+from rs3gw.common.logs import operator_lines
 from rs3gw.importing.minio.core import known_settings
 from rs3gw.server import data_volume
 from rs3gw.start import drive_layout, minio_root_key
@@ -67,6 +68,8 @@ def translate(words: Sequence[str]) -> list[str]:
     if "server" not in words[:1] and list(words[:2]) not in _WITH_PROGRAM:
         return list(words)
     options = _parser().parse_intermixed_args(words[words.index("server") + 1 :])
+    if options.json:
+        _set_default("RS3GW_LOG_FORMAT", "json")
     _use_certificate(options.certs_dir)
     _read_variables(is_silo=words[0] == "silo")
     for theirs, ours in _EQUIVALENTS.items():
@@ -77,15 +80,13 @@ def translate(words: Sequence[str]) -> list[str]:
         os.environ["RS3GW_BIND_ADDR"] = f"0.0.0.0{address}" if address[0] == ":" else address  # noqa: S104
     if options.no_compat:
         _set_default("RS3GW_MINIO_RANDOM_ETAGS", "true")
-    if options.json:
-        _set_default("RS3GW_LOG_FORMAT", "json")
     _set_default("RS3GW_S3_DOMAIN", os.environ.get("MINIO_DOMAIN", "").partition(",")[0])
     _set_defaults_of_minio()
     if not layout.is_of_another_store:
         _set_first_buckets(Path(layout.data_dir.path))
         _ask_for_root_user(Path(layout.data_dir.path))
     for note in _notes(has_console=bool(options.console_address)):
-        _say(note)
+        operator_lines.note(note)
     return ["serve", "--init", "--worker", *(["--on-drives"] if len(drives) > 1 else [])]
 
 
@@ -100,13 +101,19 @@ def _use_drives(drives: Sequence[Path], failed: str) -> Layout:
     disks = silent_drives.leave_out(map(Path, [*paths, *drive_layout.listed_disks()]))
     data_volume.prepare(Path(layout.data_dir.path), disks)
     if len(drives) > 1:
-        _say(f"Each folder is a disk, and {layout.data_dir.path} also has the index.")
+        operator_lines.note(
+            f"Each folder is a disk, and {layout.data_dir.path} also has the index."
+        )
     if len(drives) > 1 and not layout.is_beside_minio:
         _set_default("RS3GW_INIT_PROTECTION_DISKS", _parity())
     for other in layout.older_indexes:
-        _say(f"{other} has an older index, which is not used. You may delete its rs3gw.sqlite3*.")
+        operator_lines.note(
+            f"{other} has an older index, which is not used. You may delete its rs3gw.sqlite3*."
+        )
     for other in layout.strangers:
-        _say(f"{other} has the files of another node, which are not used. Is its drive mounted?")
+        operator_lines.note(
+            f"{other} has the files of another node, which are not used. Is its drive mounted?"
+        )
     return layout
 
 
@@ -162,7 +169,9 @@ def _use_certificate(certs_dir: str | None) -> None:
             f"RS3GW_TLS_KEY={folder}/private.key. For HTTP, leave out --certs-dir and that folder."
         )
     os.environ.update(RS3GW_TLS_CERT=str(cert), RS3GW_TLS_KEY=str(key))
-    _say(f"The port speaks HTTPS with {cert}. Certificates in subfolders are not used.")
+    operator_lines.note(
+        f"The port speaks HTTPS with {cert}. Certificates in subfolders are not used."
+    )
 
 
 def _drives(words: Sequence[str]) -> list[Path]:
@@ -213,10 +222,12 @@ def _set_first_buckets(folder: Path) -> None:
         names += found
         for name in found:
             if any((folder / name).glob("*")):
-                _say(f"The files in {folder / name} are not objects. Upload them with a client.")
+                operator_lines.note(
+                    f"The files in {folder / name} are not objects. Upload them with a client."
+                )
     problems = {name: check_new_bucket_name(name) for name in names}
     for name in filter(problems.get, problems):
-        _say(
+        operator_lines.note(
             f"The bucket {name} is not created. {problems[name]} Rename it in the compose file "
             "and in your application, and list the new name in MINIO_DEFAULT_BUCKETS."
         )
@@ -231,7 +242,7 @@ def _ask_for_root_user(folder: Path) -> None:
     mark = folder / minio_root_key.AWAITED_MARK
     if not any(map(env.is_set, _KEY_VARIABLES)) and (mark.exists() or _is_new(folder)):
         mark.touch()
-        _say(
+        operator_lines.note(
             "There is no default password, so minioadmin is refused. Add these two lines under "
             "`environment:`, with the key that your clients use, and start the container again:\n"
             "  MINIO_ROOT_USER: your-access-key\n"
@@ -258,10 +269,6 @@ def _set_default(name: str, value: str) -> None:
     """Set an environment variable, unless `value` is empty or the setting is given already."""
     if value and not env.is_set(name.removesuffix("_FILE")):
         os.environ[name] = value
-
-
-def _say(note: str) -> None:
-    sys.stderr.write(f"rs3gw: {note}\n")
 
 
 def _refuse(message: str) -> NoReturn:

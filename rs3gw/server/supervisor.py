@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from multiprocessing.connection import Connection, Pipe, wait
 
 from rs3gw.common import clock, shared_state
+from rs3gw.common.background_tasks import worker_exits
 from rs3gw.server import free_memory
 
 logger = logging.getLogger(__name__)
@@ -28,6 +29,8 @@ _SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, FORCE_
 _PR_SET_PDEATHSIG, _PR_SET_NAME = 1, 15
 _libc = ctypes.CDLL(None)
 _is_stopping = shared_state.shared_integers()
+# The name of the child that runs the background tasks.
+WORKER = "worker"
 
 
 def die_with_parent() -> None:
@@ -73,6 +76,11 @@ class Child:
     start_at: float = 0.0
     pipe: Connection | None = None
 
+    def record_exit(self) -> None:
+        """Note that the process has exited or could not start, to detect a worker's crash loop."""
+        if self.name == WORKER:
+            worker_exits.record()
+
 
 class Supervisor:
     def __init__(self, children: Sequence[Child], *, on_hangup: Callable[[], None]) -> None:
@@ -115,6 +123,7 @@ class Supervisor:
             child.pid = fork()
         except OSError:
             logger.exception("process %r cannot be started", child.name)
+            child.record_exit()
         else:
             if not child.pid:
                 signal.set_wakeup_fd(-1)
@@ -158,6 +167,7 @@ class Supervisor:
                 for child in [child for child in self._children if child.pid == ended[0]]:
                     child.pid, child.pipe = 0, None
                     if not is_node_stopping() and not self.must_restart:
+                        child.record_exit()
                         status = os.waitstatus_to_exitcode(ended[1])
                         logger.warning(
                             "process %r exited with status %d; restarting it", child.name, status

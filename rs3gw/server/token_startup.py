@@ -58,7 +58,7 @@ class _NotReadyApp:
     reason = "waiting to join the cluster"
 
     def __call__(self, environ: dict[str, Any], start_response: Any) -> Iterable[bytes]:
-        is_live = environ["PATH_INFO"] == "/healthz/live"
+        is_live = environ["PATH_INFO"] in ("/healthz/live", "/healthz/processes")
         body = b"ok" if is_live else self.reason.encode()
         headers = [("Content-Type", "text/plain"), ("Content-Length", str(len(body)))]
         if not is_live:

@@ -19,6 +19,7 @@ from cluster import conf, selectors
 from rs3gw.common import clock, stopping
 from rs3gw.common.database import release_connections
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.logs import operator_lines
 from rs3gw.s3.accounts import first_credentials
 from rs3gw.s3.accounts.core.first_creator import Credential, Outcome, Report, choose
 from rs3gw.start import first_key, first_login
@@ -56,7 +57,7 @@ def _settle() -> None:
             for credential in _awaited():
                 if (text := advance(credential, answers)) and text not in printed:
                     printed.add(text)
-                    sys.stdout.write(f"{text}\n")
+                    sys.stdout.write(f"{operator_lines.formatted(text)}\n")
                     sys.stdout.flush()
         except (Rs3gwError, DatabaseError, OSError) as error:
             logger.warning("the first login or access key has to wait: %s", error)

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from rs3gw.common import clock
 from rs3gw.common.environment import env, minio_drives, silent_drives
+from rs3gw.common.logs import operator_lines
 from rs3gw.start import folders
 from rs3gw.start.core import drive_choice, new_nodes
 from rs3gw.start.core.drive_choice import Drive, Layout
@@ -55,10 +56,12 @@ def use(drives: Sequence[Path], failed: str = "") -> Layout:
             unknown = next(folder for folder in layout.folders if folder.reach is Reach.SILENT)
             sys.exit(f"rs3gw: {new_nodes.why_unknown(unknown)}")
         problem = silent_drives.describe(silent_drives.among(drives))
-        _say(f"{problem} The start goes on asking, because no other drive has the index.")
+        operator_lines.note(
+            f"{problem} The start goes on asking, because no other drive has the index."
+        )
         silent_drives.forget()
     if silent := silent_drives.among(drives):
-        _say(f"{silent_drives.describe(silent)} The others are used.")
+        operator_lines.note(f"{silent_drives.describe(silent)} The others are used.")
     if layout.tie:
         sys.exit(
             f"rs3gw: {' and '.join(layout.tie)} have the files of different stores, and the start "
@@ -100,7 +103,3 @@ def _look_at(path: Path) -> tuple[Drive, list[str]]:
 def _silent(path: Path) -> Drive:
     """Return the placeholder for a drive that has not answered."""
     return Drive(folders.silent(path), folders.silent(path / minio_drives.OWN_FOLDER))
-
-
-def _say(note: str) -> None:
-    sys.stderr.write(f"rs3gw: {note}\n")

@@ -1,7 +1,9 @@
 """Reads typed settings from the environment; a bad value stops the start.
 
 `NAME_FILE` may name a file with the value of `NAME`, as for container secrets; setting both is an
-error. The values are recorded so that operators can see them, except those of secrets.
+error. An empty variable counts as not set, because compose files and charts pass empty variables
+for values that were left out. The values are recorded so that operators can see them, except those
+of secrets.
 """
 
 import codecs
@@ -9,6 +11,7 @@ import functools
 import os
 import re
 from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from difflib import get_close_matches
 from pathlib import Path
@@ -75,6 +78,32 @@ def unknown_variables() -> dict[str, str]:
         and not _is_kubernetes_variable(name, value)
     }
     return {name: likely[0] if likely else "" for name, likely in found.items()}
+
+
+def empty_variable_warnings() -> list[str]:
+    """Return a warning for each setting that was given as empty, and so has got another value.
+
+    An empty variable is often a mistake, such as `${MODE}` in a compose file while `MODE` is not
+    defined. A setting whose default is empty too gets no warning, because it is as it was given.
+    """
+    return [
+        f"{reading.name} is empty, which counts as not set, so its value is {reading.value}. "
+        "Give it a value, or remove it."
+        for reading in _readings.values()
+        if reading.kind != "secret"
+        and reading.value not in ("", [])
+        and _is_given_as_empty(reading.name)
+    ]
+
+
+def _is_given_as_empty(name: str) -> bool:
+    """Return whether a variable, its `NAME_FILE` or the file that it names is there but empty."""
+    if file_name := os.environ.get(f"{name}_FILE"):
+        # Only a regular file can be read again: a pipe would wait for another writer.
+        with suppress(SettingError):
+            return Path(file_name).is_file() and not raw_value(name)
+        return False
+    return not is_set(name) and (name in os.environ or f"{name}_FILE" in os.environ)
 
 
 def _is_kubernetes_variable(name: str, value: str) -> bool:

@@ -58,3 +58,18 @@ def test_workers_share_broker_and_remaining_worker_restarts_it(tmp_path):
         wait_for_new_process(tmp_path, old)
     finally:
         second.stop()
+
+
+def test_output_of_a_failing_broker_goes_to_the_log_and_nowhere_else(tmp_path, caplog, capfd):
+    program = tmp_path / "redis"
+    program.write_text("#!/bin/sh\necho a banner\necho out of luck >&2\nexit 1\n")
+    program.chmod(0o700)
+    failing = EmbeddedBroker(tmp_path, str(program))
+    failing.start()
+    try:
+        wait_until(lambda: "restarting it" in caplog.text, seconds=10, what="the warning")
+    finally:
+        failing.stop()
+    warning = next(one for one in caplog.records if "restarting it" in one.message)
+    assert warning.fields == {"last_lines": "a banner\nout of luck"}
+    assert not {"a banner", "out of luck"} & set("".join(capfd.readouterr()).splitlines())

@@ -34,6 +34,20 @@ def test_guides_command_runs_a_whole_node_that_keeps_its_volume(host):
     assert "FIRSTKEY keeps its original secret" in host.run("docker logs node")
 
 
+def test_image_has_a_compiled_standard_library(host):
+    printed = host.run("docker run --entrypoint python rs3gw -v -c 'import argparse' 2>&1")
+    assert re.search(r"code object from \S+/argparse\S+\.pyc", printed)
+
+
+def test_worker_in_a_container_of_its_own_is_healthy(host):
+    volume = "--volume shared:/var/lib/rs3gw"
+    host.run(f"{RUN} {volume} rs3gw serve --init")
+    host.wait_for(IS_HEALTHY)
+    host.run(f"docker run --detach --name worker {volume} rs3gw worker")
+    host.wait_for("docker healthcheck run worker")
+    assert stop(host, "worker") == 0
+
+
 def test_container_stops_promptly_during_its_start(host):
     # It waits there for a secret that never comes.
     host.run("mkfifo -m 666 /root/pipe")

@@ -26,8 +26,9 @@ from django.db import connection, connections
 
 from cluster import certificates
 from rs3gw.common import data_location, identity, installation
-from rs3gw.common.environment import minio_variables, rehearsal_mark, silent_drives
+from rs3gw.common.environment import env, minio_variables, rehearsal_mark, silent_drives
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.logs import operator_lines
 from rs3gw.common.management_command import NodeCommand
 from rs3gw.server import (
     code_snapshot,
@@ -72,6 +73,7 @@ class Command(NodeCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         """Start the node, and serve until SIGTERM or SIGINT. A second signal ends it at once."""
+        operator_lines.log_what_python_prints()
         way = way_of(options)
         # A node that has generated its own key runs the worker too, so that without any settings
         # this one command starts a whole node.
@@ -119,7 +121,9 @@ class Command(NodeCommand):
         main.stop(settings.RS3GW_DRAIN_SECONDS + STOP_SECONDS_MAX)
 
     def _begin(self, way: Way) -> None:
-        """Log problems with the secret key, and start the node's work once its ports are open."""
+        """Log problems with the settings, and start the node's work once its ports are open."""
+        for warning in env.empty_variable_warnings():
+            logger.warning("%s", warning)
         for problem in secret_key_change.check(["default"]):
             logger.warning("%s %s", problem.msg, problem.hint)
         serving_steps.begin(way, self.say)
@@ -150,8 +154,8 @@ class Command(NodeCommand):
         self.say("Background tasks need `celery -A rs3gw worker` and `celery -A rs3gw beat`.")
 
     def say(self, text: str) -> None:
-        """Print a line at once."""
-        self.stdout.write(text)
+        """Print a line at once, in the format of the log."""
+        self.stdout.write(operator_lines.formatted(text))
         self.stdout.flush()
 
 
@@ -168,7 +172,7 @@ def _children(
         for number in range(settings.RS3GW_WEB_PROCESSES)
     ]
     if has_worker:
-        children.append(Child("worker", partial(_run_worker, server), is_web=False))
+        children.append(Child(supervisor.WORKER, partial(_run_worker, server), is_web=False))
     if options["on_drives"] and connection.vendor == "sqlite":
         children.append(_index_watcher(server))
     if options["reload"]:

@@ -18,6 +18,7 @@ from rs3gw.common.background_tasks import message_threads, status_socket
 from rs3gw.common.background_tasks.broker_fallback import BrokerFallback
 from rs3gw.common.background_tasks.declarations import Queue
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.logs import operator_lines
 from rs3gw.common.management_command import NodeCommand
 from rs3gw.common.stopping import StopSignals
 from rs3gw.server import background, free_memory
@@ -58,7 +59,7 @@ class Command(NodeCommand):
         beat.start()
         status_socket.serve(status_socket.Role.SCHEDULER)
         free_memory.release_after_bursts()
-        self.stdout.write("working")
+        self.stdout.write(operator_lines.formatted("working"))
         self.stdout.flush()
         signals.wait()
         stopping.begin()

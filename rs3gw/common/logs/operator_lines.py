@@ -1,0 +1,73 @@
+"""Prints what a starting node tells its operator, as plain text or as lines of the JSON log.
+
+These lines bypass `logging`. They must appear at any log level, some are printed before the
+settings are read, and the first password must not be sent to a collector of OpenTelemetry.
+"""
+
+import json
+import logging
+import sys
+import threading
+from types import TracebackType
+
+from rs3gw.common import clock
+from rs3gw.common.environment import env, env_file
+from rs3gw.common.errors import SettingError
+
+FORMAT_SETTING = "RS3GW_LOG_FORMAT"
+logger = logging.getLogger("rs3gw")
+
+
+def formatted(text: str) -> str:
+    """Return a text unchanged, or as one JSON object if the node's log is JSON."""
+    if not _is_json():
+        return text
+    time = clock.from_ms(int(clock.now() * 1000)).strftime("%Y-%m-%dT%H:%M:%S.%f")[:-3] + "Z"
+    line = {"time": time, "level": "info", "logger": logger.name, "message": text}
+    return json.dumps(line, separators=(",", ":"))
+
+
+def note(text: str) -> None:
+    """Print a note on standard error; as plain text, it begins with the program's name."""
+    line = formatted(text) if _is_json() else f"rs3gw: {text}"
+    sys.stderr.write(f"{line}\n")
+
+
+def log_what_python_prints() -> None:
+    """Send Python's warnings and uncaught exceptions to the log, if the log is JSON."""
+    if not _is_json():
+        return
+    logging.captureWarnings(capture=True)
+    sys.excepthook = _log_crash
+    threading.excepthook = _log_crash_of_thread
+
+
+def _log_crash(
+    kind: type[BaseException], error: BaseException, traceback: TracebackType | None
+) -> None:
+    """Log the exception that ends this process."""
+    logger.critical("the process has crashed", exc_info=(kind, error, traceback))
+
+
+def _log_crash_of_thread(crash: threading.ExceptHookArgs) -> None:
+    """Log the exception that ends a thread. Like Python, ignore a call of `sys.exit`."""
+    if crash.exc_type is not SystemExit:
+        name = crash.thread.name if crash.thread else ""
+        logger.error("the thread %r has crashed", name, exc_info=crash.exc_value)
+
+
+def _is_json() -> bool:
+    """Return whether the log is JSON, without causing the settings to be read."""
+    # Imported late, because commands import this module before they know that they need Django.
+    from django.conf import settings
+
+    if settings.configured:
+        return bool(settings.RS3GW_LOG_FORMAT == "json")
+    try:
+        value = env.raw_value(FORMAT_SETTING)
+        if not value and (file := env.raw_value(env_file.VARIABLE)):
+            value = env_file.read(file).get(FORMAT_SETTING)
+    except SettingError:
+        # The settings report a file that cannot be used.
+        return False
+    return (value or "").strip().lower() == "json"
