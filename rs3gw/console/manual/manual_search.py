@@ -49,11 +49,12 @@ def find_in_manual(text: str) -> Iterator[Hit]:
     if len(text) < TEXT_CHARS_MIN:
         return
     words = [_pattern_of(word) for word in text.split()[:WORDS_MAX]]
-    matches = [
-        (page, section) for page in _searched_pages() if (section := _best_section(page, words))
-    ]
-    for page, section in sorted(matches, key=lambda match: _rank(*match, words)):
-        yield _hit(page, section, words)
+    hits_by_rank = {}
+    for page in _searched_pages():
+        if section := _best_section(page, words):
+            hits_by_rank[_rank(page, section, words)] = _hit(page, section, words)
+    for rank in sorted(hits_by_rank):
+        yield hits_by_rank[rank]
 
 
 @cache
@@ -117,6 +118,7 @@ def _rank(page: _Page, section: Section, words: Sequence[re.Pattern[str]]) -> tu
 
     Matches in a page's title come first. Matches in a heading or in the page's summary come next.
     Both are in the order of the index. Matches in the text come last, the most frequent first.
+    Each key ends with the page's position, so no two pages have the same key.
     """
     if _is_about(page, words):
         return 0, page.position
