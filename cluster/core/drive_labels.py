@@ -114,7 +114,7 @@ def _joined(names: Iterable[str]) -> str:
 
 
 def _names_in(text: str) -> frozenset[str]:
-    return frozenset(filter(None, text.split(",")))
+    return frozenset(name for name in text.split(",") if name)
 
 
 def _hash(text: str, chars: int) -> str:

@@ -30,7 +30,8 @@ class Notice:
     @classmethod
     def from_message(cls, message: Any) -> Self:
         """Convert a Django message, and remember whether its text is safe HTML."""
-        # `str` would return a `SafeString` as it is, and the codec takes no subclass of `str`.
+        # The JSON codec takes no subclass of `str`. `str` returns a `SafeString` unchanged, so the
+        # `join` is needed to make a plain string of it.
         text = "".join(str(message.message))
         return cls(message.level, text, isinstance(message.message, SafeData))
 

@@ -50,6 +50,7 @@ def buckets_lacking_objects(imports: Iterable[ImportProgress]) -> frozenset[str]
     until a later import of the same bucket is done.
     """
     lacking: set[str] = set()
+    # The buckets whose import from drives was cancelled, and which no later import has completed.
     abandoned: set[str] = set()
     for one in sorted(imports, key=lambda one: one.started_at):
         if one.state == _DONE:

@@ -37,6 +37,7 @@ def room_of(node_id: str) -> Room:
         return UNLIMITED
     free_bytes = row.room_bytes
     if free_bytes is None:
+        # The node has reported only its raw free space, so the reserve is deducted here.
         free_bytes = _above_reserve(row.disk_free_bytes or 0, row.disk_total_bytes)
     return Room(free_bytes, row.disk_total_bytes)
 
@@ -67,7 +68,9 @@ def own_disk_sizes() -> list[int]:
 def own_devices() -> dict[int, Room]:
     """Return the space for one file on each device of this node that takes writes.
 
-    A file cannot span disks, so the space of a device is the space of its emptiest disk.
+    The keys are the devices' numbers. A file cannot span disks, so the space of a device is the
+    space of its emptiest disk. Disks are compared first by the bytes that erasure-coded pieces may
+    take (`coding_bytes`).
     """
     if not (disks := disk_list.all_disks()):
         return {0: own_room()}

@@ -34,6 +34,7 @@ def with_manual_paths(message: str) -> str:
 
 def management_command_line(*words: str) -> list[str]:
     """Return the program and arguments that run a management command in a new process."""
+    # -P keeps the working directory off `sys.path`.
     start = ["-P", "-m", "rs3gw"] if IS_INSTALLED else [str(HOME / "manage.py")]
     return [sys.executable, *start, *words]
 

@@ -29,7 +29,8 @@ from rs3gw.common.web.undo import Undo, show_success
 from rs3gw.monitoring import running_work
 from rs3gw.monitoring.running_work import ENDED_MAX, JobSummary, NotPermitted, WorkState
 
-# The success message of each action, and the action that undoes it.
+# The success message of each action, and the action that undoes it, or "" if none does. `{node}`
+# becomes words such as " on node-1", or nothing for a job of the region.
 ACTION_MESSAGES = {
     "pause": ("Paused{node}: {title}.", "resume"),
     "resume": ("Resumed{node}: {title}.", "pause"),
@@ -63,6 +64,7 @@ def work_page(request: HttpRequest, nodes: NodeValues[NodeWork]) -> HttpResponse
         "under_way": sorted(unfinished, key=lambda job: job.state is not WorkState.RUNNING),
         "ended": sorted(ended, key=lambda job: str(job.ended_at), reverse=True)[:ENDED_MAX],
     }
+    # The `live` parts are those that the page's script reloads.
     return respond(request, "console/work.html", context, live=("under_way", "ended"))
 
 

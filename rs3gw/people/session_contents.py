@@ -33,7 +33,7 @@ def person_in(data: Data) -> tuple[User | None, bool]:
     """
     if SESSION_KEY in data:
         user = User.objects.filter(pk=data[SESSION_KEY]).first()
-        # The password may have been replaced while this request's was being checked.
+        # Another request may have changed the password while this request was logging in.
         is_current = user is not None and user.get_session_auth_hash() == data.get(HASH_SESSION_KEY)
         return (user if is_current else None), True
     if pending_key := data.get(_PENDING_LOGIN, {}).get("user_pk"):
@@ -45,7 +45,8 @@ def without_person(data: Data) -> dict[str, Any]:
     """Return a copy of a session's data without the parts that are valid only on this node."""
     portable = {name: value for name, value in data.items() if name not in _OF_NODE}
     if _PENDING_LOGIN in portable:
-        # The arguments of signals are rows of the node, and nothing here receives those signals.
+        # `signal_kwargs` refers to rows of this node's database. It can be dropped, because nothing
+        # in this project receives the signals that allauth sends with it.
         portable[_PENDING_LOGIN] = {**data[_PENDING_LOGIN], "user_pk": None, "signal_kwargs": None}
     return portable
 

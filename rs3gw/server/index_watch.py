@@ -79,8 +79,14 @@ class _Watch:
     """
 
     def __init__(self, *, is_index_elsewhere: bool) -> None:
-        self.is_index_elsewhere, self._errors = is_index_elsewhere, list[str]()
-        self._checks = self._checks_seen = self._stuck_count = self._busy_count = 0
+        self.is_index_elsewhere = is_index_elsewhere
+        self._errors: list[str] = []
+        # How many checks have ended, now and at the last call of `problem`.
+        self._checks = self._checks_seen = 0
+        # How many calls of `problem` in a row have seen no new check.
+        self._stuck_count = 0
+        # How many checks in a row have found the database locked.
+        self._busy_count = 0
 
     def check_forever(self) -> None:
         """Run the checks, count them, and keep the errors of the last two if they failed."""
@@ -102,8 +108,8 @@ class _Watch:
         # That answer was read from the watched drive, so it is kept only if the drive passes the
         # next two tests.
         folders.require_working(folder)
-        # The disk marker alone proves nothing: if the drive was unmounted, the worker may have
-        # marked the empty mount point as a new disk.
+        # The node's identity file must exist too. If the drive was unmounted, the worker may have
+        # set the empty mount point up as a new disk, which would pass the test above.
         (folder / folders.IDENTITY).stat()
         self.is_index_elsewhere = is_elsewhere
         is_busy = any(_is_locked(Path(f"{index_file}.{end}")) for end in ("lock", "sync"))

@@ -6,8 +6,11 @@ node keeps its own `User` row in step with the register. So the person's login a
 work on nodes that the provider has never sent them to.
 
 A register is named by the person's sign-on ID, which is derived from the provider's name for the
-person. These registers stay in the region: a paired region can take rights away, but never give
-any.
+person. These registers stay in the region, which is one cluster of nodes.
+
+Each login also writes a "confirmation" (see `sign_on_registers`), which has the person's groups at
+that time and a counter in the field `revoked`. Confirmations do reach other regions. They can only
+take rights away, so another region can never give a person any rights here.
 """
 
 from collections.abc import Callable, Iterator
@@ -87,6 +90,7 @@ def pending_changes() -> Iterator[Callable[[], None]]:
     """
     if not settings.RS3GW_OIDC_ISSUER or not login_registers.can_share():
         return
+    # The roles from the lowest to the highest, beginning with no role.
     ranks = ["", *Role]
     for account in SocialAccount.objects.select_related("user"):
         known = SIGN_ON_PEOPLE.read(sso_roles.id_of(account.uid))
@@ -103,7 +107,8 @@ def publish_removal(sign_on_id: str) -> None:
 
 def _write(sign_on_id: str, value: SignOnPerson | None) -> None:
     """Write a person's register, and after the commit wait briefly for the other nodes."""
-    # The audit log names the person; this ID would mean nothing there.
+    # Collecting the change and discarding it keeps this write out of the audit log. That log names
+    # the person already, and the sign-on ID would mean nothing to its reader.
     with audit_trail.collect_changes():
         event = write_register(SIGN_ON_PEOPLE, sign_on_id, value)
     transaction.on_commit(partial(write_modes.wait_for_members, event))
@@ -121,12 +126,14 @@ def _apply(sign_on_id: str, value: SignOnPerson | None) -> None:
         if user is not None:
             user.delete()
         return
-    # A node with another provider, or with none, does not trust this one.
+    # The sign-on ID also depends on the provider. A node with another provider, or with none,
+    # ignores the register.
     if not settings.RS3GW_OIDC_ISSUER or sso_roles.id_of(value["subject"]) != sign_on_id:
         return
     user = _save_user(user, sign_on_id, value)
     confirmation = sign_on_registers.last_confirmation(sign_on_id)
     if confirmation["revoked"] > value["confirmation"]:
+        # The person has been confirmed again since the value was written, perhaps in fewer groups.
         sso_roles.limit_to_groups(user, confirmation.get("groups"))
     token_registers.apply_tokens_of_person(sign_on_id)
 
@@ -155,8 +162,11 @@ def _save_user(user: User | None, sign_on_id: str, value: SignOnPerson) -> User:
 def _free_name(wanted: str, user: User) -> str:
     """Return the wanted user name, with a number added if another person of this node has it."""
     others = User.objects.exclude(pk=user.pk)
+    # Django allows 150 characters, so a long name is cut to leave room for the number.
     names = chain([wanted], (f"{wanted[:140]}{number}" for number in count(2)))
     return next(name for name in names if not others.filter(username=name).exists())
 
 
+# The registers of this module. Each node calls `_apply` when a value changes. The admin does not
+# list them among the settings.
 SIGN_ON_PEOPLE = registers.Kind("sign_on_person", SignOnPerson, apply=_apply, is_listed=False)

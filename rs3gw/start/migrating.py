@@ -36,6 +36,7 @@ def has_pending() -> bool:
 
 def migration_names() -> set[tuple[str, str]]:
     """Return the app and name of each migration of this release, without importing it."""
+    # Like Django, this skips the files whose names begin with "_", "~" or ".".
     return {
         (app.label, path.stem)
         for app in apps.get_app_configs()

@@ -4,11 +4,16 @@ A body is the bytes of an object, and is stored once under its SHA-256 hash. An 
 hash therefore gives access to whatever bytes are stored here under that hash. A region that only
 knew a hash could read somebody else's data in this way, so knowing a hash never counts.
 
-A region has "shown" a body in any of three ways: it has sent all the bytes; it has sent a proof,
-which is an HMAC of the bytes; or this region already shares an object version with these bytes with
-it. A shown body is remembered by a mark, a small file on the node that saw the evidence
-(`shown_bodies`), until the object arrives. The other nodes of this region, its members, can ask for
-these marks.
+A region is a cluster of nodes, which are called its members. Another region has "shown" a body if
+one of these is true:
+
+- It has sent all the bytes.
+- It has sent a proof, which is an HMAC of the bytes.
+- An object version with these bytes is already shared between the two regions.
+
+The body arrives before the object that refers to it. In between, a "mark" records that the body was
+shown. A mark is a small file on the member that saw the evidence (see `shown_bodies`), and the
+other members can ask for it. The functions with `@serve` answer requests of other nodes.
 """
 
 import hmac
@@ -56,12 +61,14 @@ def with_bodies_to_show(
     # A member that hangs must not hold up the other region. At worst, a body is proven twice.
     provable = not_shown(region, [(name, sizes[name]) for name in present], OVERDUE_SECONDS)
     for sha256 in present - provable:
-        # The version that vouches for a body may be deleted before the new object arrives.
+        # The body may count as shown only because of a shared version. That version could be
+        # deleted before the new object arrives, so the body gets a mark now.
         shown_bodies.add(region, sha256)
     if not provable:
         return answer
     to_show = {name: sizes[name] for name in sorted(provable)}
-    return {**body_receivers.add_stored_bodies(to_show, answer, region), "provable": list(to_show)}
+    extended = body_receivers.add_stored_bodies(to_show, answer, region)
+    return {**extended, "provable": list(to_show)}
 
 
 def not_shown(region: str, bodies: Collection[Body], seconds_max: float | None = None) -> set[str]:
@@ -73,6 +80,7 @@ def not_shown(region: str, bodies: Collection[Body], seconds_max: float | None =
         bodies: Pairs of hash and size.
         seconds_max: The longest wait for a member. The marks of a silent member do not count.
     """
+    # `renew` extends the life of a mark, and returns whether the mark exists.
     unmarked = [
         (sha256, size_bytes)
         for sha256, size_bytes in bodies
@@ -81,7 +89,7 @@ def not_shown(region: str, bodies: Collection[Body], seconds_max: float | None =
     if not unmarked:
         return set()
     shared = region_hooks.bodies_shared_with(region, unmarked)
-    unknown = {body[0] for body in unmarked if body not in shared}
+    unknown = {sha256 for sha256, size_bytes in unmarked if (sha256, size_bytes) not in shared}
     return unknown - _marked_at_members(region, unknown, seconds_max)
 
 
@@ -119,6 +127,7 @@ def remove_used_marks(region: str, delivered: Iterable[ReplicationEvent]) -> Non
     for event in delivered:
         if event.origin_region == region:
             for sha256, size_bytes in entry_conversion.event_bodies(event):
+                # A small body travels inside its event, and needs no mark.
                 if not body_reads.is_inline(size_bytes):
                     shown_bodies.remove(region, sha256)
 

@@ -2,8 +2,11 @@
 
 A body is the bytes of an object or of one part of a multipart upload. The write mode says how many
 nodes must have a write before the client is answered: one (`async`), a majority (`quorum`) or all
-(`sync`). This module translates the mode into a `Need` for `rs3gw.bodies.placing`, which writes the
-files onto the body's holders, the nodes that the placement map names for it.
+(`sync`). This module translates the mode into a `Need`, the requirements for the package
+`rs3gw.bodies.placing`, which writes the body's files onto the nodes.
+
+A body is stored in two steps. `receive` "stages" it, which means that the bytes are held
+temporarily. `place`, or the body's own `install`, then stores it for good.
 """
 
 from collections.abc import Collection, Iterable
@@ -53,20 +56,26 @@ def _need_of(bucket: Bucket | None) -> Need:
 def place(body: StagedBody) -> frozenset[str]:
     """Store a staged body for good, and return the IDs of the nodes that have files of it.
 
-    This is for a body that has no event in the replication log yet, such as an uploaded part, so
-    that replication would not bring it to its holders. If the only copy is on this node, further
-    files are therefore made in the background. A body that is small enough to be kept in the
-    database has no files, and the result is empty.
+    Use this for a body that has no event in the replication log yet, such as an uploaded part.
+    Replication does not copy such a body to other nodes. So if the only copy is on this node, this
+    function starts to make further files in the background.
+
+    A body that is small enough to be kept in the database has no files, and the result is empty.
 
     Raises:
         RegionFull: The region has no room for the body.
         TooFewHolders: Too few nodes can be reached.
     """
     body.install()
-    own = identity.load().node_id
+    own_id = identity.load().node_id
     if not isinstance(body, NewBody):
-        return frozenset([own] if body.inline is None else [])
-    if body.stored == {own: holdings.ONE_COPY}:
+        # Only a `NewBody` can be on other nodes. Any other is in a file here or in the database.
+        has_file = body.inline is None
+        return frozenset([own_id] if has_file else [])
+    is_only_here = body.stored == {own_id: holdings.ONE_COPY}
+    if is_only_here:
+        # The body should reach at least two nodes. `is_accepted` says that it is stored already,
+        # and so must not be refused for lack of room.
         need = planners.need_without_client(is_accepted=True, copies=2)
         async_writes.start_spreading((body.sha256_hex, body.stored_bytes), need)
     return frozenset(body.stored)

@@ -31,6 +31,8 @@ def by_rule_name(rules: Sequence[BucketReplicationConfig]) -> dict[str, RuleProg
     if not rules:
         return {}
     buckets = {rule.bucket for rule in rules}
+    # Besides the queues and rates, `traffic` counts the changes that are `parked` until an operator
+    # acts, and names the nodes whose figures are `unknown`.
     traffic = region_traffic.read(
         backlog_of=rules[0].bucket if len(buckets) == 1 else region_traffic.ALL_BUCKETS
     )
@@ -38,10 +40,11 @@ def by_rule_name(rules: Sequence[BucketReplicationConfig]) -> dict[str, RuleProg
     jobs = CopyJob.objects.filter(
         kind=CopyKind.BACKFILL, state__in=OPEN_STATES, rule__in=[rule.name for rule in rules]
     )
-    in_jobs = {
+    job_bytes_by_rule = {
         job.rule: _left_of_job(job, sizes.get(job.bucket, 0), traffic.runs.get(job.rule, ()))
         for job in jobs
     }
+    # For these rules, some existing objects are not known to be in the other region.
     incomplete = {rule.name for rule, _ in coverage.incomplete_rules()}
     found = {}
     for rule in rules:
@@ -50,7 +53,7 @@ def by_rule_name(rules: Sequence[BucketReplicationConfig]) -> dict[str, RuleProg
             changes=backlog.changes,
             parked=traffic.parked.get(rule.name, 0),
             waiting_bytes=backlog.size_bytes,
-            job_bytes=in_jobs.get(rule.name),
+            job_bytes=job_bytes_by_rule.get(rule.name),
             bucket_bytes=sizes.get(rule.bucket, 0),
             rate=traffic.rates.get(f"rule/{rule.name}", 0.0),
             unknown=traffic.unknown,
@@ -80,5 +83,7 @@ def _left_of_job(job: CopyJob, bucket_bytes: int, runs: Sequence[tuple[float, in
     began = job.started_at.timestamp() - START_SKEW_SECONDS
     sent_bytes = sum(size_bytes for run_began, size_bytes in runs if run_began >= began)
     total_bytes = job.total_bytes if job.worked_at else bucket_bytes
-    by_job = total_bytes - max(job.done_bytes, job.sent_bytes)
-    return max(0, min(by_job, bucket_bytes - sent_bytes) if sent_bytes else by_job)
+    left_bytes = total_bytes - max(job.done_bytes, job.sent_bytes)
+    if sent_bytes:
+        left_bytes = min(left_bytes, bucket_bytes - sent_bytes)
+    return max(0, left_bytes)

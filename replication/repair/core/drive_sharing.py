@@ -2,8 +2,11 @@
 
 Several nodes can run on one machine, as those of the demo do. Copies on such nodes fail together,
 and their free space exists only once. The reports on what may fail and on the room left take that
-into account. Each node announces its `NodeHardware`, in which the `parts` of a disk are the names
-of its file systems and drives. This module is pure.
+into account. This module does no I/O.
+
+A "disk" is a directory in which a node stores objects, and a "drive" is a physical device beneath a
+disk. Each node announces its `NodeHardware`, in which the `parts` of a disk are the names of its
+file systems and drives. Such a name is unique only on one machine.
 """
 
 from collections import defaultdict
@@ -53,7 +56,8 @@ class Sharing:
 
     def neighbours_of(self, node_id: str) -> Nodes:
         """Return the other nodes that share a file system, and so free space, with this node."""
-        return frozenset[str]().union(*self.file_systems.get(node_id, {}).values()) - {node_id}
+        groups = self.file_systems.get(node_id, {}).values()
+        return frozenset(node for users in groups for node in users if node != node_id)
 
 
 @lru_cache(maxsize=8)
@@ -64,6 +68,8 @@ def find_sharing(nodes: tuple[tuple[str, NodeHardware], ...], assumed: Nodes) ->
         nodes: The name and the hardware of each node.
         assumed: The nodes whose hardware is only a guess.
     """
+    # By machine and part: the nodes that store objects on the part, and the nodes that have their
+    # data directory on the part.
     users: dict[tuple[str, str], set[str]] = defaultdict(set)
     index_users: dict[tuple[str, str], set[str]] = defaultdict(set)
     machines: dict[str, set[str]] = defaultdict(set)
@@ -71,8 +77,9 @@ def find_sharing(nodes: tuple[tuple[str, NodeHardware], ...], assumed: Nodes) ->
         machines[hardware.machine].add(name)
         for part in hardware.data_directory.parts:
             index_users[hardware.machine, part].add(name)
-        for part in (part for disk in hardware.disks for part in disk.parts):
-            users[hardware.machine, part].add(name)
+        for disk in hardware.disks:
+            for part in disk.parts:
+                users[hardware.machine, part].add(name)
     file_systems = {
         name: {
             one: frozenset(users[hardware.machine, one])
@@ -82,6 +89,8 @@ def find_sharing(nodes: tuple[tuple[str, NodeHardware], ...], assumed: Nodes) ->
         for name, hardware in nodes
     }
     drive_groups = _with_several(users.values())
+    # Each disk of the nodes in those groups, as the set of its parts. Disks with a common part fail
+    # together, so they are merged before they are counted.
     shared_disks = [
         {f"{hardware.machine} {part}" for part in disk.parts}
         for name, hardware in nodes
@@ -105,9 +114,12 @@ def remarks(sharing: Sharing) -> Iterator[str]:
             f"The nodes {format_nodes(group)} share their disk space on one machine: a drive that "
             "fails there fails for all that use it, so it counts as one disk."
         )
-    for group in (one for one in sharing.machine_groups if one not in sharing.drive_groups):
-        also = "it stops, or if the drive of their data directories fails"
-        when = also if group in sharing.index_groups else "it stops"
+    for group in sharing.machine_groups:
+        if group in sharing.drive_groups:
+            continue
+        when = "it stops"
+        if group in sharing.index_groups:
+            when = "it stops, or if the drive of their data directories fails"
         yield f"The nodes {format_nodes(group)} run on one machine, and all fail if {when}."
 
 

@@ -12,6 +12,9 @@ This module asks the other members (nodes of the region), and takes a file off t
 - no write that was acknowledged at the file's time can have been lost (`majority_writes`).
 
 Any other file stays on the list until a person releases it.
+
+The index is the node's database of objects. A file is a copy or an erasure-coded piece of a "body",
+the bytes of an object, and its name contains the body's SHA-256.
 """
 
 from collections.abc import Mapping, Sequence
@@ -55,17 +58,20 @@ class _Pass:
     is_done: bool = False
 
 
-# The present pass. Its key is made of the taken-over disks and the reachable members, so that a new
-# pass begins when either changes.
+# The present pass, as the only entry. Its key is made of the taken-over disks and the reachable
+# members, so that a new pass begins when either changes.
 _passes: dict[object, _Pass] = process_state.resettable({})
 
 
 def take_turn() -> None:
     """Review the list of unknown files for about a second, from where the last call stopped.
 
-    It does nothing unless this node has lately taken over a disk. The list is gone through once,
-    and again whenever the disks or the reachable members change.
+    It does nothing unless this node has lately taken over a disk, and is an active member of a
+    region with several nodes. The list is gone through once, and again whenever the disks or the
+    reachable members change.
     """
+    # A disk counts once all its files are in the database, and only as long as the members still
+    # remember the deletions from the time of its takeover.
     taken_ms = {
         disk.id: disk.taken_ms
         for disk in disk_list.all_disks()
@@ -73,19 +79,24 @@ def take_turn() -> None:
     }
     if not taken_ms or len(cluster.snapshot().rows) < 2 or not cluster.has_vote():
         return
-    subject = (*taken_ms.items(), *(node.node_id for node in cluster.routable()))
-    if subject not in _passes:
+    pass_key = (*taken_ms.items(), *(node.node_id for node in cluster.routable()))
+    if pass_key not in _passes:
         _passes.clear()
-    now, ends_at = _passes.setdefault(subject, _Pass()), clock.monotonic() + TURN_SECONDS
+    current = _passes.setdefault(pass_key, _Pass())
+    ends_at = clock.monotonic() + TURN_SECONDS
+    # `FOLDERS` selects the files on this node's disks.
     listed = unknown_files.waiting().filter(store=unknown_files.FOLDERS).order_by("name")
-    while not now.is_done and now.due_at <= clock.monotonic() < ends_at:
-        if page := list(listed.filter(name__gt=now.after)[: unknown_files.BATCH_ROWS]):
-            now.must_repeat |= not _review(page, taken_ms)
-            now.after = page[-1].name
+    while not current.is_done and current.due_at <= clock.monotonic() < ends_at:
+        if page := list(listed.filter(name__gt=current.after)[: unknown_files.BATCH_ROWS]):
+            if not _review(page, taken_ms):
+                current.must_repeat = True
+            current.after = page[-1].name
         else:
+            # The pass has ended. Deletes that were put off because of the list may run now.
             unknown_files.wake_deletes()
             due_at = clock.monotonic() + RETRY_SECONDS
-            now = _passes[subject] = _Pass(due_at=due_at, is_done=not now.must_repeat)
+            current = _Pass(due_at=due_at, is_done=not current.must_repeat)
+            _passes[pass_key] = current
 
 
 def _review(page: Sequence[UnknownFile], taken_ms: Mapping[str, int]) -> bool:
@@ -100,24 +111,29 @@ def _review(page: Sequence[UnknownFile], taken_ms: Mapping[str, int]) -> bool:
     hashes = sorted({pieces.hash_of(row.name) for row in page})
     peers = body_requests.reachable_peers()
     replies = call_many(peers, DELETED_BODIES, hashes)
-    proven = majority_writes.ask_witnesses()
-    if replies.errors or proven is None:
+    # The times at which no acknowledged write can have been lost; None if a member is silent.
+    safe_times = majority_writes.ask_witnesses()
+    if replies.errors or safe_times is None:
         return False
+    # One answer for each node. It maps a hash to the time at which the body lost its last object,
+    # or to `IN_USE` if an object still needs the body.
     answers = [deleted_bodies.times_of(hashes), *replies.answers.values()]
     disks = body_locations.disks_of([row.name for row in page])
-    # A restored region has forgotten whatever used the same bytes after its backup.
+    # A region that was restored from a backup has forgotten the objects that were written after
+    # that backup. So the members' answers prove nothing about a file from before the restore.
     restored_ms = cluster.snapshot().removals.restored_ms
     explained, is_final = [], True
     for row in page:
         sha256, written_ms = pieces.hash_of(row.name), clock.to_ms(row.written_at)
         times_ms = [answer[sha256] for answer in answers if sha256 in answer]
-        came_with_disk = restored_ms < written_ms <= taken_ms.get(disks.get(row.name, ""), 0)
-        was_deleted = times_ms and written_ms <= max(times_ms) + LATE_FILE_MS
+        disk_taken_ms = taken_ms.get(disks.get(row.name, ""), 0)
+        came_with_disk = restored_ms < written_ms <= disk_taken_ms
+        was_deleted = bool(times_ms) and written_ms <= max(times_ms) + LATE_FILE_MS
         if is_referenced(sha256):
             explained.append(row.name)
         elif IN_USE in times_ms:
             is_final = False
-        elif came_with_disk and (was_deleted or proven.covers(written_ms)):
+        elif came_with_disk and (was_deleted or safe_times.covers(written_ms)):
             explained.append(row.name)
     unknown_files.forget(explained)
     return is_final

@@ -76,7 +76,8 @@ class DrawnNode:
 def draw(plan: PiecePlan) -> list[DrawnNode]:
     """Return all nodes with their disks, and with the files of an example object dealt to them.
 
-    The nodes get the files in turn. The example does not follow the real placement map.
+    Args:
+        plan: How the region stores objects: as how many copies, or with which erasure code.
     """
     up = {node.node_id for node in (cluster.self_info(), *cluster.routable())}
     named, problems = _named_by_node(), disk_reports.problems_by_node()
@@ -93,17 +94,29 @@ def draw(plan: PiecePlan) -> list[DrawnNode]:
                 disks=disks or _from_gossip(node.disks, problems.get(name, ())),
             )
         )
+    _deal_example_files(plan, nodes)
+    return nodes
+
+
+def _deal_example_files(plan: PiecePlan, nodes: Sequence[DrawnNode]) -> None:
+    """Set `holds` on the disks that get a file of the example object.
+
+    The nodes get the files in turn: first each node's first disk, then each node's second disk, and
+    so on. The example does not follow the placement of real objects.
+    """
+    # A large object has `form.pieces` files, of which any `form.k` restore it. With k = 1, the
+    # files are whole copies.
     form = large_form(plan)
     files = ["data"] * form.k + ["parity"] * form.parity if plan.scheme else ["copy"] * form.pieces
-    usable = (
+    # A disk of unknown size, such as an S3 endpoint, gets only whole copies.
+    disks_of_nodes = (
         [disk for disk in node.disks if disk.size_bytes or form.k == 1][: form.per_node]
         for node in nodes
         if node.takes_objects
     )
-    in_turns = (disk for turn in zip_longest(*usable) for disk in turn if disk)
+    in_turns = (disk for turn in zip_longest(*disks_of_nodes) for disk in turn if disk is not None)
     for disk, file in zip(in_turns, files, strict=False):
         disk.holds = file
-    return nodes
 
 
 def _named_by_node() -> dict[str, list[DrawnDisk]]:
@@ -123,8 +136,10 @@ def _from_gossip(sizes: Sequence[int], problems: Sequence[DiskProblem]) -> list[
         sizes: The size of each disk, negative for a failed disk.
         problems: The node's reported problems, which give the paths of the failed disks only.
     """
+    # A node that has announced no disks is drawn with one disk of unknown size.
     working = [DrawnDisk(size, is_working=True) for size in sizes or (0,) if size >= 0]
     failed_sizes = [-size for size in sizes if size < 0]
+    # Nothing says which size belongs to which failed disk, so a size is shown only if all agree.
     size_bytes = failed_sizes[0] if len(set(failed_sizes)) == 1 else 0
     return working + [
         DrawnDisk(size_bytes, is_working=False, paths=one["path"], drive=one.get("drive", ""))
@@ -142,14 +157,17 @@ def handle_disks_request(_: Caller, __: None) -> list[NamedDisk]:
 def _own() -> list[NamedDisk]:
     """Describe this node's disks that are in use, sorted by their paths."""
     in_use = [disk for disk in disk_list.all_disks() if disk.use == DiskUse.IN_USE]
-    # A new disk takes the place of the one that it replaces, and /mnt/10 follows /mnt/9.
-    return list(map(_name, by_drive(sorted(in_use, key=lambda disk: (len(disk.path), disk.path)))))
+    # Sorting by path draws a new disk at the place of the one that it replaces. The length comes
+    # first so that /mnt/10 follows /mnt/9.
+    in_use.sort(key=lambda disk: (len(disk.path), disk.path))
+    return [_describe(group) for group in by_drive(in_use)]
 
 
-def _name(group: Sequence[Disk]) -> NamedDisk:
+def _describe(group: Sequence[Disk]) -> NamedDisk:
     """Describe a group of folders that share a drive as one disk."""
+    _, total_bytes = space_of(group)
     return NamedDisk(
-        size_bytes=space_of(group)[1],
+        size_bytes=total_bytes,
         is_working=not any(map(disk_reports.has_failed, group)),
         paths=", ".join(disk.path for disk in group),
         drive=", ".join(dict.fromkeys(one.describe() for disk in group for one in disk.drives)),

@@ -8,6 +8,11 @@ appends the record to a file (a segment) on each holder, which is a disk that ge
 Only one thread of the whole node writes at a time, and its record has the changes of all requests
 that wait, as in a group commit. A disk that fails or is too slow is passed over: the journal goes
 on without that disk until the disk has a new backup.
+
+The node's processes share a `JournalState`, which has the lock, the holders, and the position up to
+which the journal is written. Its phase is `ON` or `OFF`, or `UNKNOWN` until `opening.resume` has
+compared the database with the disks. Each holder has a "cut", a token that changes when a backup
+begins on the disk, and so tells every process to begin a new segment there.
 """
 
 import logging
@@ -69,7 +74,8 @@ class _Rounds:
 
         This returns at once if nothing was committed since the last round began.
         """
-        if (marker := commit_detection.marker()) is not None and marker == self._written:
+        marker = commit_detection.marker()
+        if marker is not None and marker == self._written:
             return
         with self._changed:
             wanted = self._begun + 1
@@ -79,7 +85,9 @@ class _Rounds:
                 raise OperationalError("the journal has not been written for a minute")
             if self._ended >= wanted:
                 return
-            self._is_running, self._begun = True, self._begun + 1
+            # No other thread has run the wanted round, and none runs now, so this thread runs it.
+            self._is_running = True
+            self._begun += 1
         try:
             marker, state = commit_detection.marker(), journal_state.shared()
             with state.locked():
@@ -101,7 +109,7 @@ def _rounds_of(_data_dir: object) -> _Rounds:
 def write_pending() -> None:
     """Write all committed changes to the journal, and return when each working holder has them.
 
-    An unconfirmed node, which is a restored or copied one, writes no journal.
+    A restored or copied node writes no journal until an operator has confirmed the node.
 
     Raises:
         OperationalError: The database fails, or the journal has not been written for a minute.
@@ -124,6 +132,8 @@ def cut(disk: Disk) -> int:
         _write_pending(state)
         holders = state.holders()
         known = holders.get(disk.id)
+        # `since` is the position after which the disk has all records. It stays the same for a disk
+        # that has missed none.
         holders[disk.id] = Holder(
             since=known.since if known and not known.problem else state.position,
             cut=secrets.token_hex(4),
@@ -182,6 +192,7 @@ def _write_pending(state: JournalState) -> None:
     while state.phase == Phase.ON:
         batch = notes.read_after(state.position)
         if batch is None:
+            # The database lacks the journal's last note, so an older database has replaced it.
             opening.stop_at_older_database(state)
             return
         if batch.last > state.position:
@@ -191,44 +202,55 @@ def _write_pending(state: JournalState) -> None:
             _append_everywhere(state, record, key.id)
             state.advance(batch.last, max(len(record), journal_format.BLOCK_BYTES))
         if batch.is_all:
+            # All waiting notes have fitted into this batch.
             return
 
 
 def _append_everywhere(state: JournalState, record: bytes, key_id: str) -> None:
     """Append a record to all holders in parallel, and pass over those that fail or are late."""
-    holders, disks = state.holders(), {disk.id: disk for disk in disk_list.all_disks()}
-    calls, problems = dict[Disk, Call[None]](), dict[str, str]()
-    for disk_id in (holder_id for holder_id in holders if not holders[holder_id].problem):
+    holders = state.holders()
+    disks = {disk.id: disk for disk in disk_list.all_disks()}
+    calls: dict[Disk, Call[None]] = {}
+    # Why a disk is passed over from now on, by the disk's ID.
+    problems: dict[str, str] = {}
+    for disk_id, holder in holders.items():
+        if holder.problem:
+            continue
         if (disk := disks.get(disk_id)) and disk.is_working:
-            calls[disk] = _start_append(disk, holders[disk_id].cut, record, key_id)
+            calls[disk] = _start_append(disk, holder.cut, record, key_id)
         else:
             problems[disk_id] = "It does not work."
+    _wait_for_appends(list(calls.values()))
+    problems |= {disk.id: why for disk, call in calls.items() if (why := _problem(disk, call))}
+    if problems:
+        failed = {
+            disk_id: replace(holders[disk_id], problem=why) for disk_id, why in problems.items()
+        }
+        state.set_holders(holders | failed)
+    for disk_id, problem in problems.items():
+        if disk_id in disks:
+            _pass_over(disks[disk_id], problem, key_id)
+
+
+def _wait_for_appends(calls: list[Call[None]]) -> None:
+    """Wait briefly for each running append, and once more if several or all of them are late."""
     timeout_seconds = settings.RS3GW_DISK_TIMEOUT_SECONDS
-    late = [call for call in calls.values() if not call.wait(min(SLOW_SECONDS, timeout_seconds))]
+    late = [call for call in calls if not call.wait(min(SLOW_SECONDS, timeout_seconds))]
     if len(late) > 1 or len(late) == len(calls):
         for call in late:
             call.wait(min(SEVERAL_LATE_SECONDS, timeout_seconds))
-    problems |= {disk.id: why for disk, call in calls.items() if (why := _problem(disk, call))}
-    if problems:
-        state.set_holders(
-            holders
-            | {
-                failed_id: replace(holders[failed_id], problem=problems[failed_id])
-                for failed_id in problems
-            }
-        )
-    for disk in filter(None, map(disks.get, problems)):
-        _pass_over(disk, problems[disk.id], key_id)
 
 
 def _start_append(disk: Disk, cut_name: str, record: bytes, key_id: str) -> Call[None]:
     """Begin to append a record to one disk in another thread, and return the running call."""
-    place, known = f"{cut_name} {disk.path} {key_id}", _segments.get(disk.id)
-    if known is None or known[0] != place or known[1].is_full:
-        known = _segments[disk.id] = place, Segment(disk_folder(disk), key_id)
+    place = f"{cut_name} {disk.path} {key_id}"
+    open_place, segment = _segments.get(disk.id, ("", None))
+    if segment is None or open_place != place or segment.is_full:
+        segment = Segment(disk_folder(disk), key_id)
+        _segments[disk.id] = place, segment
     # The journal has threads of its own, so that it never waits behind the files of objects.
     threads = threads_of(f"journal {disk.id}")
-    return threads.submit(partial(known[1].append, record), len(record) / BYTES_PER_SECOND_MIN)
+    return threads.submit(partial(segment.append, record), len(record) / BYTES_PER_SECOND_MIN)
 
 
 def _problem(disk: Disk, call: Call[None]) -> str:

@@ -7,6 +7,9 @@ confirms it.
 
 In both cases a search is scheduled for object files that the recovered database does not know. A
 blind period is a time span in which such files may have been written to a disk.
+
+The database's metadata of objects is called the index, and the index's backups on the disks are its
+"copies". Triggers record each changed row as a "note", from which the journal is written.
 """
 
 from cluster import selectors as cluster
@@ -41,14 +44,19 @@ def go_on(state: State, link: JournalLink) -> None:
     """
     _forget_joining_nodes()
     for disk in disk_list.all_disks():
+        # A catalog is only a cache of what the backup on a disk contains.
         copy_writing.delete_catalogs(disk.id)
         if disk.id in state.copies:
+            # The backup is trusted only while these two times of the disk's last return agree.
             state.copies[disk.id].returned_ms = disk.returned_ms
         elif disk.has_marker and disk.id not in link.working_disks:
+            # The disk has been in use, but did not work when the backup was made. So it may have
+            # files of any age that the database does not know.
             blind_periods.record_used_disk(disk.id)
     blind_periods.record_whole_index(link.blind_periods)
     index_copies.save(state)
     opening.resume_at_next_use()
+    # Saving None removes the mark of an unconfirmed node.
     node_confirmation.save(None)
     unknown_report.plan_search()
     database.wait_for_sync()
@@ -63,8 +71,10 @@ def await_confirmation(state: State, doubt: str, last_position: int) -> None:
         last_position: The highest position on the disks. The database takes it over, so that the
             next start does not find the journal newer than the database.
     """
+    # Forget the generation numbers that the restored database expects to find on the disks.
     DiskStamp.objects.all().delete()
     notes.set_positions(last_position)
+    # Record that the database comes from the best of the backups on the disks.
     newer_index.note_recovery()
     index_copies.save(state)
     reason = f"It was recovered from its disks, and may lack its last changes. {doubt}"

@@ -172,19 +172,24 @@ class _Row(NamedTuple):
 
 # Selects one row for each of the hashes that replace `{keys}`; `column1` is the hash. The columns
 # are the fields of `_BodyColumns`, of `Count` and of `Item`. SQLite uses the partial index on
-# sha256 only if a query repeats the index's condition word for word.
+# sha256 only if a query repeats the index's condition word for word, hence `NOT (sha256 = '')`.
 _ROWS = (
     "SELECT column1, "  # noqa: S608  (our own text)
+    # object_bytes
     "COALESCE((SELECT CAST(size_bytes AS bigint) FROM storage_objectversion "
     "WHERE sha256 = column1 AND NOT (sha256 = '') LIMIT 1), "
     "(SELECT 0 FROM storage_partreference WHERE sha256 = column1 LIMIT 1)), "
+    # has_upload, is_kept, is_marked and has_classes
     "EXISTS (SELECT 1 FROM storage_uploadpart WHERE sha256 = column1), "
     "EXISTS (SELECT 1 FROM storage_keptbody WHERE sha256 = column1), "
     f"EXISTS (SELECT 1 FROM replication_dropmark WHERE {pieces.sql_is_file_of('column1')}), "
     "EXISTS (SELECT 1 FROM replication_storageclass), "
+    # inline_bytes, disk and file_bytes
     "(SELECT length(data) FROM storage_inlinebody WHERE sha256 = column1), l.disk, l.size_bytes, "
+    # has_further_files: whether the next name in the table of files belongs to this body too
     "(SELECT MIN(sha256) FROM storage_bodylocation WHERE sha256 > column1) "
     f"< {pieces.sql_after_files_of('column1')}, "
+    # counted_bytes and since_ms, and then the fields of `Count` and of `Item`
     "r.size_bytes, r.since_ms, "
     f"{', '.join(f'r.{name}' for name in Count._fields)}, "
     f"{', '.join(f'i.{name}' for name in Item._fields)} "
@@ -217,19 +222,32 @@ def read(names: Sequence[str], reported: Reported | None = None) -> list[Body]:
     Args:
         reported: New reports of members, which the database does not contain yet.
     """
-    # A damaged row of the index may name anything.
+    # The names come from the database, where a damaged row may contain any text.
     batches = body_queue.batches([name for name in names if is_hash(name) and name != EMPTY_SHA256])
     selected = (values for some in batches for values in database.fetch_for_each(_ROWS, some, ()))
     rows = {row.body.sha256: row for row in map(_split, selected)}
+
+    # The query gives only this node's first whole copy. Look up any further files separately.
     with_further_files = [name for name, row in rows.items() if row.body.has_further_files]
     disks: dict[str, dict[Piece, str]] = {}
     for some in body_queue.batches(with_further_files):
         disks |= body_locations.files_of(some)
-    reported, old_before_ms = reported or {}, clock.now_ms() - NEW_BODY_MS_MAX
+
+    reported = reported or {}
+    old_before_ms = clock.now_ms() - NEW_BODY_MS_MAX
     bodies = {
         name: _body_of(row, reported.get(name, {}), disks.get(name), old_before_ms)
         for name, row in rows.items()
     }
+    _fill_in_sizes(bodies)
+    return list(bodies.values())
+
+
+def _fill_in_sizes(bodies: dict[str, Body]) -> None:
+    """Give the used bodies that have no size yet the size that their objects record.
+
+    `is_small` is set here too, and stays False for all other bodies.
+    """
     unsized = [
         name
         for name, body in bodies.items()
@@ -239,7 +257,18 @@ def read(names: Sequence[str], reported: Reported | None = None) -> list[Body]:
         is_small = 0 < size_bytes <= settings.RS3GW_INLINE_BODY_MAX_BYTES
         facts = bodies[name].facts._replace(is_small=is_small)
         bodies[name] = bodies[name]._replace(size_bytes=size_bytes, facts=facts)
-    return list(bodies.values())
+
+
+def _use_of(body: _BodyColumns) -> Use:
+    """Return whether a body is needed on the region's disks, only kept, or unused.
+
+    A body that its objects need only in a storage class, which is an external S3 endpoint, counts
+    as kept.
+    """
+    if body.object_bytes is not None or body.has_upload:
+        is_only_in_class = body.has_classes and not tiered_bodies.is_needed_on_disk(body.sha256)
+        return Use.KEPT if is_only_in_class else Use.NEEDED
+    return Use.KEPT if body.is_kept else Use.UNUSED
 
 
 def _body_of(
@@ -261,11 +290,7 @@ def _body_of(
         count.was_protected or (count.is_needed and body.since_ms < old_before_ms)
     )
     has_object = body.object_bytes is not None
-    if has_object or body.has_upload:
-        is_only_in_class = body.has_classes and not tiered_bodies.is_needed_on_disk(body.sha256)
-        use = Use.KEPT if is_only_in_class else Use.NEEDED
-    else:
-        use = Use.KEPT if body.is_kept else Use.UNUSED
+    use = _use_of(body)
     reported, reported_bytes = [], 0
     for node, report in reports.items():
         size_bytes, holding = holdings.from_report(report)

@@ -14,11 +14,38 @@ A `Decision` compares the files that exist (`present_files`) with the files that
 the wanted files, only when all wanted files exist and give the full protection. So too few files
 are never a reason to delete.
 
-The nodes' tables of files and their maps may be out of date, so `DROP` is only a proposal. The node
-first *marks* its spare files, and from then on confirms them to no other node. Then the other nodes
-confirm their files, and `may_drop` counts the answers. If several nodes drop files of the same
-body, the files that were confirmed to the last of these nodes had not been marked, and never will
-be. So enough files stay, whatever each node believes.
+Each node lists its files in a *table*, which the other nodes (the *members* of the region) read. A
+member `is_known` once all of its table has been read. A disk is *draining* while its files are
+moved off it, and a node is *leaving* while it hands its files over before its removal. A *form* of
+a body is its whole copies, or its pieces of one code. A body's `use` is `NEEDED`, `UNUSED`, or
+`KEPT`, which means that something refers to the body but wants no copies on the nodes.
+
+The steps are:
+
+- `KEEP`: do nothing, because all is well.
+- `WATCH`: do nothing, because this node cannot improve the body's state now.
+- `WAIT`: drop a spare file later, when the other nodes have made their files.
+- `FETCH`: fetch or compute the files that this node lacks.
+- `SEND`: hand the files of a leaving node over to other nodes.
+- `MOVE`: move a file to another disk of this node.
+- `DROP`: delete the spare files of a body that is in use.
+- `DELETE`: delete the files of an unused body.
+- `FORGET`: remove a file on a failed disk from the table.
+- `CHECK`: read a file and verify its bytes.
+- `STAT`: only test that the files exist and have the right size.
+
+An error or a job can ask for a certain step, which is then the body's `requested` step.
+
+The tables and the placement map that a node sees may be out of date, so `DROP` is only a proposal.
+It is made safe as follows:
+
+1. The node *marks* its spare files, and from then on confirms them to no other node.
+2. The node asks the other nodes to confirm that they have the wanted files.
+3. The node deletes its marked files only if `may_drop` finds the answers sufficient.
+
+Suppose that several nodes drop files of the same body, and consider the node that set its marks
+last. All other marks existed before that node asked, so none of the files confirmed to it is being
+dropped. So enough files stay, whatever each node believes.
 """
 
 from collections.abc import Collection, Mapping
@@ -48,7 +75,10 @@ class Decision:
     """
 
     def __init__(self, body: BodyState, region: RegionState) -> None:
-        self.body, self._region, self._own = body, region, region.members[region.own]
+        self.body = body
+        self._region = region
+        # `region.own` is this node's name, and `_own` is this node's state as a member.
+        self._own = region.members[region.own]
         self.present = PresentFiles(body, region)
         self.room = FileRoom(body, region, self.present)
         self.wanted = WantedFiles(body, region, self.present, self.room)
@@ -65,6 +95,7 @@ class Decision:
         if self.body.use is Use.UNUSED:
             return self._step_when_unused()
         if self.body.is_inline and self.body.place is Place.DATABASE:
+            # A small body is stored in the database, and has no files to look after.
             return Step.KEEP
         if self._own.is_leaving:
             return self._step_when_leaving()
@@ -108,13 +139,14 @@ class Decision:
     def _step_when_used(self) -> Step:
         """Return the first step that is due for a body in use, in the order of urgency."""
         present, wanted = self.present, self.wanted
-        has_spare = self.spare and wanted.are_enough(wanted.files) and self._can_all_confirm
+        has_spare = bool(self.spare) and wanted.are_enough(wanted.files) and self._can_all_confirm
+        may_forget = bool(present.failed) and (wanted.is_protected or self.body.use is Use.KEPT)
         steps = (
-            (Step.STAT, self.body.requested is Step.STAT and present.here),
-            (Step.FETCH, self.to_make),
+            (Step.STAT, self.body.requested is Step.STAT and bool(present.here)),
+            (Step.FETCH, bool(self.to_make)),
             (Step.DROP, has_spare and wanted.are_present),
-            (Step.MOVE, self.to_move),
-            (Step.FORGET, present.failed and (wanted.is_protected or self.body.use is Use.KEPT)),
+            (Step.MOVE, self.to_move is not None),
+            (Step.FORGET, may_forget),
             (Step.WAIT, has_spare and wanted.can_complete(wanted.files)),
             (Step.KEEP, self.is_settled),
         )
@@ -160,8 +192,11 @@ class Decision:
 
         Such a body is settled, or only waits until a full holder has room again.
         """
-        if self.is_settled or self.present.failed or self.wanted.is_final:
-            return self.is_settled
+        if self.is_settled:
+            return True
+        if self.present.failed or self.wanted.is_final:
+            # The body is unsettled because of a failed or draining disk, not because of stand-ins.
+            return False
         return self.wanted.is_final_with_stand_ins
 
     # Checks and hand-overs
@@ -188,8 +223,10 @@ class Decision:
         """Whether this leaving node has a file of the body that it must hand over to others."""
         # A file on a failed disk may be the only one, until a person gives that disk up.
         has_any = any(file.place is not Place.REPLACED_DISK for file in self.body.files.values())
-        # Members that do not keep it have deleted the other pieces.
+        # If the body is only kept, the other members may have deleted their pieces. The remaining
+        # pieces then cannot restore the body, and are not worth sending.
         is_useless = self.body.use is Use.KEPT and self.present.is_lost and not self.present.failed
+        # `order` lists the members that could take the body.
         return has_any and bool(self.body.order) and not is_useless
 
     # Making files
@@ -205,6 +242,8 @@ class Decision:
         missing = sorted(set(wanted.own) - present.here.keys())
         if wanted.is_plain or present.is_lost:
             return [WHOLE] if WHOLE not in present.here and self._should_fetch_copy(missing) else []
+        # `copies` is 0 until a person has set the region's protection. `live_copies` is 0 if the
+        # body cannot be read from the nodes that are up.
         if not missing or not self._region.copies or not present.live_copies:
             return []
         if not self._own.is_known and not present.failed:
@@ -212,7 +251,8 @@ class Decision:
         if wanted.are_coded and not (wanted.is_own_turn and wanted.is_coding_useful):
             return []
         missing = [piece for piece in missing if piece.k == missing[0].k]
-        return missing[: sum(map(len, self.devices_for(missing[0])))]
+        free, with_spare_files = self.devices_for(missing[0])
+        return missing[: len(free) + len(with_spare_files)]
 
     def _should_fetch_copy(self, missing: Collection[Piece]) -> bool:
         """Return whether this node should fetch a whole copy of a plain body or of a lost body.
@@ -225,13 +265,17 @@ class Decision:
         """
         body, members = self.body, self._region.members
         is_loss_certain = bool(self.present.failed) or body.requested is Step.FETCH
-        if is_loss_certain or WHOLE not in missing:
-            return is_loss_certain and (WHOLE in missing or not self.present.live_copies)
+        if is_loss_certain:
+            return WHOLE in missing or not self.present.live_copies
+        if WHOLE not in missing:
+            return False
         if not self.wanted.is_plain:
-            # The other pieces may be in a table that has not been read yet.
+            # The body seems lost, but more pieces may be in a table that has not been read yet.
             return all(state.is_known for state in members.values() if state.is_up)
-        # While its table is filled, a node probably has its share, but not that of a lost node.
+        # While this node's table is incomplete, the copy may be on a disk without being listed. It
+        # is fetched all the same if one of the nodes with a copy (`body.nodes`) is no member now.
         is_missing = self._own.is_known or not body.nodes <= members.keys()
+        # If enough copies exist and a leaving node has one of them, that node will send its copy.
         is_sent = self.present.live_copies >= len(self.wanted.files) and any(
             members[node].is_leaving for node in body.nodes & self._region.up
         )
@@ -274,7 +318,8 @@ class Decision:
             nodes = self.present.nodes_with_other_form(region.k)
         else:
             return False
-        # The order depends on the hash, so the nodes share the work. A whole copy is read best.
+        # `body.order` differs from body to body, so the nodes share the work. Nodes with a whole
+        # copy come first, because they can read the body from their own disk.
         order = sorted(self.body.order, key=lambda node: node not in self.body.nodes)
         first = next((node for node in order if node in nodes and node in region.up), region.own)
         return first != region.own
@@ -306,10 +351,12 @@ class Decision:
         others = {p: file.device for p, file in here.items() if p.k == piece.k and p != piece}
         roomy = self.room.own_devices(piece.k)
         free = roomy.difference(others.values())
-        # A spare file may count until it is dropped, so no file moves to its disk.
+        # A spare file may still protect the body until it is dropped. So its device is offered only
+        # for a new file, not for a move, and only if all wanted files can be made.
         if piece in here or not wanted.can_complete(wanted.files):
             return free, set()
-        return free, roomy - free - {device for p, device in others.items() if p in wanted.own}
+        with_wanted_files = {device for p, device in others.items() if p in wanted.own}
+        return free, roomy - free - with_wanted_files
 
     def _is_crowded(self, piece: Piece) -> bool:
         """Return whether a wanted file shares its device with another of the same code."""
@@ -324,6 +371,7 @@ class Decision:
     @cached_property
     def spare(self) -> list[Piece]:
         """This node's files that are not wanted, and can be dropped once the wanted files exist."""
+        # While whole copies are wanted for the time being, pieces of the final code stay too.
         for_later = self.wanted.pieces.get(self._region.own, ())
         return sorted(self.present.here.keys() - {*self.wanted.own, *for_later})
 

@@ -6,6 +6,9 @@ the client of the endpoints in `file_endpoints`, which `own_files` serves on eac
 
 To *keep* a body means that a member reports its files of the body and restarts their grace period,
 so that they are not deleted as garbage before a new object refers to them.
+
+A `Holding` is the files that one node has of a body, and a `Report` is its form on the wire. A
+*patient* write resends its segment while the member is unreachable.
 """
 
 import logging
@@ -81,6 +84,7 @@ def start_write(node_id: str, request: SegmentWrite, *, is_patient: bool) -> Fut
             segments need not be sent again.
     """
     write = _Write(request, is_patient)
+    # The first segment has no temporary `files` yet, and only the last segment has an `ending`.
     is_whole_body = request.files is None and request.segment.ending is not None
     if is_whole_body and not request.is_background and is_near(node_id):
         _start_with_others(node_id, write)
@@ -94,6 +98,7 @@ def _start_with_others(node_id: str, write: _Write) -> None:
     queue = _queues.get(node_id) or _queues.setdefault(node_id, MemberQueue())
     batch = queue.add(write, write.request.sent_bytes)
     if batch is None:
+        # The write has joined a batch that an earlier caller's thread will send.
         return
 
     def send_batch() -> None:
@@ -101,6 +106,7 @@ def _start_with_others(node_id: str, write: _Write) -> None:
             results = _results_of(node_id, writes)
         _hand_over(node_id, writes, results)
 
+    # `submit` returns False if no thread takes the work. The batch's writes then fail.
     if not peer_threads.threads.submit((node_id, WRITE_FILES.path, "write"), send_batch):
         for refused in queue.close(batch):
             refused.future.set_result(Result())
@@ -134,6 +140,7 @@ def _results_of(node_id: str, writes: Sequence[_Write]) -> list[Result]:
     """Send one request, and return a result for each of its segments; never raises."""
     requests, unreachable = [write.request for write in writes], None
     try:
+        # Patience pays only after the first segment, when the member has temporary files.
         if writes[0].is_patient and requests[0].files:
             return _write_patiently(_client(node_id), requests)
         return write_together(node_id, requests)
@@ -173,7 +180,13 @@ def _write(client: transport.PeerClient, requests: Sequence[SegmentWrite]) -> li
 def _result_of(answer: WriteAnswer) -> Result:
     """Convert a member's answer from its wire format to a `Result`."""
     files = {Piece.parse(piece): TemporaryFile(*file) for piece, file in answer["files"].items()}
-    return Result(files, answer["full_disks"], holdings.from_report(answer["holding"])[1])
+    return Result(files, answer["full_disks"], _holding_in(answer["holding"]))
+
+
+def _holding_in(report: Report) -> Holding:
+    """Return the files that a member's report on a body names."""
+    _size_bytes, holding = holdings.from_report(report)
+    return holding
 
 
 def is_near(node_id: str) -> bool:
@@ -228,6 +241,7 @@ def keep(
     found_by = partial(_by_body, hashes, own)
     database.release_connections()
     if until(found_by({})):
+        # This node's own files are enough, so no member is asked.
         return found_by({})
     request = list(hashes)
     calls = start_calls(KEEP_FILES, [(node, request) for node in nodes])
@@ -251,7 +265,10 @@ def _by_body(
 ) -> Found:
     """Merge this node's files and the members' answers into one mapping by the body's hash."""
     by_node = {identity.load().node_id: own} | {
-        node: {name: holdings.from_report(report)[1] for name, report in answer.items()}
+        node: {name: _holding_in(report) for name, report in answer.items()}
         for node, answer in answers.items()
     }
-    return {name: {n: one[name] for n, one in by_node.items() if one.get(name)} for name in hashes}
+    return {
+        sha256: {node: held[sha256] for node, held in by_node.items() if held.get(sha256)}
+        for sha256 in hashes
+    }

@@ -50,14 +50,18 @@ def confirm(decisions: Mapping[Body, Decision]) -> dict[Body, Confirmed]:
     """
     recoded = {body: one for body, one in decisions.items() if one.gives_up_form}
     others = {body: one for body, one in decisions.items() if body not in recoded}
-    confirmed, found = _ask_holders(others, reads=True), _ask_holders(recoded, reads=False)
-    checked = checked_codes.among([sha256 for sha256, _ in found]) if found else {}
+    confirmed = _ask_holders(others, reads=True)
+    existing = _ask_holders(recoded, reads=False)
+    # By the body's hash, the `k` of the pieces that some node has lately verified.
+    verified_k = checked_codes.among([sha256 for sha256, _ in existing]) if existing else {}
     read_back = {}
-    for body, files in found.items():
-        if checked.get(body[0]) == _code_of(recoded[body]):
+    for body, files in existing.items():
+        sha256, decision = body[0], recoded[body]
+        if verified_k.get(sha256) == _code_of(decision):
             confirmed[body] = files
-        elif _is_read_back(body, recoded[body]):
-            confirmed[body], read_back[body[0]] = files, recoded[body]
+        elif _is_read_back(body, decision):
+            confirmed[body] = files
+            read_back[sha256] = decision
     _tell_of_read_back(read_back)
     return confirmed
 
@@ -68,14 +72,19 @@ def _ask_holders(decisions: Mapping[Body, Decision], *, reads: bool) -> dict[Bod
     Args:
         reads: Whether the nodes read their files, or only look whether the files exist.
     """
-    asked, own = defaultdict(list), identity.load().node_id
+    own = identity.load().node_id
+    # For each file, given as its name and size, the nodes that should have it.
+    asked = defaultdict(list)
     for (sha256, size_bytes), decision in decisions.items():
         for node, files in decision.wanted.files.items():
             for piece in files:
-                asked[piece.file_name(sha256), Stripes(piece.k, size_bytes).file_bytes].append(node)
+                file_bytes = Stripes(piece.k, size_bytes).file_bytes
+                asked[piece.file_name(sha256), file_bytes].append(node)
+    # For each node, the names of the files that it confirms.
     held = {node: one.held for node, one in copy_proofs.ask_targets(asked, reads=reads).items()}
-    if here := dict(file for file, nodes in asked.items() if own in nodes):
-        held[own] = frozenset(copy_proofs.prove(here, reads=reads)["needed"])
+    if own_sizes := {name: size for (name, size), nodes in asked.items() if own in nodes}:
+        # "needed" lists the files that are intact, and to which something still refers.
+        held[own] = frozenset(copy_proofs.prove(own_sizes, reads=reads)["needed"])
     confirmed = {}
     for body, decision in decisions.items():
         found = {
@@ -115,14 +124,15 @@ def _is_read_back(body: Body, decision: Decision) -> bool:
     stored = piece_places.in_folders({p: decision.body.files[p].disk for p in wanted.own})
     stored += piece_places.at_members(wanted.files)
     try:
-        return len(stored) == sum(map(len, wanted.files.values())) and _give_body(body, stored)
+        has_all = len(stored) == sum(map(len, wanted.files.values()))
+        return has_all and _restore_correctly(body, stored)
     except BodyMismatch:
         _report_own_pieces(body)
         call_many(body_requests.reachable_peers(), CHECK_PIECES, body)
         return False
 
 
-def _give_body(body: Body, stored: Sequence[StoredPiece]) -> bool:
+def _restore_correctly(body: Body, stored: Sequence[StoredPiece]) -> bool:
     """Read these pieces, and compare the data with the body's hash and the parity with the data.
 
     Return True if all is right, and False if the read has ended early.
@@ -130,23 +140,28 @@ def _give_body(body: Body, stored: Sequence[StoredPiece]) -> bool:
     Raises:
         BodyMismatch: A piece has wrong bytes.
     """
-    layout, digest, done = Stripes(stored[0].piece.k, body[1]), hashlib.sha256(), 0
+    sha256, size_bytes = body
+    layout = Stripes(stored[0].piece.k, size_bytes)
+    digest = hashlib.sha256()
+    stripes_done = 0
     for blocks in piece_reads.read_each(body, stored):
-        stripe = b"".join(blocks[n] for n in range(layout.k))[: layout.stripe_bytes(done)]
+        # The first k blocks are the data, and the others are parity. The slice cuts off padding.
+        stripe = b"".join(blocks[n] for n in range(layout.k))[: layout.stripe_bytes(stripes_done)]
         digest.update(stripe)
         if _different(blocks, erasure_code.encode(layout.k, stripe, blocks.keys())):
             raise BodyMismatch
         if stopping.is_stopping():
             return False
-        done += 1
-    if done == len(layout.all) and digest.hexdigest() != body[0]:
+        stripes_done += 1
+    is_complete = stripes_done == len(layout.all)
+    if is_complete and digest.hexdigest() != sha256:
         raise BodyMismatch
-    return done == len(layout.all)
+    return is_complete
 
 
 def _different(some: Mapping[int, Block], others: Mapping[int, Block]) -> bool:
     """Return whether any block of `some` differs from the block of that number in `others`."""
-    # Views are compared byte by byte, which is far slower than copying them.
+    # Python compares memoryviews byte by byte, which is far slower than copying them to `bytes`.
     return any(bytes(block) != bytes(others[number]) for number, block in some.items())
 
 
@@ -156,11 +171,15 @@ def is_miscoded(body: Body, piece: Piece) -> bool:
     The piece is compared with a piece that is computed from another form of the body. The answer is
     False if no other form exists, or if the comparison cannot be completed.
     """
-    own = piece_places.in_folders(body_locations.search_pieces(body[0]))
-    others = [one for one in own + piece_places.by_census(body[0]) if one.piece.k != piece.k]
-    if not others or not (checked := [one for one in own if one.piece == piece]):
+    sha256, size_bytes = body
+    own = piece_places.in_folders(body_locations.search_pieces(sha256))
+    # `by_census` gives the files of other nodes, according to the region's last count of files.
+    others = [one for one in own + piece_places.by_census(sha256) if one.piece.k != piece.k]
+    checked = [one for one in own if one.piece == piece]
+    if not others or not checked:
         return False
-    right = _compute(body, piece, piece_reads.read(Span(*body, 0, body[1]), others))
+    whole_body = Span(sha256, size_bytes, 0, size_bytes)
+    right = _compute(body, piece, piece_reads.read(whole_body, others))
     with suppress(BodyMismatch, ValueError):
         pairs = zip(right, piece_reads.read_each(body, checked), strict=True)
         # `sum` reads all stripes, unlike `any`. Only at the end is the other form's hash checked.

@@ -59,6 +59,7 @@ def _ask_upgraded_node(path: str, query: Mapping[str, Any]) -> Any:
         RemoteError: None of the attempts reached an upgraded node, or the request failed for
             another reason.
     """
+    # The nodes that are not upgraded. Only if there are any, an HTTP error is worth a retry.
     older = node_choice.region().older
     for _ in range(node_choice.PROBES):
         try:
@@ -82,7 +83,7 @@ def all_pages(path: str, filters: Mapping[str, Any]) -> list[Answer]:
     """
     complete = []
     for reply in ask(path, {"limit": invocation.ROWS, **filters}):
-        # The link to a further page names its node.
+        # The link to a further page names its node, so the rest comes from the same node.
         rows = None if reply.unknown else invocation.rest_of_list(reply.answer, path, filters)
         complete.append(replace(reply, answer=rows))
     return complete

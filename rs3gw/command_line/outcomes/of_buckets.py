@@ -118,6 +118,7 @@ def _backups(lead: str) -> Callable[[Facts], Outcome]:
         if backups["no_wait"]:
             state = "backup is made in the background"
         elif nodes and is_whole:
+            # `{files}` is a placeholder, which is later filled in from `more_facts`.
             state = "new backup is written and checked: {files}"
         else:
             state = "new backup is not complete"

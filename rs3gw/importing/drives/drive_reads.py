@@ -29,6 +29,7 @@ def read_all(reads: Sequence[Read[T]]) -> list[T | None]:
     An exception in a read is raised to the caller.
     """
     results: list[T | None] = []
+    # A reader ends at the first read that hangs, and a new reader takes the remaining reads.
     while len(results) < len(reads):
         results += _Reader(reads[len(results) :]).results()
     return results
@@ -70,7 +71,9 @@ class _Reader(threading.Thread, Generic[T]):
     def __init__(self, reads: Sequence[Read[T]]) -> None:
         super().__init__(name="minio-drives", daemon=True)
         self.advanced_at = clock.monotonic()
-        self._reads, self._done, self._has_ended = reads, list[T | None](), threading.Event()
+        self._reads = reads
+        self._done: list[T | None] = []
+        self._has_ended = threading.Event()
         self._error: BaseException | None = None
         self._is_given_up = False
 
@@ -95,7 +98,8 @@ class _Reader(threading.Thread, Generic[T]):
             is_late = clock.monotonic() - self.advanced_at >= limit_seconds
             if is_late and len(done) < len(self._reads):
                 self._is_given_up = True
-                _stuck_calls[self._reads[len(done)][0]] = self._has_ended
+                stuck_drive, _ = self._reads[len(done)]
+                _stuck_calls[stuck_drive] = self._has_ended
                 return [*done, None]
         if self._error is not None:
             raise self._error

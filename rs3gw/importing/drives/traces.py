@@ -73,16 +73,16 @@ def running_process(drives: Iterable[str]) -> int | None:
     Silo, a fork of MinIO, counts too. A node in a container cannot see the processes outside it, so
     None does not prove that MinIO has stopped.
     """
-    wanted = set(
-        filter(None, drive_reads.read_all([(d, partial(_identity_of, d)) for d in drives]))
-    )
+    identities = drive_reads.read_all([(drive, partial(_identity_of, drive)) for drive in drives])
+    wanted = {identity for identity in identities if identity is not None}
     for process in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):
             program, *words = os.fsdecode((process / "cmdline").read_bytes()).split("\0")
             if Path(program).name not in ("minio", "silo") or "server" not in words:
                 continue
-            # In a container, `/data` is another folder than here.
-            names = minio_drives.expand(filter(None, words))
+            names = minio_drives.expand(word for word in words if word)
+            # The process may run in a container, where `/data` is another folder than here. So its
+            # paths are resolved through its own root or working directory in /proc.
             seen = (f"{process}/{'root' if name[0] == '/' else 'cwd'}/{name}" for name in names)
             if not wanted.isdisjoint(map(_identity_of, seen)):
                 return int(process.name)

@@ -93,11 +93,12 @@ def publish() -> bool:
 
     Return False if records are waiting and cannot be sent now. The caller must then try again.
     """
-    # A register that was written on this node only has no writer.
+    # `actor` is the ID of a value's writer, and is 0 for a value that only this node has.
     unpublished = RECORDS.current(actor=0)
     if unpublished and not _can_send():
         return False
     for write in unpublished:
+        # `hlc` is a write's timestamp. A record that was written again in the meantime is skipped.
         if RECORDS.last_write_hlc(write.name) == write.hlc:
             repeat_write(write, author=write.author)
     return True

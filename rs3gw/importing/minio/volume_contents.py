@@ -38,6 +38,8 @@ def create(survey: Survey) -> Report:
         author=AUTHOR,
         scanned_ms=survey.state.scanned_ms,
     )
+    # Users of single sign-on get the groups and policies that their provider names. If an imported
+    # name could give them rights by accident, the imported names get a prefix.
     if services.would_give_rights_to_logins(spec, survey.contents.iam):
         spec = replace(spec, prefix=services.TAKEOVER_PREFIX)
     report = Report(is_dry_run=False)
@@ -89,6 +91,7 @@ def _record_restricted_keys(survey: Survey, root_user: str) -> None:
                 has_arrived_off=is_first or stored is None,
             )
     if is_first and WHOLE_REVIEW not in known:
+        # An empty record for the review as a whole says that the review is complete.
         records[WHOLE_REVIEW] = Record()
     key_records.save(records, author=AUTHOR)
 

@@ -11,6 +11,9 @@ to a version from MinIO that was wrong, or that a client replaced before the che
 Once MinIO's files are gone, the entity tags of the replaced versions are unknown. The search then
 reads every unencrypted version that clients have written, provided that all entity tags here should
 be MD5s.
+
+An `Entry` is one version of an object. Its `headers.imported` has the marks that an import has
+left, such as `WRONG_BYTES` for a version that is known to be wrong and is not served.
 """
 
 from collections.abc import Container, Sequence
@@ -45,9 +48,15 @@ def check_all(turn: Turn[HealingJob], threads: JobThreads, *, has_files: bool) -
     """Search all buckets for clients' copies of wrongly imported objects, and check each copy.
 
     The search resumes at the job's cursor. The result is whether the search has ended.
+
+    Args:
+        turn: The job, and the time slice that it may use now.
+        threads: Runs the reads in parallel, and counts the job's progress.
+        has_files: Whether MinIO's files are still on the drives.
     """
     reads_all = not has_files and _are_all_etags_digests()
     if not TakenBucket.objects.exclude(earlier_import={}).exists():
+        # No bucket comes from an import that kept no records, as those of release 0.5.0 did.
         return True
     while (reads_all or _suspects.exists()) and turn.should_continue():
         later = ObjectVersion.objects.filter(pk__gt=int(turn.job.cursor or 0)).order_by("pk")
@@ -62,14 +71,20 @@ def check_all(turn: Turn[HealingJob], threads: JobThreads, *, has_files: bool) -
             if state == ObjectState.LIVE and (reads_all or etag in etags)
         ]
         copies = _copies_among(rows.read_entries(row_ids) if row_ids else [], etags)
-        verify = partial(stored_copies.is_verified, transfer=threads.transfer)
-        results = threads.parallel.run(verify, copies, lambda copy: copy.entry.size_bytes)
-        threads.transfer.room_bytes = room_for_objects()
-        for copy, is_right in zip(copies, results, strict=True):
-            if not is_right or WRONG_BYTES in copy.entry.headers.imported:
-                _repair(copy, threads)
+        _check_copies(copies, threads)
         turn.job.cursor = str(page[-1][0])
     return not (reads_all or _suspects.exists())
+
+
+def _check_copies(copies: list[StoredCopy], threads: JobThreads) -> None:
+    """Read these copies in parallel, and repair those that are wrong or are marked as wrong."""
+    verify = partial(stored_copies.is_verified, transfer=threads.transfer)
+    results = threads.parallel.run(verify, copies, lambda copy: copy.entry.size_bytes)
+    # The repairs store new bytes, and may use only the room that is free now.
+    threads.transfer.room_bytes = room_for_objects()
+    for copy, is_right in zip(copies, results, strict=True):
+        if not is_right or WRONG_BYTES in copy.entry.headers.imported:
+            _repair(copy, threads)
 
 
 def _are_all_etags_digests() -> bool:
@@ -78,6 +93,7 @@ def _are_all_etags_digests() -> bool:
     Only then does a mismatch prove that the takeover stored wrong bytes. An import over S3 keeps
     entity tags of any form, and a client's copy of an imported object keeps them too.
     """
+    # An import from drives has no `region`, which names the source of an import over S3.
     over_s3 = CopyJob.objects.filter(kind=CopyKind.IMPORT).exclude(region="")
     return stored_copies.can_prove_wrong() and not over_s3.exists()
 
@@ -88,11 +104,13 @@ def _copies_among(entries: Sequence[Entry], suspect_etags: Container[str]) -> li
     Only versions that were written in this region qualify. A version with one of the
     `suspect_etags` is returned with the originals on MinIO's drives that can repair it.
     """
+    # A bucket whose writes are held cannot take a repair now.
     live = Bucket.objects.filter(state=BucketState.LIVE, writes_held_for="")
     buckets = live.in_bulk({entry.bucket_id for entry in entries})
     copies = []
     for entry in entries:
         marks, bucket = entry.headers.imported, buckets.get(entry.bucket_id)
+        # A copy inherits the import's marks from its source, but has a version ID of its own.
         is_original = is_imported(entry) and marks.get("version") == entry.version_id
         # A repair gives a version the bytes of the original with the same entity tag. Another
         # region could claim any entity tag, and so obtain an object that it may not read.
@@ -133,4 +151,5 @@ def _repair(copy: StoredCopy, threads: JobThreads) -> None:
         taken_versions.save([record])
         # Marking a copy as wrong gives the copy a new row, which the search finds again. The copy
         # must not be counted a second time.
-        threads.count_checked([] if was_wrong and state is TakenState.WRONG else [record])
+        is_counted_already = was_wrong and state is TakenState.WRONG
+        threads.count_checked([] if is_counted_already else [record])

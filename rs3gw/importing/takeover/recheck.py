@@ -12,6 +12,11 @@ wrong objects. A worker runs the job in time slices called "turns".
 The job belongs to this node and not to the region, because no other node can read the drives. On a
 node in a cluster, where no import from the drives can run, the job also fetches the versions that
 become readable when a missing drive returns.
+
+Two kinds of job occur here. A `CopyJob` is the import of one bucket, and a `HealingJob` of the kind
+`RECHECK` is the check. `commit.run` calls a function in a database transaction. `older_regions`
+deals with other clusters to which this one replicates: while they run 0.5.0 they may refuse a
+repaired version, which must then be sent again after their upgrade.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -72,10 +77,12 @@ def adopt_unrecorded_imports() -> list[CopyJob]:
     """
     known = set(TakenBucket.objects.values_list("name", flat=True))
     adopted = [job for job in takeover_status.jobs() if job.bucket not in known and _is_ours(job)]
-    # Only a node that has kept records has a catalog in the present format.
+    # A catalog in the present format was made by a release that keeps records. If an import has no
+    # records all the same, the node has lost them.
     state = minio_catalog.state() if adopted else None
     has_lost_records = state is not None and state.format == minio_catalog.FORMAT
     for job in adopted:
+        # The job's `sample` names some keys that had a problem, and `left` counts the failures.
         failed = [one["key"] for one in job.sample if one["cause"] in (NOT_READ, NOT_STORED)]
         earlier = EarlierImport(
             is_finished=job.state == JobState.DONE,
@@ -97,10 +104,13 @@ def _is_ours(job: CopyJob) -> bool:
     The check falls to the node that has the drives, or to another node if that node is gone.
     """
     if job.options.get("verifies_all"):
-        # This node has lost its records. They matter only while MinIO's files are there.
+        # The import has verified its copies and kept records, which this node does not have. They
+        # matter only while MinIO's files are there, which is when `traces.read` finds anything.
         return bool(traces.read(settings.RS3GW_MINIO_DRIVES))
     others = {node.node_id for node in cluster_selectors.registered_peers()}
-    return bool(settings.RS3GW_MINIO_DRIVES) or not (others and job.node in {"", *others})
+    # A job that names no node may be that of any other node.
+    may_be_of_other_node = bool(others) and (job.node == "" or job.node in others)
+    return bool(settings.RS3GW_MINIO_DRIVES) or not may_be_of_other_node
 
 
 def check_again(buckets: Collection[str] | None = None) -> None:
@@ -115,7 +125,8 @@ def check_again(buckets: Collection[str] | None = None) -> None:
         # A client's wrong copy may be in any bucket, so the search for copies is repeated too.
         rows.filter(stage=CheckStage.CHECKED).update(stage=CheckStage.WALKED)
         named.update(stage=CheckStage.UNCHECKED, cursor_key="")
-        # Without its lease, a turn that is under way cannot save its former cursor.
+        # A worker can save a job only while it holds the job's lease. Clearing the lease keeps a
+        # running turn from overwriting the reset cursor with its old one.
         open_jobs = HealingJob.objects.filter(kind=JobKind.RECHECK, state__in=OPEN_STATES)
         open_jobs.update(cursor="", lease_token="", lease_until=None)
         older_regions.postpone_sending(open_jobs)
@@ -154,6 +165,7 @@ def work(turn: Turn[HealingJob]) -> None:
     try:
         _check(turn)
     except WritesHeld:
+        # The bucket takes no writes here while another region stands in for this one.
         turn.set_error("A repair waits for a fail-back, because another site takes the writes now.")
 
 
@@ -165,32 +177,41 @@ def _check(turn: Turn[HealingJob]) -> None:
         turn.set_error(_NO_CATALOG)
         return
     turn.set_error("")
-    threads, jobs = JobThreads(turn), {job.bucket: job for job in takeover_status.jobs()}
+
+    # First, walk the keys of each unchecked bucket.
+    threads = JobThreads(turn)
+    jobs = {job.bucket: job for job in takeover_status.jobs()}
     unchecked = TakenBucket.objects.filter(stage=CheckStage.UNCHECKED, name__in=jobs)
     if unchecked.exists():
         older_regions.note_before_repairs(turn.job)
     for taken in unchecked.order_by("name"):
-        # An import that is under way checks the copies that it passes.
-        if not takeover_status.is_copying(job := jobs[taken.name]):
+        job = jobs[taken.name]
+        # An import that is still copying checks the existing copies itself as it comes to them.
+        if not takeover_status.is_copying(job):
             _BucketWalk(turn, threads, taken, job, has_catalog=has_files).run()
     _announce_checked(jobs.values())
     if waiting := unchecked.first():
+        # A bucket that is left although the turn has time normally waits for its import.
         if turn.should_continue():
             turn.set_error(f"The check waits for the import of {waiting.name}.")
         return
-    is_checked = older_regions.is_sending_again(turn.job) or client_copies.check_all(
+
+    # Then search for clients' copies, unless an earlier turn has got past that search. Last, send
+    # the repaired versions to the older regions again.
+    is_searched = older_regions.is_sending_again(turn.job) or client_copies.check_all(
         turn, threads, has_files=has_files
     )
-    if is_checked and older_regions.send_again(turn):
+    if is_searched and older_regions.send_again(turn):
         walked = TakenBucket.objects.filter(stage=CheckStage.WALKED)
         commit.run(partial(walked.update, stage=CheckStage.CHECKED))
         turn.finish(_result())
 
 
 def _announce_checked(jobs: Iterable[CopyJob]) -> None:
-    """Tell the other nodes which buckets are checked, so that their backups count as complete.
+    """Set the option `is_checked` on the import jobs of the buckets that have been walked.
 
-    A cancelled import lacks objects in any case. It gets the mark when it is started again.
+    The other nodes see that option, and then count their backups of the bucket as complete. A
+    cancelled import lacks objects in any case, so it gets the option only when it is started again.
     """
     checked = TakenBucket.objects.exclude(stage=CheckStage.UNCHECKED)
     names = set(checked.values_list("name", flat=True))
@@ -228,7 +249,8 @@ class _BucketWalk:
         taken, threads = self._taken, self._threads
         checks = CopyAudit(taken.name, self._bucket, threads.transfer, threads.parallel)
         while taken.stage == CheckStage.UNCHECKED and self._turn.should_continue():
-            position = TakenBucket.objects.filter(pk=taken.pk, cursor_key=taken.cursor_key)
+            # This matches the bucket's row only as long as nobody else has changed its cursor.
+            unchanged_row = TakenBucket.objects.filter(pk=taken.pk, cursor_key=taken.cursor_key)
             if keys := self._next_keys():
                 threads.transfer.room_bytes = room_for_objects()
                 fetched = self._fetch_missing(self._bucket, keys) if self._bucket else set()
@@ -237,12 +259,12 @@ class _BucketWalk:
                 threads.count_checked(records)
                 taken.cursor_key = max(keys)
             else:
+                # All keys are checked. A version that the catalog no longer lists is not missing.
                 if self._has_catalog:
                     taken_versions.forget_unlisted(taken.name)
                 taken.stage = CheckStage.WALKED
-            if not commit.run(
-                partial(position.update, stage=taken.stage, cursor_key=taken.cursor_key)
-            ):
+            save = partial(unchanged_row.update, stage=taken.stage, cursor_key=taken.cursor_key)
+            if not commit.run(save):
                 # `check_again` has reset the bucket's cursor in the meantime.
                 return
 
@@ -262,17 +284,20 @@ class _BucketWalk:
     def _fetch_missing(self, bucket: Bucket, keys: Keys) -> set[ListedVersion]:
         """Copy the versions that have never arrived, and return them."""
         here = copy_audit.versions_here(bucket, list(keys))
-        listed = [list(versions) for key, versions in keys.items() if not key_problem(key)]
+        # One list of versions for each key that MinIO has, and whose name is valid here.
+        listed = [
+            list(versions) for key, versions in keys.items() if not key_problem(key) and versions
+        ]
         lacking = [
             versions
-            for versions in self._source.without_deleted(list(filter(None, listed)))
+            for versions in self._source.without_deleted(listed)
             if any(is_missing(one, here[one.key]) for one in versions)
         ]
 
         def fetch(versions: Sequence[ListedVersion]) -> Sequence[ListedVersion]:
             key, transfer = versions[0].key, self._threads.transfer
             history = KeyHistory(self._source, bucket, key, transfer, Deletes.KEEP)
-            # The check that follows records a version that cannot be read or stored as missing.
+            # If a version cannot be read or stored, the check that follows records it as missing.
             with suppress(EventRefused, NoRoomForImport):
                 history.sync(versions)
             return history.fetched

@@ -9,6 +9,22 @@ The index is the metadata of all objects in the database; a node without peers c
 the index on its drives. A member is a node of a cluster, which can fetch the index from the other
 members. An unconfirmed node is a restored or copied node, which deletes and sends nothing until an
 operator confirms that it replaces the original.
+
+The rules mostly look at these parts of the evidence:
+
+- `way` is the command that is starting, such as `serve`, `worker` or `migrate`. `Way.COMMAND` is
+  any command without a value of its own. A node has a web process, which `serves`, and workers.
+- `is_new` says that the data directory has no identity yet, which is the file that names the node.
+- `database.contents` says whose rows the database has: those of this data directory (`OWN`), of
+  another one (`FOREIGN`), or none (`EMPTY`). `FORMER` is a database that this data directory has
+  used before, and `UNKNOWN` is one that cannot be used.
+- `database.is_named` says that RS3GW_DATABASE_URL is set. Otherwise the database lies in the data
+  directory.
+- `peers` is `NONE` for a lone node, `AWAITED` for a node that has yet to join, and `UNKNOWN` for a
+  node that has other members, since a start does not ask them for their state.
+- `history.is_marked` says that the node is marked as unconfirmed already, and
+  `history.stays_unconfirmed` that it can never be confirmed, as in the rehearsal of a restore.
+- `settings.takes_over` says that the node is to take over the drives of a stopped MinIO.
 """
 
 import shlex
@@ -144,6 +160,7 @@ def _folders_in_use(evidence: Evidence) -> Verdict | None:
     run beside the node that holds their own data directory, but a second server or a restore may
     not.
     """
+    # A folder's `holder` describes the process that has locked it.
     taken = next((folder for folder in evidence.own_folders if folder.holder), None)
     if taken is None or evidence.way is Way.COMMAND:
         return None
@@ -188,6 +205,7 @@ def _worker_before_its_node(evidence: Evidence) -> Verdict | None:
         and database.contents not in {Contents.EMPTY, Contents.FORMER, Contents.UNKNOWN}
         and database.tables is not Tables.OLDER
     )
+    # Waiting would not help against newer tables, which a later rule refuses.
     if is_prepared or database.tables is Tables.NEWER:
         return None
     reason = (
@@ -246,12 +264,14 @@ def _lost_index(evidence: Evidence) -> Verdict | None:
     is_unconfirmed = database.contents is Contents.OWN and bool(
         history.is_marked or history.copy_reason
     )
+    # The database is not the node's own, and the data directory says that drives have a backup.
     lacks_drives = database.contents is not Contents.OWN and database.expects_backups
     is_behind = not is_unconfirmed and bool(database.newer_index or lacks_drives)
     if _recovers_unasked(evidence, is_behind=is_behind):
         return Verdict(Action.RECOVER, "The index is lost or old, and the drives have a backup.")
     if not is_behind:
         return None
+    # Each value of `Contents` is a text that completes the sentence "The database ...".
     states = {Contents.OWN: "is older than the disks", Contents.FORMER: Contents.FOREIGN}
     found = "It has kept a backup of its index on its disks: mount them."
     if database.newer_index:
@@ -356,6 +376,7 @@ def _why_no_new_node(evidence: Evidence, *, is_member: bool) -> str:
 def _mismatched_stores(evidence: Evidence) -> Verdict | None:
     """Refuse an existing node whose key or database is not the one that it has used."""
     path, contents = evidence.data_dir.path, evidence.database.contents
+    # A node with other members may have an empty or a former database, because it catches up.
     is_alone = evidence.peers is not Peers.UNKNOWN
     if not evidence.settings.has_key and evidence.way is not Way.MIGRATE:
         return _refuse(NO_KEY)

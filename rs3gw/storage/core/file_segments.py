@@ -91,6 +91,7 @@ class Cutter:
 
     def _code(self, chunks: Sequence[Block], *, is_last: bool) -> Mapping[Piece, Sequence[Block]]:
         """Encode the complete stripes, and return each piece's blocks with their checksums."""
+        # Only the first segment begins with the header.
         start = [] if self._offset else [self._plain_header]
         data: dict[Piece, list[Block]] = {piece: [*start] for piece in self.files}
         numbers = [piece.number for piece in self.files]
@@ -98,7 +99,7 @@ class Cutter:
             blocks = erasure_code.encode_checked(self.k, stripe, numbers)
             for piece, seed in self._seeds.items():
                 block = blocks[piece.number]
-                data[piece] += block, pieces.block_sum(seed, self._stripe_count, block)
+                data[piece] += [block, pieces.block_sum(seed, self._stripe_count, block)]
             self._stripe_count += 1
         return data
 

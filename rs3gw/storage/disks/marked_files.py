@@ -44,7 +44,8 @@ def record_abandoned() -> bool:
         elif folder.is_working:
             has_more = True
             if _is_ready(folder):
-                # The probe of a disk reports its failure. The marks stay for the next run.
+                # A failing disk is reported by its regular probe, so an error is ignored here. The
+                # marks stay for the next run.
                 with suppress(OSError):
                     _record(folder, list(filter(_is_abandoned, marks))[: body_locations.BATCH_ROWS])
     return has_more
@@ -53,9 +54,12 @@ def record_abandoned() -> bool:
 def _is_ready(folder: Folder) -> bool:
     """Return whether the marks for a working disk can be dealt with now.
 
-    They cannot while the disk is slow, because it may still be renaming a file that its write has
-    given up. Nor can they while the disk awaits a search for files of lost objects
-    (`unknown_files`), because a mark tells that search that its file is not such a file.
+    They cannot while the disk is slow, because the disk may still complete a rename that the writer
+    has stopped waiting for.
+
+    Nor can they while the disk has an open "blind period", which means that it awaits a search for
+    files of lost objects (`unknown_files`). That search needs the marks, to tell the remains of
+    unfinished writes from the files that it looks for.
     """
     is_slow = folder.disk is not None and folder.disk.state == DiskState.SLOW
     return not is_slow and folder.id not in blind_periods.open_periods()

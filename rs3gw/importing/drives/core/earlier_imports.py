@@ -7,6 +7,8 @@ missed it, or a client has deleted it and its tombstone (the record of the delet
 Fetching a deleted version undoes a client's delete, and removing MinIO's files of a missed version
 loses data. So the answer is "unknown" unless the evidence decides. The main evidence is the
 import's catalog, which is the list of versions that its scan of the drives found.
+
+An "entry" is a version's row in this region's index, the database of objects.
 """
 
 from collections.abc import Callable, Sequence
@@ -62,18 +64,24 @@ def explain_absence(
     Args:
         was_listed: Whether the earlier import's catalog has the version; None if that catalog is
             lost.
-        is_on_write_quorum: Reads the drives to tell whether a write quorum may have the version.
-            Release 0.5.0 could mistake a version for deleted only if it was on fewer drives.
+        is_on_write_quorum: Reads the drives to tell whether the version may be on as many drives
+            as MinIO needs for a write. If it is on fewer, release 0.5.0 could mistake it for
+            deleted and leave it out.
     """
     if was_listed is False or version.key in earlier.failed_keys:
         return Absence.NEVER_ARRIVED
-    was_not_skipped = not earlier.since_ms or version.modified_ms > earlier.since_ms
-    if was_not_skipped and not earlier.is_finished:
+    # Whether the import was to copy this version, and did not skip it because of its date.
+    was_due = not earlier.since_ms or version.modified_ms > earlier.since_ms
+    if was_due and not earlier.is_finished:
+        # While an import is open, a client's delete leaves a tombstone that does not expire. So
+        # the lack of a tombstone rules a delete out, unless the import was cancelled.
         return Absence.UNKNOWN if earlier.was_cancelled else Absence.NEVER_ARRIVED
-    has_arrived = was_listed and earlier.failed_count <= len(earlier.failed_keys)
-    if was_not_skipped and has_arrived and earlier.is_index_the_same:
+    # The version's key is not among `failed_keys`. That proves a successful copy only if the list
+    # names all failures.
+    are_all_failures_named = earlier.failed_count <= len(earlier.failed_keys)
+    if was_due and was_listed and are_all_failures_named and earlier.is_index_the_same:
         return Absence.DELETED_HERE
-    is_written_later = not was_listed and version.modified_ms > earlier.scanned_ms
-    if is_written_later or not is_on_write_quorum(version):
+    is_written_after_scan = was_listed is None and version.modified_ms > earlier.scanned_ms
+    if is_written_after_scan or not is_on_write_quorum(version):
         return Absence.NEVER_ARRIVED
     return Absence.UNKNOWN

@@ -57,10 +57,10 @@ def _of_service_account(name: str, record: Record, files: Record) -> Iterator[Re
     yield from because_unknown(Scope.KEY, name, f"{what} policy elements", elements)
     # MinIO also applies the groups that the user was in when the key was made.
     for group in record.get("groups") or ():
-        is_left = group in files["groups"] and parent not in (
-            files["groups"][group]["members"] or ()
-        )
-        if is_left and _may_deny(group, files):
+        if group not in files["groups"]:
+            continue
+        has_left = parent not in (files["groups"][group]["members"] or ())
+        if has_left and _may_deny(group, files):
             reason = f"{what} the restrictions of the group {group}, which its user has left."
             yield Restriction(Scope.KEY, name, reason)
     # An export of MinIO's release of 2023-08-23 has no claims.
