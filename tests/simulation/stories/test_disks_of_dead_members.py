@@ -8,6 +8,7 @@ from cluster import selectors as cluster
 from replication.models import DeletedBody
 from replication.repair.healing import majority_writes
 from rs3gw.common import clock
+from rs3gw.start import folder_locks
 from rs3gw.storage.core.disk_states import MARKER_NAME
 from rs3gw.storage.disks import disk_list, unknown_files
 from tests.simulation.regions.body_life.coded_regions import (
@@ -55,7 +56,9 @@ def change_marker(disk, **changes):
 
 
 def contents(disk):
-    return {path: path.read_bytes() for path in disk.rglob("*") if path.is_file()}
+    """Return the bytes of a disk's files, except for the lock that each start takes first."""
+    files = (path for path in disk.rglob("*") if path.is_file())
+    return {path: path.read_bytes() for path in files if path.name != folder_locks.FILE_NAME}
 
 
 def disk_states(node):
