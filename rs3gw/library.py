@@ -14,7 +14,7 @@ from django.apps import apps
 from rs3gw.common.environment import folder_node, systemd_node
 from rs3gw.server.devcluster import demo_node
 
-# The command as which the program passes while the settings are found and read.
+# While the settings are found and read, the program pretends to be this `rs3gw` command.
 _COMMAND = "shell"
 
 
@@ -28,6 +28,8 @@ def setup() -> None:
     """
     if apps.ready:
         return
+    # Each `use_node_settings` puts the settings of its kind of node into the environment, if such a
+    # node applies here.
     folder_node.use_node_settings(_COMMAND)
     is_demo_shell = demo_node.is_active()
     demo_node.use_node_settings([_COMMAND])

@@ -5,11 +5,14 @@ node that receives the browser's request asks all nodes of the region for their 
 the relay (`cluster.relay.sending`). Each node renders its rows as HTML, so their links and
 checkboxes name that node. The receiving node merges and pages the rows, and passes a bulk action on
 to the nodes that own the ticked rows.
+
+A region is a cluster of nodes. The relay forwards a signed-in user's request to another node of the
+region.
 """
 
+import math
 from collections import defaultdict
 from dataclasses import dataclass
-from itertools import chain
 from typing import Any, TypedDict
 
 from django import forms
@@ -96,7 +99,8 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
         """Return a row's checkbox, with the value `NODE/PK`, because each node has its own keys."""
         node_id = identity.load().node_id
         attributes = {"class": "action-select", "aria-label": f"Select {obj} on {node_id}"}
-        checkbox = forms.CheckboxInput(attributes, lambda _: False)
+        # The checkbox is never ticked in advance, whatever its value is.
+        checkbox = forms.CheckboxInput(attributes, check_test=lambda _: False)
         return checkbox.render(ACTION_CHECKBOX_NAME, f"{node_id}/{obj.pk}")
 
     def changelist_view(
@@ -118,6 +122,7 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
 
     def get_paginator(self, request: Any, queryset: Any, per_page: int, *args: Any) -> Any:
         """Return a paginator whose first page holds all the rows that `_first_rows` must send."""
+        # Only `_first_rows` sets this attribute of the request.
         rows = per_page * getattr(request, "first_pages", 1)
         return super().get_paginator(request, queryset, rows, *args)
 
@@ -128,11 +133,13 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
         for value in values:
             node_id, _, row_id = value.rpartition("/")
             ticked[node_id or own_id].append(row_id)
-        # In the region's list the result names its node, also if that is the node that was reached.
+        # An action from the merged list goes through the relay even if all its rows belong to this
+        # node, so that the message with the result names the node.
         names_nodes = _is_for_region(request) and any("/" in value for value in values)
         if set(ticked) <= {own_id} and not names_nodes:
             request.POST = _with(request.POST, {ACTION_CHECKBOX_NAME: ticked[own_id]})  # type: ignore[assignment]
             return super().changelist_view(request, context)
+        # Send each node the same form, with only its own rows ticked.
         fields = dict(request.POST.lists())
         by_node = {node: fields | {ACTION_CHECKBOX_NAME: rows} for node, rows in ticked.items()}
         query = _with(request.GET, {PAGE_VAR: []}).urlencode()
@@ -144,6 +151,7 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
         request.first_pages = _page_number(request.GET[PAGES_PARAMETER])  # type: ignore[attr-defined]
         request.GET = _with(request.GET, {PAGES_PARAMETER: []})  # type: ignore[assignment]
         page = self.get_changelist_instance(request)
+        # Django's rendering of rows reads this attribute, which its own list view would set.
         page.formset = None
         _, cells = list_cells.headers_and_rows(page)
         times = [self._time_of(row) for row in page.result_list]
@@ -168,12 +176,15 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
         """
         number = _page_number(request.GET.get(PAGE_VAR, ""))
         request.GET = _with(request.GET, {PAGE_VAR: [], ORDER_VAR: []})  # type: ignore[assignment]
-        # This node's own page has the filters, the search and the actions.
+        # This node's own page supplies the filters, the search and the actions. "cl" is Django's
+        # name for the page's `ChangeList`. A response without it, such as a redirect, is passed on.
         response = super().changelist_view(request, context)
         if not isinstance(response, TemplateResponse) or "cl" not in (response.context_data or {}):
             return response
         assert response.context_data is not None
         own_page = response.context_data["cl"]
+        # Ask every node for enough rows to fill all pages up to the requested page. `unknown` says
+        # why a node has given no usable answer, and is empty otherwise.
         query = {**dict(request.GET.lists()), PAGES_PARAMETER: number}
         answers = sending.ask_all(request, request.path_info, query)
         known: dict[str, _NodeRows] = {a.node_id: a.json() for a in answers if not a.unknown}
@@ -182,7 +193,8 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
                 messages.warning(request, f"On {node_id}: {text}")
         headers, rows = self._merge(own_page, known)
         count, per_page = sum(part["count"] for part in known.values()), self.list_per_page
-        numbers = range(1, min(PAGES_MAX, -(-count // per_page)) + 1)
+        page_count = math.ceil(count / per_page)
+        numbers = range(1, min(PAGES_MAX, page_count) + 1)
         response.template_name = "admin/region_list.html"
         response.context_data |= {
             "headers": headers,
@@ -211,9 +223,7 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
         position = 2 if "action_checkbox" in own_page.list_display else 1
         headers = [{"text": header["text"]} for header in own_headers]
         headers.insert(position, {"text": self.node_label})
-        named = chain.from_iterable(
-            ((node_id, row) for row in part["rows"]) for node_id, part in known.items()
-        )
+        named = [(node_id, row) for node_id, part in known.items() for row in part["rows"]]
         rows = []
         for node_id, row in sorted(named, key=lambda pair: -pair[1]["time"]):
             cells: list[str] = list(map(SafeString, row["cells"]))

@@ -27,8 +27,9 @@ def _column(name: str, option: Option) -> "models.Field[Any, Any]":
     if isinstance(default, StrEnum):
         default = default.value
     common: dict[str, Any] = {"verbose_name": option.label, "help_text": option.help_text}
-    # Code that predates an option inserts rows without its column, so the database must fill the
-    # column in. `read_through` is older than `since`, but its migration also has such a default.
+    # `since` names the release that added an option after 0.5.0. Code from before that release
+    # inserts rows without the column, so the database must fill the column in. The option
+    # `read_through` has no `since`, but its migration has such a default too.
     if option.since or name == "read_through":
         common["db_default"] = default
     if isinstance(default, dict | list):

@@ -9,6 +9,11 @@ the index on its drives, with a journal of the later changes. An unconfirmed nod
 copied node, which deletes and sends nothing until an operator confirms it. A writer ID (in code
 also "actor") identifies the changes that one database has made, so no two running nodes may share
 one.
+
+The verdict has an `Action`, and may have a `Doubt`: a reason to believe that the node was copied or
+restored. The evidence has a `Way`, which is the command that asked for the start. `way.serves`
+means that the command opens the ports, and `way.initialises` that it creates what is missing. A
+takeover is the first start on the drives of a stopped MinIO.
 """
 
 import logging
@@ -97,6 +102,7 @@ def carry_out(evidence: Evidence, verdict: Verdict, say: Say) -> Started | Next:
         return Started(action=action)
     if evidence.database.tables is Tables.OLDER:
         migrating.run()
+    # The migration was the whole action. The upgraded database needs a verdict of its own.
     if action is Action.UPGRADE:
         return Next.ASK_AGAIN
     _open_node(evidence, verdict)
@@ -128,11 +134,14 @@ def _prepare_data_directory(evidence: Evidence, action: Action, say: Say) -> boo
         to read that key.
     """
     data_dir = settings.RS3GW_DATA_DIR
+    # `migrate` on a database that RS3GW_DATABASE_URL names needs the data directory only if the
+    # database's file is in it.
     if evidence.way is Way.MIGRATE and evidence.database.is_named:
         if Path(connection.settings_dict["NAME"]).is_relative_to(data_dir):
             make_data_directory()
         return True
     make_data_directory()
+    # The node's processes share memory-mapped files, so the file system must support them.
     with tempfile.NamedTemporaryFile(dir=data_dir, prefix=".", buffering=0) as probe:
         probe.write(b"x")
         if not folders.can_map(Path(probe.name)):
@@ -140,7 +149,9 @@ def _prepare_data_directory(evidence: Evidence, action: Action, say: Say) -> boo
     if action is Action.TAKE_OVER and evidence.way.initialises:
         from rs3gw.importing.minio import volume_import, volume_survey
 
+        # Both calls raise an error if objects would be left out, or if their copy does not fit.
         volume_survey.parity_that_fits(volume_import.look_first(say))
+    # Without a configured or stored secret key, this process runs on a random key. Store that key.
     if not settings.RS3GW_LACKS_KEY:
         return True
     return generated_key.store(data_dir, settings.SECRET_KEY) == settings.SECRET_KEY
@@ -187,8 +198,8 @@ def _open_node(evidence: Evidence, verdict: Verdict) -> None:
         for warning in report.warnings(evidence):
             logger.warning("%s", warning)
         disk_probes.check_all()
-    # Call this now for its side effect: only a process that does not serve yet can tell that the
-    # journal's shared state was left by an earlier run.
+    # Call this now for its side effect: it opens the journal's state, which the node's processes
+    # share. Only a process that does not serve yet can tell that an earlier run left that state.
     with suppress(OperationalError):
         index_copies.may_have_journal()
     unseen_writes.record_gap()
@@ -211,9 +222,10 @@ def _hold_unconfirmed_node() -> None:
     mark, row = node_confirmation.unconfirmed_mark(), member_table.own_row()
     if mark is None:
         return
-    # Forget the last obstacle to a confirmation, so that the members are asked again. Save the
-    # original's address now, because the node's row in the table of members is about to get the new
-    # one.
+    # The mark is the stored record that the node is unconfirmed. Clear its `obstacle`, the last
+    # reason why a confirmation failed, so that the other nodes are asked again. Also save the
+    # address of the original node, from which this node was copied or restored. The node's row in
+    # the table of members still has that address, but is about to get the new one.
     address = mark.original_address or ("" if row is None else str(row.address))
     node_confirmation.save(replace(mark, obstacle="", original_address=address), is_update=True)
     opening.give_up_backups()

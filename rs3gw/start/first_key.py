@@ -52,6 +52,7 @@ def from_minio() -> tuple[str, str]:
     They apply only to a new node without a cluster that is given no other key. An empty node of a
     cluster cannot know that its region is new, because the other nodes may just be down.
     """
+    # This file exists if the node was created without MinIO's root user, and may still take it.
     is_awaited = (settings.RS3GW_DATA_DIR / minio_root_key.AWAITED_MARK).exists()
     is_new = (is_awaited or not identity.path().exists()) and not cluster_conf.is_enabled()
     has_own = settings.RS3GW_INIT_ACCESS_KEY or settings.RS3GW_INIT_SECRET_KEY
@@ -157,6 +158,7 @@ def _region_keys_message() -> str:
     region = settings.RS3GW_REGION
     is_enabled_by_key = dict(AccessKey.objects.values_list("access_key_id", "is_enabled"))
     if not is_enabled_by_key:
+        # Registers are the replicated records of the region. A deleted key has the value None.
         registers = copy_on_join.fetch_registers(accounts_users.KEY_SCOPE, seeds)
         is_enabled_by_key = {
             name: bool(value and value["is_enabled"]) for name, value in registers.items()
@@ -166,6 +168,8 @@ def _region_keys_message() -> str:
         shown = ", ".join(sorted(usable)[:KEYS_SHOWN_MAX]) or "none is enabled"
         more = f" and {len(usable) - KEYS_SHOWN_MAX} more" if len(usable) > KEYS_SHOWN_MAX else ""
         return f"The access keys of the region {region} work on this node too: {shown}{more}."
+    # No key is known yet. A node that has joined with a token, or that has peers but neither seeds
+    # nor a key in its settings, belongs to an existing region and will get that region's keys.
     if join_grant.exists(settings.RS3GW_DATA_DIR) or not (seeds or settings.RS3GW_INIT_ACCESS_KEY):
         return f"The access keys of the region {region} work on this node too."
     return ""

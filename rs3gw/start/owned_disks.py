@@ -32,6 +32,8 @@ class OwnedDisks:
         with suppress(OSError, Rs3gwError):
             current = _ids_in_use()
             if current != self._ids:
+                # A path that is seen for the first time counts as unchanged. Release each path
+                # whose disk is gone, is out of use, or is another disk than before.
                 before = current | self._ids
                 released = [
                     path

@@ -45,9 +45,12 @@ def record_gap() -> None:
     Call this when the node starts, before anything is written.
     """
     now_hlc = hlc.pack(clock.now_ms())
+    # The node's log of changes has several shards. Each has its own actor and its newest timestamp.
     newest = set(ClockShard.objects.filter(hlc__lt=now_hlc).values_list("actor", "hlc"))
     try:
         with locked_directory(_path().parent):
+            # Map the start of each gap, a pair of actor and timestamp, to its end. If nothing was
+            # written since the last start, the gap from that start is extended.
             ends = {(gap.actor, gap.after_hlc): gap.before_hlc for gap in _read()}
             ends |= {start: max(now_hlc, ends.get(start, 0)) for start in newest}
             gaps = [_Gap(*start, end) for start, end in ends.items()]

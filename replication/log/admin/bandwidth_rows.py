@@ -58,7 +58,12 @@ def permission_to_convert(scope: str) -> str:
 
 
 def describe(request: HttpRequest, used: LimitInUse) -> LimitRow:
-    """Return the table row for a limit, with the buttons that the request's user may use."""
+    """Return the table row for a limit, with the buttons that the request's user may use.
+
+    Args:
+        used: The limit with its measured rates. `used.row` is the limit as a model instance, and
+            `used.rule` is the replication rule that sets the limit, if there is one.
+    """
     row, limit = used.row, used.row.to_limit()
     is_lifted = clock.now() < limit.lifted_until
     if used.rule is not None:

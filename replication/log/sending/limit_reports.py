@@ -5,6 +5,9 @@ Each node owns an equal part of a shared limit, and lends what it does not use t
 demand and computes its loans. The result goes into the link report, the status of replication that
 gossip carries to the other nodes about once a second. `member_limits` reads their reports.
 
+A node's *demand* is how much of a limit it has recently used, and how much it asks for. A *loan* is
+what it leaves to one other node. Both are fractions of the whole limit.
+
 Limits are named `scope/name`, such as `rule/photos`. While no node uses a limit, nothing is
 measured or sent.
 """
@@ -55,12 +58,14 @@ def _measure(_reports_version: bytes) -> _Measured:
     limits = throttling.all_limits()
     if not limits:
         return _Measured()
-    # Sending commits to those tables, which ends the quiet in which the result is cached.
+    # Tell the cache around this function that the result depends on traffic. Sending commits to the
+    # database, and such a commit then makes the cache measure again.
     traffic_tables.record_use()
     rates = {name: rate for name, rate in recent_rates.rates().items() if name in limits}
     others = member_limits.fresh_reports()
     demands = _own_demands(limits, rates)
-    names = limits.keys() & {*rates, *demands}.union(*others.values())
+    used_by_any_node = {*rates, *demands}.union(*others.values())
+    names = limits.keys() & used_by_any_node
     recent_rates.raise_peaks({n: _highest_rate(n, rates.get(n, 0.0), others) for n in names})
     reported = {
         name: _report(name, rates.get(name, 0.0), demands.get(name, Demand()), others)
@@ -70,11 +75,18 @@ def _measure(_reports_version: bytes) -> _Measured:
     return _Measured(dict(noteworthy[:LIMITS_MAX]), is_watching=bool(names or others))
 
 
+# `_measure` has two caches around it. The inner cache keeps an idle result until the next commit,
+# or until a change of `LIMITS_VERSION_FILE` shows that another node has reported. The outer
+# cache keeps any result for `MEASURE_SECONDS`.
 _measure_unless_idle = cached_while_quiet(_measure, is_lasting=lambda one: not one.is_watching)
-_measured = Expiring(
-    lambda: _measure_unless_idle(version_files.mapped(link_reports.LIMITS_VERSION_FILE)[:]),
-    MEASURE_SECONDS,
-)
+
+
+def _measure_with_latest_reports() -> _Measured:
+    reports_version = version_files.mapped(link_reports.LIMITS_VERSION_FILE)[:]
+    return _measure_unless_idle(reports_version)
+
+
+_measured = Expiring(_measure_with_latest_reports, MEASURE_SECONDS)
 
 
 def own_limits() -> Limits:
@@ -102,6 +114,8 @@ def _own_demands(limits: Mapping[str, Limit], rates: Mapping[str, float]) -> dic
     """
     now = clock.now()
     recent = limits.keys() & {*rates, *_readings}
+    # A bound is the rate that a limit allows this node at the moment. The paid bytes are all bytes
+    # that the limit has let pass on this node so far.
     bounds = throttling.bounds_now({n: limits[n] for n in recent if not limits[n].per_node})
     paid, before = throttling.meter.paid_bytes(bounds), dict(_readings)
     _readings.clear()
@@ -114,7 +128,8 @@ def _own_demands(limits: Mapping[str, Limit], rates: Mapping[str, float]) -> dic
         )
         readings = limit_lending.add_reading(before.get(bound.name, ()), reading)
         demand = limit_lending.demand_of(readings, limits[bound.name].rate_at(now) or math.inf)
-        # A large batch is counted at once, but the limit may let it pass for a long time after.
+        # Keep watching a limit that has no recent rate but still lets bytes pass. That happens
+        # because `rates` counts a large batch at once, while sending it may take much longer.
         if bound.name in rates or demand.used:
             _readings[bound.name], demands[bound.name] = readings, demand
     return demands
@@ -152,6 +167,7 @@ def _is_noteworthy(limit: ReportedLimit) -> bool:
 
     A trickle such as the probes of an idle link is left out, because it must cause no gossip.
     """
+    # `BUSY` is the fraction of its own part that a node must use to count as busy.
     part = limit_lending.own_part(member_limits.sharing_nodes())
     is_busy = limit.used >= limit_lending.BUSY * part
     return bool(limit.loans) or is_busy or limit.rate_bytes_per_second >= RATE_MIN

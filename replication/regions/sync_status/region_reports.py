@@ -24,7 +24,8 @@ from rs3gw.common.slots import Slot
 # The seconds between two probes of a region. It is at most a minute, so that the region's sections
 # are refreshed well before they expire.
 INTERVAL_SECONDS = min(settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS, 60.0)
-# Returns the sections that paired regions may ask for. `rs3gw.wiring` connects this callback.
+# Returns the sections that paired regions may ask for. A `Slot` is a callback whose function is
+# supplied later, in this case by `rs3gw.wiring`.
 declared_sections: Slot[[], Sequence[Section[Any]]] = Slot()
 
 
@@ -33,13 +34,17 @@ def query_for(region: str) -> ContactQuery:
 
     A section is due if its stored value would be too old by the time of the following probe.
     """
-    due = [
-        section.wire_name
-        for section in declared_sections()
-        if (seconds_max := section.age_seconds_max(region)) is not None
-        and section.received(region, asks_others=False).age_seconds + INTERVAL_SECONDS > seconds_max
-    ]
+    due = [section.wire_name for section in declared_sections() if _is_due(section, region)]
     return {"sections": ",".join(due)} if due else {}
+
+
+def _is_due(section: Section[Any], region: str) -> bool:
+    """Return whether this node's stored value of a section expires before the following probe."""
+    age_seconds_max = section.age_seconds_max(region)
+    if age_seconds_max is None:
+        return False
+    stored = section.received(region, asks_others=False)
+    return stored.age_seconds + INTERVAL_SECONDS > age_seconds_max
 
 
 def produce(region: str, query: ContactQuery) -> dict[str, object]:

@@ -7,6 +7,10 @@ erasure code of which any `k` restore it. These pure functions take three inputs
   `node_copies` nodes have failed.
 - A `Tally` has the counted files of all bodies, in groups of bodies that are on the same nodes.
 - `Sharing` names the nodes that share drives, whose files therefore fail together.
+
+A body can have files with several values of `k` at once, such as copies and pieces. It is lost only
+when none of these forms can restore it. A *live* node is a node that is up and whose files were
+counted.
 """
 
 from collections import Counter
@@ -43,9 +47,13 @@ def counted(tally: Tally, plan: PiecePlan, sharing: Sharing) -> Margin | None:
     Return None while the files are still being counted, or while uncounted losses could lower the
     result.
     """
+    # With `node_copies=0`, the tally rates a body by its disks alone. `copies_of` says how many
+    # whole copies the files of a group are worth.
     by_disks = replace(tally, node_copies=0)
-    weakest = min([tally.wanted_copies, *map(by_disks.copies_of, tally.groups)])
-    if not tally.is_counted or by_disks.perhaps_below(weakest).bodies:
+    fewest_copies = min([tally.wanted_copies, *map(by_disks.copies_of, tally.groups)])
+    # `perhaps_below` counts the bodies that may be worse off, because a node may have lost files
+    # that the tally still lists.
+    if not tally.is_counted or by_disks.perhaps_below(fewest_copies).bodies:
         return None
     bodies = [*map(holdings.counts_in, tally.groups), *_next_bodies(plan, sharing, tally.live)]
     return _weakest(bodies, plan, sharing, tally.live)
@@ -62,15 +70,18 @@ def _weakest(
 ) -> Margin:
     """Return the smallest margin of these bodies, counting only the files on `live` nodes.
 
-    The result is at most the margin that the plan asks for, because further files are about to be
-    deleted.
+    The result is at most the margin that the plan asks for, because files beyond the plan are about
+    to be deleted.
     """
     disks, nodes = plan.copies, plan.node_copies
     for files in bodies:
-        present = {k: {n: c for n, c in own.items() if n in live} for k, own in files.items()}
-        by_disks = (_failures_to_lose(k, _per_drive(own, sharing)) for k, own in present.items())
-        by_nodes = (_failures_to_lose(k, own.values()) for k, own in present.items())
-        disks, nodes = min(disks, max(by_disks, default=0)), min(nodes, max(by_nodes, default=0))
+        # How many disks, and how many nodes, must fail to destroy the body's most robust form.
+        fatal_disks = fatal_nodes = 0
+        for k, counts in files.items():
+            on_live = {node: count for node, count in counts.items() if node in live}
+            fatal_disks = max(fatal_disks, _failures_to_lose(k, _per_drive(on_live, sharing)))
+            fatal_nodes = max(fatal_nodes, _failures_to_lose(k, on_live.values()))
+        disks, nodes = min(disks, fatal_disks), min(nodes, fatal_nodes)
     return Margin(max(0, disks - 1), max(0, nodes - 1))
 
 
@@ -102,10 +113,14 @@ def _next_bodies(plan: PiecePlan, sharing: Sharing, live: Collection[str]) -> It
     largest_first = sorted(sharing.drive_groups, key=len, reverse=True)
     sharers = [name for group in largest_first for name in sorted(group) if name in disks]
     order = [*sharers, *sorted(disks.keys() - sharers)]
-    # Without a goal, a node keeps one copy, however many disks it has.
+    # A small body is kept as whole copies. `BY_FACTOR` means that nobody has set a protection goal,
+    # and a node then keeps one copy, however many disks it has. `seats` is the number of files that
+    # each node can take.
     copies_max = 1 if plan.goal is BY_FACTOR else plan.copies
     seats = {name: min(copies_max, max(1, disks[name])) for name in order}
     yield {1: _in_turns(seats, plan.copies)}
+    # A large body is kept as pieces, if the plan has an erasure code and all its pieces find a
+    # seat.
     if scheme := plan.scheme:
         seats = {name: min(scheme.per_node, disks[name]) for name in order}
         if sum(seats.values()) >= scheme.pieces:
@@ -118,5 +133,6 @@ def _in_turns(seats: Mapping[str, int], files: int) -> Counter[str]:
     Args:
         seats: How many files each node can take at most.
     """
+    # For example, {"a": 2, "b": 1} gives the turns ("a", "b") and ("a", None).
     turns = zip_longest(*([name] * count for name, count in seats.items()))
     return Counter([name for turn in turns for name in turn if name][:files])

@@ -10,6 +10,11 @@ the options, from the full change down to smaller steps, and takes the first opt
 
 Each option is a `PlanInputs`: all that a placement plan is computed from. The argument `now` always
 has the inputs that are in force, and is not a time.
+
+The placement map says which nodes store which objects. The *factor* is the replication factor, the
+number of nodes that get a whole copy. A protection *goal* says how many disks and nodes may fail,
+and overrules the factor. In a computed plan, `copies` is one more than the number of disks that may
+fail, and `node_copies` is one more than the number of nodes that may fail.
 """
 
 from collections.abc import Iterator, Sequence
@@ -35,7 +40,8 @@ def decide(now: PlanInputs) -> PlanInputs:
     """Return the inputs for the next map: the best change that fits, or else the present state."""
     if now.admitted is None:
         return _first_decision(now)
-    if not is_change(now, best := wanted(now)):
+    best = wanted(now)
+    if not is_change(now, best):
         return best
     fitting = first_that_fits(now) if _is_counted(now) else None
     return fitting or _as_it_is(now)
@@ -57,21 +63,24 @@ def for_goal(goal: Goal) -> PlanInputs:
     if now.admitted is None:
         return now
     best = wanted(now)
-    # A node that is too full for any piece can first give its copies to the others.
-    detours = _ways_back(best) if plan_room.too_full_to_begin(best) else iter(())
-    if detour := next(detours, None):
-        return detour
+    # If a node is too full for any piece, take a detour through a smaller plan, in which that node
+    # can first give its copies to the others.
+    if plan_room.too_full_to_begin(best):
+        detour = next(_ways_back(best), None)
+        if detour is not None:
+            return detour
     fitting = (one for one in _options(now) if not plan_room.lack_of_room(one, now))
     return next(fitting, _as_it_is(now).with_best_scheme())
 
 
 def wanted(now: PlanInputs) -> PlanInputs:
     """Return the inputs with all nodes, the configured factor and the best scheme, unchecked."""
-    return _admit(now, (), now.factor).with_best_scheme()
+    return _admit(now, without=(), factor=now.factor).with_best_scheme()
 
 
 def is_change(before: PlanInputs, after: PlanInputs) -> bool:
-    """Return whether two inputs differ in how objects are stored: in form, scheme or factor."""
+    """Return whether two inputs differ in the failures to survive, the scheme or the factor."""
+    # A plan's `form` is a text made of its `copies`, its `node_copies` and its scheme.
     one, other = before.piece_plan(), after.piece_plan()
     return (one.form, one.scheme, one.factor) != (other.form, other.scheme, other.factor)
 
@@ -94,10 +103,12 @@ def _options(now: PlanInputs) -> Iterator[PlanInputs]:
     replication factor.
     """
     waiting = now.waiting_nodes
+    # The largest waiting node comes first.
     by_size = [name for name in admissions.storing(now.nodes) if name in waiting]
+    # `dict.fromkeys` drops the second factor if both are equal.
     for factor in dict.fromkeys((now.factor, now.factor_in_force)):
         for count in range(len(by_size), -1, -1):
-            option = _admit(now, by_size[count:], factor)
+            option = _admit(now, without=by_size[count:], factor=factor)
             yield option.with_best_scheme()
             yield option
 
@@ -124,9 +135,11 @@ def _admit(now: PlanInputs, without: Sequence[str], factor: int) -> PlanInputs:
 def _first_decision(now: PlanInputs) -> PlanInputs:
     """Return the inputs for a region whose map does not record any admitted nodes yet.
 
-    That is a new region, or a region just upgraded from a release without this check. Normally all
-    its nodes are admitted. But if the older release has begun a change that cannot be completed for
-    lack of room, the region goes back to a plan that fits.
+    That is a new region, or a region just upgraded from a release before 0.6.0, which did not check
+    for room. Normally all its nodes are admitted. But if that release has begun a change that
+    cannot be completed for lack of room, the region goes back to a plan that fits.
+
+    Returning `now` puts the decision off until a later map.
     """
     if copy_counts.total().size_bytes < CHECKED_BYTES_MIN:
         return now
@@ -141,7 +154,7 @@ def _first_decision(now: PlanInputs) -> PlanInputs:
     plan = best.piece_plan()
     has_failed_disk = any(plan.working_disks.get(m.node_id) != len(m.disks) for m in plan.machines)
     if len(plan.machines) > 1 and (cluster.absent_peers() or has_failed_disk):
-        # What is missing after a failure says nothing about the change.
+        # The room may be short only because a node or a disk has failed, so do not go back yet.
         return now
     return next(_ways_back(best), best)
 
@@ -154,6 +167,8 @@ def _ways_back(stuck: PlanInputs) -> Iterator[PlanInputs]:
     person has set that number, and the region has never reached it.
     """
     plan, bodies, names = stuck.piece_plan(), plan_room.stored(), admissions.storing(stuck.nodes)
+    # Each candidate is a pair of the nodes to leave out and a factor. `names` has the largest node
+    # first.
     fewer_nodes = [(names[count:], stuck.factor) for count in range(len(names) - 1, 0, -1)]
     lower_factors = [((), factor) for factor in range(plan.node_copies - 1, 0, -1)]
     for without, factor in (*fewer_nodes, *lower_factors):
@@ -168,6 +183,9 @@ def _ways_back(stuck: PlanInputs) -> Iterator[PlanInputs]:
 
 
 def _is_counted(now: PlanInputs) -> bool:
-    """Return whether this node knows the files of all running nodes, except for waiting nodes."""
+    """Return whether this node knows the files of all running nodes, except for waiting nodes.
+
+    Only then can it tell whether a change fits.
+    """
     running = {node.node_id for node in cluster.routable()}.difference(now.waiting_nodes)
     return {cluster.self_info().node_id, *running}.isdisjoint(copy_counts.coverage().incomplete)

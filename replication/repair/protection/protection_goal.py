@@ -39,6 +39,7 @@ def _outranks(ours: RecordedGoal | None, theirs: RecordedGoal | None) -> bool:
     return ours.from_settings_at is None or ours.from_settings_at < theirs.from_settings_at
 
 
+# Declares this kind of register. `apply` runs after a write, and `keeps` can reject a later write.
 GOALS = registers.Kind(
     "protection_goal", RecordedGoal, apply=registers.invalidate_cache, keeps=_outranks
 )

@@ -7,6 +7,11 @@ is found by its head file, which has the manifest (facts about the node) and nam
 If the disks prove that no acknowledged write is missing, the recovered node simply goes on.
 Otherwise there is a doubt, and the node is left unconfirmed: it deletes and sends nothing until an
 operator confirms it.
+
+A backup's *serial* is the time at which it was made, in Unix seconds. Each change in the journal
+has a *position*, a number that only grows. A backup's `JournalLink` says at which position the
+backup ends, and on how many disks the journal was kept. Its `Continuation` has the records of the
+journal that follow the backup, and the position that they reach (`end`).
 """
 
 import logging
@@ -82,8 +87,10 @@ class Recovery:
             (disk, backup, JournalLink.of(backup.head.manifest))
             for disk, backup in _open_all(disks, disk_keys)
         ]
+        # `found` has the newest backup first, so each disk gets the position of its newest backup.
         ends = {disk: link.until for disk, _, link in reversed(found)}
         self._journal = FoundJournal(disks, disk_keys, ends)
+        # The preferred disks come first, and then the backups that the journal carries furthest.
         self._sources = sorted(
             (
                 _Source(disk, backup, link, self._journal.continuation(link))
@@ -110,12 +117,12 @@ class Recovery:
     def _missing_disks(self) -> Iterator[str]:
         """Yield a sentence that names the backup's disks which are neither here nor replaced."""
         paths = self.backups[0].head.manifest["disk_paths"]
+        # A path counts as replaced if it now has a disk that the backup does not know.
         replaced = {
             path for disk_id, path in self._paths_by_id.items() if disk_id and disk_id not in paths
         }
-        if missing := sorted(
-            {paths[disk_id] for disk_id in paths.keys() - self._paths_by_id} - replaced
-        ):
+        absent = {paths[disk_id] for disk_id in paths.keys() - self._paths_by_id}
+        if missing := sorted(absent - replaced):
             yield f"Of its {len(paths)} disks, those that were at {', '.join(missing)} are missing."
 
     @cached_property
@@ -129,7 +136,9 @@ class Recovery:
             return "Each backup on these disks is damaged."
         if source.continuation.doubt:
             return source.continuation.doubt
-        if len(set(source.link.working_disks) - self._paths_by_id.keys()) >= source.link.copy_count:
+        # If as many disks are missing as the journal had copies, all its copies may be on them.
+        missing_ids = set(source.link.working_disks) - self._paths_by_id.keys()
+        if len(missing_ids) >= source.link.copy_count:
             return "More disks are missing than may fail, and they may have later changes."
         if source.backup.head.manifest["tables"] != tables.last_migrations():
             return "This index is from before an upgrade, and the node may have gone on after that."
@@ -147,12 +156,7 @@ class Recovery:
             allows_damage: Whether to restore a damaged backup as far as possible.
             must_be_whole: Whether to raise `MayBeBehind` instead of leaving the node unconfirmed.
         """
-        own = newer_index.own_paths()
-        listed = set(map(os.path.realpath, silent_drives.leave_out(own)))
-        if not all(disk in own or os.path.realpath(disk) in listed for disk in self._disks):
-            raise BackupError(
-                f"Set RS3GW_BODY_DIRS={','.join(self._disks)} for this command and for the node."
-            )
+        self._require_configured_disks()
         if not is_replacing:
             first_node.require_unused_database()
         settings.RS3GW_DATA_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -170,10 +174,12 @@ class Recovery:
                 recovered_node.continue_journal(source.continuation.end)
             return totals
 
+        # If the recovery is interrupted, the node stays unconfirmed for this reason.
         reason = node_confirmation.INTERRUPTED
         summary, _ = services.replace_database(
             read, is_replacing=is_replacing, reason=reason, saves_room=True
         )
+        # The lost node may have been importing objects from MinIO's drives.
         recovered_takeover.adopt(source.backup.head.manifest)
         # Continue from the newest serial, because this machine's clock may be behind that of the
         # lost one.
@@ -185,6 +191,16 @@ class Recovery:
             state.copies = self._copies()
             recovered_node.go_on(state, source.link)
         return summary
+
+    def _require_configured_disks(self) -> None:
+        """Raise `BackupError` unless all the disks are among those that this node is set to use."""
+        own = newer_index.own_paths()
+        # Resolving a path on a drive that does not answer would hang.
+        listed = set(map(os.path.realpath, silent_drives.leave_out(own)))
+        if not all(disk in own or os.path.realpath(disk) in listed for disk in self._disks):
+            raise BackupError(
+                f"Set RS3GW_BODY_DIRS={','.join(self._disks)} for this command and for the node."
+            )
 
     def _load(self, source: _Source, restorer: services.Restorer, *, allows_damage: bool) -> Totals:
         """Pass the backup's rows to `restorer`, replay the journal, and load the small objects."""
@@ -203,10 +219,11 @@ class Recovery:
         Backups that were found damaged, and those without a journal, are left out.
         """
         ids = {path: disk_id for disk_id, path in self._paths_by_id.items()}
-        unchecked = self._sources[self._sources.index(self._intact) :] if self._intact else []
+        # The search for `_intact` has found all sources before it damaged.
+        usable = self._sources[self._sources.index(self._intact) :] if self._intact else []
         return {
             ids[source.disk]: Copy(made_at=_serial(source.backup.name), position=source.link.after)
-            for source in reversed(unchecked)
+            for source in reversed(usable)
             if source.link.after
         }
 

@@ -17,21 +17,28 @@ from rs3gw.backup.packs.pack_set import COMPACTED_PER_STEP, PackSet
 def shrink(packs: PackSet, name: HeadName, head: Head) -> None:
     """Compact the backup `name` until no pack is worth it, or until it is no longer the only one.
 
-    `head` must be the last head that was made with the catalog of `packs`.
+    Args:
+        packs: The packs at the destination, with their catalog. `packs.claim` makes the changes
+            there.
+        head: The contents of the backup's head file. It must be the last head that was made with
+            the catalog of `packs`.
     """
     freed_bytes = 0
     # Stop if there is another backup. It would keep the old packs, so the copies would only take
     # room.
     while packs.inventory.store.heads() == [name] and (step := _next_step(packs, freed_bytes)):
+        # Write the new packs, and build a head that names them in place of the old packs.
         smaller = packs.finish(head, compacted=step)
+        # This is the number of objects' bodies that the backup needs but no pack has.
         lacking_count, _ = packs.catalog.uses.wanted_amount()
         if smaller.index != head.index or lacking_count > head.totals.damaged:
-            # The destination has lost a pack meanwhile. The next backup mends that.
+            # The new head has another index of objects, or lacks more bodies than the old head. So
+            # the destination has lost a pack meanwhile. The next backup mends that.
             return
         packs.claim.commit_compacted(name, smaller)
         packs.claim.delete_unused_packs()
         if any(packs.catalog.state(pack).size_bytes for pack in step):
-            # Another node is making a backup, so nothing was deleted.
+            # The old packs are still there: nothing is deleted while another node makes a backup.
             return
         freed_bytes += sum(step.values())
 

@@ -8,6 +8,9 @@ must stay. The node therefore asks the other members of its region (`DELETED_BOD
 The census, which counts the files of each body, has a row for a deleted body only while some node
 lists a file of that body. When the census removes the row, this module records the time of the
 deletion in the table `DeletedBody`. It does so only while disks with unlisted files may turn up.
+
+The rows of the census are `RegionBody`. To count, each node keeps a copy of every other member's
+list of files, that member's *table*.
 """
 
 from collections.abc import Mapping
@@ -86,6 +89,8 @@ def times_of(hashes: list[str]) -> dict[str, int]:
     """
     rows = list(RegionBody.objects.filter(pk__in=hashes))
     times = dict(DeletedBody.objects.filter(pk__in=hashes).values_list("pk", "deleted_ms"))
+    # A body that the census still lists has its time there. `had_object` means that an object once
+    # referred to the body, and the census has found the body in its present state at `since_ms`.
     times |= {row.sha256: row.since_ms for row in rows if row.had_object}
     unused = {name: time_ms for name, time_ms in times.items() if not is_referenced(name)}
     return unused | {row.sha256: IN_USE for row in rows if row.is_needed}

@@ -6,7 +6,8 @@ which any `k` restore the body. `Piece(k, number)` names a file; whole copies ha
 throughout:
 
 - `Files` is a plan: the files that each node should have.
-- `Holdings` is the present state: the files that each node has, grouped by disk.
+- `Holdings` is the present state: the files that each node has, grouped by disk. One node's part
+  is a `Holding`: a tuple with an entry for each disk, which is the tuple of that disk's files.
 
 A new write and the repair queue both plan with these pure functions, so the queue finds nothing to
 correct after a healthy write.
@@ -47,7 +48,8 @@ def spread_over_zones(nodes: Sequence[str], zones: Mapping[str, str], how_many: 
 
     Each choice takes the first remaining node among those whose zone was chosen least often.
     """
-    left, chosen = list(nodes), list[str]()
+    left = list(nodes)
+    chosen: list[str] = []
     while left and len(chosen) < how_many:
         taken = [zones[node] for node in chosen]
         shares = [taken.count(zones[node]) for node in left]
@@ -68,6 +70,7 @@ def copies_on(
     """
     if copies <= len(nodes):
         return {node: [WHOLE] for node in nodes}
+    # List the nodes once for each further round, leaving out those that have no disk left.
     turns = [node for turn in range(1, copies) for node in nodes if turn < disks_of(node)]
     further = Counter(turns[: copies - len(nodes)])
     return {node: whole_copies(held.get(node, ()), further[node]) for node in nodes}
@@ -78,6 +81,8 @@ def whole_copies(holding: Holding, further: int) -> list[Piece]:
 
     Additional copies that already exist on a disk of their own are preferred to new copies.
     """
+    # Take one whole copy from each disk that does not have the first copy. Pieces sort by `k`
+    # first, so a disk's smallest file is a whole copy if the disk has any.
     apart = [min(disk) for disk in holding if min(disk).k == 1 and WHOLE not in disk]
     unused = (Piece(1, number) for number in count(1) if Piece(1, number) not in apart)
     candidates = [*apart, *islice(unused, further)]
@@ -97,7 +102,8 @@ def pieces_on(slots: Sequence[str], k: int, held: Holdings) -> Files:
         held: The files that exist already.
     """
     present = {node: pieces_in(held.get(node, ())) for node in set(slots)}
-    free, chosen = [Piece(k, number) for number in range(len(slots))], dict[int, Piece]()
+    free = [Piece(k, number) for number in range(len(slots))]
+    chosen: dict[int, Piece] = {}
     # The slots choose in four passes, each with a weaker condition: the piece with the slot's
     # number if the node has it, any piece that the node has, the slot's number, and any piece.
     preferences: Sequence[Callable[[int, Piece], bool]] = (
@@ -107,7 +113,8 @@ def pieces_on(slots: Sequence[str], k: int, held: Holdings) -> Files:
         lambda _slot, _piece: True,
     )
     # The first two passes can find nothing if no node has a file yet.
-    for suits in preferences if held else preferences[2:]:
+    passes = preferences if held else preferences[2:]
+    for suits in passes:
         for slot in [slot for slot in range(len(slots)) if slot not in chosen]:
             if piece := next((piece for piece in free if suits(slot, piece)), None):
                 chosen[slot] = piece
@@ -161,6 +168,7 @@ class StandIns:
             if only is not None and node not in only:
                 continue
             for piece in missing:
+                # These candidates have the piece, on another disk than their own planned files.
                 having = (
                     other
                     for other in self.candidates
@@ -205,7 +213,14 @@ class StandIns:
 
         Enough is what the region requires, or what the former plan survived if that is less.
         """
+
+        def node_itself(node: str) -> str:
+            return node
+
+        def zone_of(node: str) -> str:
+            return self.zones.get(node, node)
+
         return all(
             domains_to_lose(after, domain) >= min(self.node_copies, domains_to_lose(before, domain))
-            for domain in (str, lambda node: self.zones.get(node, node))
+            for domain in (node_itself, zone_of)
         )

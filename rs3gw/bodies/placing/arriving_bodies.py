@@ -15,6 +15,17 @@ A body is written in *segments* of about 2 MiB, and takes one of three ways:
 - If the unknown hash decides which nodes get the files, or if too many bodies arrive at once, the
   body first goes into a *spool*. That is a temporary whole copy, from which the final files are
   made. The spool is synced only if it becomes one of the final files.
+
+`Arrival` does this work, with these types from other modules:
+
+- `Files` is a plan that lists the files of each node. `WHOLE` is a node's first whole copy.
+- A `WritePlanner` makes such plans, and judges whether the stored files make the write safe.
+- A `Gatherer` collects the arriving chunks into segments.
+- A `FileStream` sends the segments to the nodes. It has a *share* for each node, with the files
+  that the node was `asked` to write, those that it is still writing (`pieces`), and their
+  `temporary` names.
+
+A *member* is a node of the region. An *inline* body is so small that it is kept in the database.
 """
 
 import hashlib
@@ -90,11 +101,12 @@ def receive(
     stage = partial(
         blobs.stage, chunks, algorithms=algorithms, key=key, expected_bytes=expected_bytes
     )
-    is_small = expected_bytes and key is None and body_reads.is_inline(expected_bytes)
+    is_small = expected_bytes != 0 and key is None and body_reads.is_inline(expected_bytes)
     if is_small or _has_one_place():
         return stage()
     if key is not None and expected_bytes:
         expected_bytes = encrypted_bodies.encrypted_size(expected_bytes)
+    # The announced hash is that of the plain bytes, so it does not name an encrypted body.
     return Arrival(need, expected_bytes, "" if key else expected_sha256).stage(stage)
 
 
@@ -133,6 +145,7 @@ def restore_absent(bodies: Collection[Body], *, is_accepted: bool = True) -> Non
     The bytes are read from wherever they were moved, such as a storage class. Small bodies are
     skipped, because they are kept in the database.
     """
+    # Keep the garbage collector from deleting the bodies that are here before they are shared.
     for sha256, _ in bodies:
         blobs.reset_age(sha256)
     large = [body for body in bodies if not body_reads.is_inline(body[1])]
@@ -152,22 +165,27 @@ def _is_in_region(body: Body) -> bool:
 
 # How a transfer stores the bodies that another region sends ahead of their objects.
 PUSHED_BY_REGION = span_streams.FinalForm(
-    _needs_placer, partial(receive_stored, is_accepted=False), _is_in_region
+    applies=_needs_placer, stage=partial(receive_stored, is_accepted=False), is_stored=_is_in_region
 )
 # How a transfer stores the lost bodies that this node fetches back from another region.
 PULLED_FROM_REGION = span_streams.FinalForm(
-    _needs_placer,
-    partial(receive_stored, is_accepted=True),
-    # A member's copy does not count: the queue has just failed to get that.
-    lambda body: stored_bodies.is_here(*body),
+    applies=_needs_placer,
+    stage=partial(receive_stored, is_accepted=True),
+    # Only a copy on this node counts, because the repair queue fetches from another region only
+    # after it has failed to get the body from the other members.
+    is_stored=lambda body: stored_bodies.is_here(*body),
 )
 
 
 def _has_one_place() -> bool:
     """Return whether every body is kept as just one file on this node, and needs no plan."""
     plan = body_holders.current_plan().pieces
-    has_choice = plan and plan.copies > 1 and plan.disk_counts.get(identity.load().node_id, 0) > 1
-    return not has_choice and write_room.taker_ids() in ([], [identity.load().node_id])
+    own_id = identity.load().node_id
+    if plan and plan.copies > 1 and plan.disk_counts.get(own_id, 0) > 1:
+        # The body gets files on several disks of this node.
+        return False
+    # The takers are the members that take new bodies.
+    return write_room.taker_ids() in ([], [own_id])
 
 
 class Arrival:
@@ -210,11 +228,12 @@ class Arrival:
         if len(_in_memory) < IN_MEMORY_MAX:
             _in_memory.add(self)
         else:
+            # This gatherer holds nothing back, and passes each chunk on at once.
             self._gatherer = Gatherer(bytes_max=0)
         for chunk in chunks:
-            for some in self._gatherer.add(chunk):
-                self._send(some)
-                del some
+            for segment in self._gatherer.add(chunk):
+                self._send(segment)
+                del segment
             # Free the chunk now, because the next chunk may take long to arrive.
             del chunk
 
@@ -247,8 +266,8 @@ class Arrival:
         with spool.file:
             earlier = ([chunk] for chunk in spool.read())
             self._begin(next(earlier))
-            for some in chain(earlier, [chunks]):
-                self._send(some)
+            for segment in chain(earlier, [chunks]):
+                self._send(segment)
 
     def _begin(self, chunks: Sequence[Block]) -> None:
         """Choose the body's files or a spool, and write the first segment to them.
@@ -266,13 +285,14 @@ class Arrival:
                 files = self._place_for_spool(planner)
             if not files:
                 break
-            # A spool from which pieces are made at once is deleted before it needs to be on disk.
-            is_passing = not is_final and self.placer.need.waits and planner.k > 1
+            # If the write waits for its pieces (`k` > 1), the spool is deleted before the client
+            # gets an answer. `Purpose.SPOOL` tells the disk that such a file need not be synced.
+            is_short_lived = not is_final and self.placer.need.waits and planner.k > 1
             self._stream = stream = self.placer.open_stream(
                 files,
                 planner,
                 may_lose=planner.may_lose(files) if is_final else 0,
-                purpose=Purpose.SPOOL if is_passing else Purpose.WRITE,
+                purpose=Purpose.SPOOL if is_short_lived else Purpose.WRITE,
                 is_named=bool(self._sha256),
                 can_read_again=False,
             )
@@ -304,6 +324,7 @@ class Arrival:
         if not is_final:
             return False
         planner = self._planner(name)
+        # Compare the files that are still being written with those of a new plan.
         left = {share.node_id: share.pieces for share in stream.shares if share.pieces}
         others = [piece for own in self.placer.next_files(planner).values() for piece in own]
         has_better = sum(piece.k == stream.k for piece in others) > stream.file_count()
@@ -314,7 +335,11 @@ class Arrival:
         return self.placer.planner(name, max(self._expected_bytes, self.size_bytes))
 
     def _can_stream(self, files: Files, planner: WritePlanner) -> bool:
-        """Return whether the body can go straight into these files, without a spool."""
+        """Return whether the body can go straight into these files, without a spool.
+
+        That needs a segment in memory, and a plan that the still unknown hash cannot change. A
+        single copy on this node is always written as a spool, which then becomes that copy.
+        """
         if self not in _in_memory or files == write_plans.only_here(self.placer.own):
             return False
         return bool(self._sha256) or not planner.depends_on_hash()
@@ -323,11 +348,14 @@ class Arrival:
         """Plan the spool: on this node, or else on the emptiest node; empty if none fits."""
         members = (n.node_id for n in cluster_selectors.routable())
         by_room = sorted({*members} & {*write_room.taker_ids()}, key=write_room.free_bytes)
-        nodes = filter(planner.takes_copy, [self.placer.own, *reversed(by_room)])
-        return {node: [WHOLE]} if (node := next(nodes, "")) else {}
+        for node in [self.placer.own, *reversed(by_room)]:
+            if planner.takes_copy(node):
+                return {node: [WHOLE]}
+        return {}
 
     def _refusal(self) -> Exception:
         """Return the error that says why the body cannot be stored, or raise `RegionFull`."""
+        # If the hash is not known, any name of the same form serves to find the cause.
         planner = self._planner(self._sha256 or "0" * 64)
         # This call raises `RegionFull` if lack of room is the cause.
         self.placer.next_files(planner)
@@ -503,6 +531,8 @@ class NewBody(StagedBody):
                 if not self._is_placed:
                     self.ensure_recorded()
             if settings.RS3GW_CLUSTER_ENABLED:
+                # An object is about to refer to this body, so the body must not count as deleted,
+                # even if a deleted object had the same bytes.
                 awaited_objects.expect([self.sha256_hex])
         if not records_later:
             self.ensure_recorded()

@@ -7,6 +7,11 @@ the placement map asks for are its *final form*.
 The `Placer` works in rounds. It gets a plan from a `WritePlanner`, sends the files through a
 `FileStream`, and learns from the nodes' answers. In a healthy region the first round stores all
 files. A further round reads the body again, and gives the files of a failed node or disk to others.
+
+`Files` is a plan that lists the files of each node, and a `Holding` has the files that one node
+has, grouped by disk. A stream has a `Share` for each node, with the files that the node was `asked`
+to write, those that it is still writing (`pieces`), and its last answer (`result`). The `Terms` of
+a share tell the node how to choose its disks.
 """
 
 import hashlib
@@ -61,7 +66,9 @@ class Placer:
     def __init__(self, need: Need, stored: holdings.Holdings | None = None) -> None:
         self.need, self.own = need, identity.load().node_id
         self.stored: dict[str, Holding] = dict(stored or {})
+        # The nodes and disks that have failed or were full during this write.
         self._learnt = Obstacles()
+        # The files that were stored on this node, which still need their rows in the database.
         self._own_files: list[NewFiles] = []
         self._own_error: OSError | BodyStoreDown | None = None
         self._renewed_at, self._can_code = clock.monotonic(), True
@@ -69,7 +76,8 @@ class Placer:
     def planner(self, name: str, size_bytes: int) -> WritePlanner:
         """Return a planner that knows the region's state, and the failures of this write so far."""
         planner = planners.for_body(name, size_bytes, self.need, self._learnt)
-        planner.k = planner.k if self._can_code else 1
+        if not self._can_code:
+            planner.k = 1
         return planner
 
     def give_up_coding(self, error: CodeBroken) -> None:
@@ -120,6 +128,8 @@ class Placer:
                 is_complete = False
             except BodyMissing:
                 break
+            # After a long round, the nodes may have deleted files again. One more round then asks
+            # them what they still have.
             if is_complete and clock.monotonic() - self._renewed_at < RENEW_SECONDS:
                 break
             planner = self.planner(*body)
@@ -175,12 +185,15 @@ class Placer:
         """
         self.record_own_files()
         missing = file_sets.missing_from(files, self.stored)
-        file_bytes = Stripes(next(iter(missing.values()))[0].k, planner.size_bytes).file_bytes
+        # All files of a plan have the same `k`, and therefore the same size.
+        first_file = next(iter(missing.values()))[0]
+        file_bytes = Stripes(first_file.k, planner.size_bytes).file_bytes
         terms = {
             node: Terms(
                 name=planner.name,
                 file_bytes=file_bytes,
                 purpose=purpose,
+                # The new files must avoid the disks of the planned files that the node has.
                 apart_from=tuple(piece for piece in files[node] if piece not in own),
                 may_lose=may_lose,
             )
@@ -188,6 +201,7 @@ class Placer:
         }
 
         def may_give_up(nodes: Collection[str]) -> bool:
+            """Return whether the stream may go on without these slow nodes."""
             is_readable = can_read_again or stream.file_count(nodes) >= stream.k
             return is_readable and planner.can_do_without(nodes, self.stored)
 
@@ -203,7 +217,8 @@ class Placer:
     def learn(self, stream: FileStream) -> None:
         """Record which files a stream has stored, and which nodes were too slow or have failed."""
         if not self.stored:
-            # The first node may have had its files long before the last one answered.
+            # Count the time until the renewal from the stream's last segment, not from now, because
+            # the first node may have had its files long before the last one answered.
             self._renewed_at = stream.ended_at
         for share in stream.shares:
             if share.is_overdue:
@@ -221,10 +236,13 @@ class Placer:
             self._own_files.append(result.new_files)
         if node == self.own:
             self._own_error = result.error or self._own_error
+        # The node has taken the files that it has stored, and those that it is still writing.
         taken = holdings.disks_with_code(self.stored.get(node, ()), k)
         taken += len(share.pieces)
         if taken >= wanted:
             return
+        # Later rounds ask this node for no more files than it has taken. If it reports no full disk
+        # and has taken nothing, they treat it as down.
         self._learnt.files_max[node, k] = taken
         if result.full_disks:
             self._learnt.full_disks[node, k] = result.full_disks

@@ -5,7 +5,8 @@ lists the hashes and sizes of bodies. The peer answers which of them it wants, a
 still lacks after an interrupted transfer. A `Push` then sends the bytes. Bodies that were just
 written are pushed without an offer, which saves a round trip.
 
-The type `Body` is a pair of a body's hash and its size.
+The type `Body` is a pair of a body's hash and its size. The *peer* is the node of the other region
+that is asked. A `Pacing` has the bandwidth limit of a transfer, and says when it must end.
 """
 
 import contextlib
@@ -57,6 +58,7 @@ def send_bodies(
     A body that this region no longer has is left out: the peer will answer that it needs it.
 
     Args:
+        coding: How the bytes are encoded on the way.
         are_new: Whether the bodies were just written. They are then sent without an offer, and only
             the bodies that the peer has not stored after that are offered.
         carried: The batch of events that refers to these bodies, to be sent along with them. If
@@ -70,7 +72,9 @@ def send_bodies(
     pacing = _renewing(client, files, pacing) if len(files) > 1 else pacing
     new_push = partial(Push, coding=coding, carried=carried)
     if are_new:
+        # `ours` has the bodies that no other transfer is sending to this peer.
         with bodies_under_way.claim(_peer_key(client, pacing), files) as ours:
+            # There was no offer, so there is no answer to pass.
             push = new_push(client, ours, None)
             sent = _run([push], pacing)
         stored = set(push.take_stored())
@@ -107,8 +111,10 @@ def _renewing(client: PeerClient, files: Sequence[Body], pacing: Pacing) -> Paci
     def must_end() -> bool:
         nonlocal due_at
         if clock.monotonic() >= due_at:
+            # Start no further renewal until `renew` has finished and set the next time.
             due_at = math.inf
-            peer_threads.start((client.address, "POST", "renew"), renew)
+            thread_key = (client.address, "POST", "renew")
+            peer_threads.start(thread_key, renew)
         return pacing.must_end()
 
     return replace(pacing, must_end=must_end)
@@ -148,6 +154,7 @@ def _push(
     """
     peer, sent = _peer_key(client, pacing), SentBytes()
     while offered:
+        # The next steps may wait for long, so give the database connection back to the pool.
         peer_threads.release_database()
         with bodies_under_way.claim(peer, offered) as ours:
             if ours:
@@ -170,6 +177,8 @@ def _without_proven(
     replace the transfer. A transfer that has begun continues without a proof, because the proof may
     have failed in another process.
     """
+    # The answer lists the missing ranges of each begun body: in `missing` for the peer itself, and
+    # in `missing_at` for the other nodes of its region.
     begun = (answer.get("missing", {}), *answer.get("missing_at", {}).values())
     provable = set(answer.get("provable", ())).difference(*begun)
     proven = body_proofs.prove(client, [b for b in offered if b[0] in provable], pacing.must_end)
@@ -191,9 +200,12 @@ def _pushes(
     client: PeerClient, offered: Sequence[Body], answer: WantedBodies, new_push: NewPush
 ) -> list[Push]:
     """Return a transfer to the peer, and one to each other node that its answer names."""
-    wanted, shares = set(answer["wanted"]), defaultdict[str, list[Body]](list)
-    for body in (body for body in offered if body[0] in wanted):
-        shares[answer.get("receivers", {}).get(body[0], "")].append(body)
+    wanted, receivers = set(answer["wanted"]), answer.get("receivers", {})
+    # The bodies by the ID of the node that is to get them; "" stands for the peer itself.
+    shares: dict[str, list[Body]] = defaultdict(list)
+    for sha256, size_bytes in offered:
+        if sha256 in wanted:
+            shares[receivers.get(sha256, "")].append((sha256, size_bytes))
     pushes = [new_push(client, shares.pop("", []), answer)]
     for node_id, bodies in shares.items():
         begun = WantedBodies(wanted=[], missing=answer.get("missing_at", {}).get(node_id, {}))
@@ -219,4 +231,5 @@ def _distinct_files(offered: Sequence[Body]) -> list[Body]:
 
 
 def _groups(offered: Sequence[Body], count_max: int) -> list[Sequence[Body]]:
+    """Split bodies into consecutive groups of at most `count_max`."""
     return [offered[first : first + count_max] for first in range(0, len(offered), count_max)]

@@ -3,13 +3,18 @@
 After a change, a command tells a person at a terminal what is true now and what to do next. That
 message is an `Outcome`. `OUTCOMES` maps each command to its outcome, or to a function that builds
 the outcome from the "facts": the command's arguments together with the fields of its REST response.
-A `{name}` in the first two texts of an outcome is later replaced by the fact of that name, so
-f-strings write it as `{{name}}`.
+A `{name}` in the first two texts of an outcome is later replaced by the fact of that name.
 
 A region is a cluster of nodes at one site. A "rule" replicates one bucket to another region. A
 "mirror" is an agreement that a second region keeps a copy of everything; one region offers its
 terms, and the other accepts them. A "grant" lets an account make its own rules, and a "drill" is a
-test of a fail-over.
+test of a fail-over. A "held change" is a risky change from the other region that waits for
+approval. "Held deletes" are deletes from another region that can still be undone, or that wait for
+approval. An "instance" is one of several copies of a region, such as the original and a copy that
+was restored from a backup.
+
+The first text of an `Outcome` says what is true now, and the second text names the next step. The
+lines in `to_copy` are printed for the person to copy. Empty warnings are not shown.
 """
 
 from collections.abc import Callable, Iterator
@@ -27,7 +32,7 @@ _LIST_CHANGES = "see what else waits with `rs3gw held-changes`."
 _ADD_RULE = "add a rule with `rs3gw rules create NAME BUCKET {region}`."
 # Two phrases by which `_rule_warnings` recognises the node's long warning about a bucket that has
 # left its mirror. The node lists all the consequences between these phrases.
-_MIRROR_COSTS = ("is no longer part of the mirror with", "get no more changes or deletes.")
+_LEFT_MIRROR_PHRASES = ("is no longer part of the mirror with", "get no more changes or deletes.")
 
 
 def _rule(rule: Facts) -> Outcome:
@@ -44,14 +49,7 @@ def _rule(rule: Facts) -> Outcome:
         sentence = "The rule {name} is paused, and its changes wait."
         next_step = "to send them, run `rs3gw rules resume {name}`."
     else:
-        which = " that match its filter" if rule["filter"] else ""
-        if prefix and len(rule["filter"]) == 1:
-            which = " under {prefix}"
-        place = "{region}/{destination_bucket}" if rule["destination_bucket"] else "{region}"
-        # A node of 0.5.0 does not send the field, and has only limits for each node.
-        whose = " for each node" if rule.get("limit_per_node", True) else ""
-        limit = f", at up to {{rate}}{whose}" if rate else ""
-        sentence = f"The rule {{name}} copies the objects of {{bucket}}{which} to {place}{limit}."
+        sentence = _running_rule_sentence(rule)
     return Outcome(
         sentence,
         next_step,
@@ -60,13 +58,31 @@ def _rule(rule: Facts) -> Outcome:
     )
 
 
+def _running_rule_sentence(rule: Facts) -> str:
+    """Return the sentence that says what a running rule copies, with `{fact}` left to fill in."""
+    sentence = "The rule {name} copies the objects of {bucket}"
+    if rule["filter"].get("prefix") and len(rule["filter"]) == 1:
+        sentence += " under {prefix}"
+    elif rule["filter"]:
+        sentence += " that match its filter"
+    sentence += (
+        " to {region}/{destination_bucket}" if rule["destination_bucket"] else " to {region}"
+    )
+    if rule["bandwidth_bytes_per_second"]:
+        sentence += ", at up to {rate}"
+        # A node of 0.5.0 does not send this field, and has only limits for each node.
+        if rule.get("limit_per_node", True):
+            sentence += " for each node"
+    return sentence + "."
+
+
 def _rule_warnings(rule: Facts) -> Iterator[str]:
     """Yield the node's warnings about a rule, and then the rule's `refusal`, which may be empty.
 
     The long warning about a bucket that has left its mirror is replaced by a summary. Any text that
     follows that warning's last phrase is kept.
     """
-    first_words, last_words = _MIRROR_COSTS
+    first_words, last_words = _LEFT_MIRROR_PHRASES
     for text in rule.get("warnings", ()):
         if first_words in text and last_words in text:
             yield (
@@ -111,7 +127,8 @@ def _mirror(sentence: str) -> Callable[[Facts], Outcome]:
 
     def outcome(mirror: Facts) -> Outcome:
         step, reasons = mirror["next_step"], mirror["buckets"]["reasons"]
-        is_offered = mirror["state"] != "active" or (step and mirror["offer"])
+        # An active mirror can have an open offer of new terms too.
+        is_offered = mirror["state"] != "active" or bool(step and mirror["offer"])
         return Outcome(
             "The terms of the mirror with {region} are offered, and apply once they are accepted."
             if is_offered
@@ -135,7 +152,7 @@ def _revoked_grant(revoked: Facts) -> Outcome:
     """Return the outcome of `grants revoke`, which names the rules that were turned off with it."""
     rules = "; these rules are turned off: {turned_off}" if revoked["turned_off"] else ""
     return Outcome(
-        f"{{account}} may no longer make rules to {{region}}{rules}.",
+        "{account} may no longer make rules to {region}" + rules + ".",
         "see the other grants with `rs3gw grants`.",
     )
 

@@ -42,6 +42,11 @@ class RowChoiceField(_ModelChoiceField):
         return super().has_changed(initial, self.prepare_value(data))
 
     def _find(self, value: object, *, is_change: bool) -> Model | None:
-        """Return the row among the field's choices that an id names, or None."""
+        """Return the row among the field's choices that an id or a primary key names, or None.
+
+        Args:
+            is_change: Whether the value was submitted. The primary key of a shared row is then
+                refused if the region has other nodes, because it may come from another node.
+        """
         assert self.queryset is not None
         return row_ids.find(self.queryset, str(value), is_change=is_change)

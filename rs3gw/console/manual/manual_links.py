@@ -1,4 +1,8 @@
-"""Links from the admin's messages, findings and alerts to the manual."""
+"""Builds the links from the admin's messages, findings and alerts to the manual.
+
+A `Condition` is a kind of problem that a node can report. It may have alerts, whose names begin
+with `Rs3gw`. An alert's runbook is the section of the manual that says what to do about it.
+"""
 
 import re
 
@@ -31,6 +35,7 @@ def link_named_pages(text: str) -> SafeString:
 
 
 def _link_to(reference: str) -> str:
+    """Return an HTML link to a page of the manual, or the plain reference if the page is absent."""
     url = manual_files.url_of(reference)
     if not url:
         return reference

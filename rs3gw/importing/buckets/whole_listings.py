@@ -6,6 +6,10 @@ all versions on MinIO's drives and does not change. Each key is decided once fro
 key that is copied meanwhile is neither missed nor listed twice.
 
 No key contains a NUL character, so a key with a NUL appended is the first position after a key.
+
+A `ListedVersion` is a version in the catalog, and variables named `listed` hold such versions. A
+*group* is a common prefix of an S3 listing. A page's `add_entry` and `add_group` return False if
+the page is full.
 """
 
 from collections import defaultdict
@@ -64,6 +68,7 @@ def list_versions(  # noqa: PLR0913  (the parameters of a listing)
     if not max_keys:
         return page
     walk = _Walk(bucket, _source_of(bucket), prefix, is_visible, has_versions=True)
+    # A page that begins within a key first gets the remaining versions of that key.
     older = walk.older_than(key_marker, version_marker) if version_marker else []
     if all(page.add_entry(key_marker, entry) for entry in older):
         walk.fill(page, delimiter, key_marker)
@@ -97,7 +102,9 @@ class _Walk:
         first, is_inclusive = listing.first_position(self.prefix, delimiter, start_after)
         position: str | None = first if is_inclusive else first + "\0"
         while position is not None:
-            keys, position = self._keys_from(position), None
+            keys = self._keys_from(position)
+            # The walk ends with these keys, unless a group makes it jump past the group's keys.
+            position = None
             for key, entries in keys:
                 if entries and (group := common_prefix(key, self.prefix, delimiter)) is not None:
                     position = successor(group) if page.add_group(group) else None
@@ -119,8 +126,11 @@ class _Walk:
         if any(one.version_id == version_id for one in shown):
             return list(dropwhile(lambda one: one.version_id != version_id, shown))[1:]
         if version_id in listed_ids:
+            # The marker's version was deleted here. The catalog has the oldest version first.
             older = set(listed_ids[: listed_ids.index(version_id)])
             return [one for one in shown if one.version_id in older]
+        # The catalog cannot tell the marker's place. If the database knows the version, list all
+        # versions of the key rather than miss one.
         return shown if any(one.version_id == version_id for one in here) else []
 
     def _keys_from(self, first: str) -> Iterator[tuple[str, list[Entry]]]:
@@ -139,7 +149,7 @@ class _Walk:
 
     def _names_here(self, first: str, count: int) -> list[str]:
         """Return up to `count` keys in this region's database, from the position `first` on."""
-        # PostgreSQL takes no NUL, and no key has one.
+        # PostgreSQL accepts no NUL in a text, so "from KEY + NUL on" is asked as "after KEY".
         bound = {"key__gt": first[:-1]} if first.endswith("\0") else {"key__gte": first}
         names = ObjectVersion.objects.filter(bucket=self.bucket, **bound).order_by("key")
         return list(names.values_list("key", flat=True).distinct()[:count])
@@ -157,15 +167,19 @@ class _Walk:
         A version that cannot be read from the drives has no id in the catalog, and is left out.
         """
         readable = [one for one in listed if one.version_id]
+        # `keeps_deleted` keeps the imported versions that the catalog does not list.
         merged = merged_versions(readable, here, keeps_deleted=True)[::-1]
         entries = [
             replace(self._as_entry(one), is_latest=place == 0)
             for place, one in enumerate(merged if self.has_versions else merged[:1])
         ]
-        shown = (one for one in entries if self.has_versions or not one.is_delete_marker)
-        return list(filter(self.is_visible, shown))
+        shown = [one for one in entries if self.has_versions or not one.is_delete_marker]
+        if self.is_visible is None:
+            return shown
+        return [one for one in shown if self.is_visible(one)]
 
     def _as_entry(self, one: Entry | ListedVersion) -> Entry:
+        """Return a stored entry as it is, and a catalog's version as the entry it will become."""
         return (
             one if isinstance(one, Entry) else with_preserved_date(listed_entry(self.bucket, one))
         )

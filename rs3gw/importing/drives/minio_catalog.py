@@ -9,6 +9,9 @@ It is only a cache: if it is lost, the next start scans the drives again. Its ta
 - `remarks`: keys and files that the operator is told about.
 - `unread_folders`: the queue of a scan that has not finished.
 - `state`: one `State`, as JSON.
+
+An `Obstacle` is a reason why a version cannot be read, such as a missing encryption key. A
+*removal* deletes MinIO's files from the drives after their objects were copied.
 """
 
 import os
@@ -60,11 +63,14 @@ _OF_KEYS = (
     "ORDER BY key, modified_ns, place"
 )
 _ONE_VERSION = "SELECT 1 FROM versions WHERE bucket = ? AND key = ? AND version_id = ?"
+# Counts the versions, and adds up the bytes of three classes: inline objects of up to ?1 bytes,
+# small objects below ?2 bytes with ?3 bytes added to each, and large objects.
 _SIZES = (
     "SELECT COUNT(*), TOTAL(size_bytes) FILTER (WHERE size_bytes <= ?1), "
     "TOTAL(size_bytes + ?3) FILTER (WHERE size_bytes > ?1 AND size_bytes < ?2), "
     "TOTAL(size_bytes) FILTER (WHERE size_bytes > ?1 AND size_bytes >= ?2) FROM versions"
 )
+# Counts the keys, and adds up the bytes of all their versions.
 _TOTALS = (
     "SELECT COUNT(*), TOTAL(bytes) FROM "
     "(SELECT TOTAL(size_bytes) AS bytes FROM versions GROUP BY bucket, key)"
@@ -129,10 +135,12 @@ class Named:
 
 
 def path() -> Path:
+    """Return the path of the catalog."""
     return Path(settings.RS3GW_DATA_DIR, FILE_NAME)
 
 
 def earlier_path() -> Path:
+    """Return the path at which a catalog of release 0.5.0 is kept after a new scan."""
     return Path(settings.RS3GW_DATA_DIR, EARLIER_FILE_NAME)
 
 
@@ -168,11 +176,13 @@ def _opened(mode: str = "ro", file: Path | None = None) -> Iterator[sqlite3.Conn
 
 
 def read_state(database: sqlite3.Connection) -> State:
+    """Read the `State` from an open catalog."""
     [(text,)] = database.execute("SELECT json FROM state")
     return msgspec.json.decode(text, type=State)
 
 
 def write_state(database: sqlite3.Connection, state: State) -> None:
+    """Replace the `State` in an open catalog. The caller commits."""
     database.execute("DELETE FROM state")
     database.execute("INSERT INTO state VALUES (?)", [msgspec.json.encode(state)])
 
@@ -187,6 +197,8 @@ def state() -> State | None:
 
 
 def save_state(new: State) -> None:
+    """Replace the catalog's `State`, and commit."""
+    # Entering the connection itself makes a transaction, which commits at the end of the block.
     with _opened("rw") as database, database:
         write_state(database, new)
 
@@ -276,6 +288,7 @@ def add_remarks(remarks: Iterable[tuple[str, str, str]]) -> None:
 
 
 def delete_remarks(kind: str) -> None:
+    """Delete all remarks of one kind."""
     with _opened("rw") as database, database:
         database.execute("DELETE FROM remarks WHERE kind = ?", [kind])
 

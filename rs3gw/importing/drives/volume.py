@@ -5,6 +5,9 @@ spreads each key over all drives of one set. A "pool" is a group of sets that we
 Each drive's `.minio.sys/format.json` has the drive's own id, and the ids of all drives in its pool,
 set by set. On each drive of its set, a key is the folder `BUCKET/KEY`, whose file `xl.meta` lists
 the key's versions. `agreed_versions` decides which versions exist if the drives differ.
+
+A `Volume` is all the drives of one MinIO together. A drive is "healing" while MinIO fills it after
+a replacement. A `Copy` is one drive's list of a key's versions, or None if that is unreadable.
 """
 
 import json
@@ -88,6 +91,7 @@ class Volume:
 
     @property
     def drives(self) -> list[str]:
+        """The folders of all drives that are present."""
         return [drive for drives in self.sets for drive in drives if drive]
 
     @property
@@ -102,10 +106,11 @@ class Volume:
         MinIO acknowledges a write once more than half of a set's drives have it. So an object can
         be invisible if more than half of a set's drives are missing or healing.
         """
-        return any(
-            "" in drives and 2 * (drives.count("") + len(self.healing_places(drives))) > len(drives)
-            for drives in self.sets
-        )
+        for drives in self.sets:
+            missing, healing = drives.count(""), len(self.healing_places(drives))
+            if missing and 2 * (missing + healing) > len(drives):
+                return True
+        return False
 
     def healing_places(self, drives: DriveSet) -> list[int]:
         """Return the positions of the healing drives within an erasure set."""
@@ -126,13 +131,15 @@ class Volume:
             files = drive_reads.read_all(list(zip(drives, reads, strict=True)))
             copies = list(map(_parse, files))
             agreement = agreed_versions.agree(copies, self.healing_places(drives))
+            # No version is certain, but the key may exist: a version is on too few drives to be
+            # read (`doubtful`), or most drives are unreadable.
             if not agreement.versions and (
                 agreement.doubtful or agreed_versions.is_unknown(copies)
             ):
                 raise ValueError("it is damaged or in an older format on too many drives")
             contents = [file or b"" for file in files]
             for held in agreement.versions:
-                # While MinIO moves a key to another pool, both have it.
+                # While MinIO moves a key to another pool, both pools have it. The newer one wins.
                 other = found.get(held.version.version_id)
                 if other is None or other.held.version.modified_ns < held.version.modified_ns:
                     found[held.version.version_id] = Found(held, drives, folders, contents)
@@ -148,6 +155,8 @@ def open_volume(folders: Sequence[str]) -> Volume:
         VolumeUnusable: The drives have an older format or belong to several MinIOs, or the master
             key is malformed.
     """
+    # A layout is the drive ids of one pool, set by set. Each layout maps to the folders of its
+    # drives that were found, by drive id. `deployments` has the id of each MinIO that was seen.
     layouts: dict[tuple[tuple[str, ...], ...], dict[str, str]] = {}
     deployments, absent, healing = set(), {}, set()
     for folder in folders:

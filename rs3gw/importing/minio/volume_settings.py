@@ -59,7 +59,11 @@ class StoredSettings:
             return stored_settings.bucket_files(data) if data else {}
 
     def iam(self) -> Iam:
-        """Return MinIO's users, groups, policies and keys, with restrictions for unknown files."""
+        """Return MinIO's users, groups, policies and keys (IAM).
+
+        Files in the folder `config` that the import does not know are named to the parser, which
+        adds restrictions for them.
+        """
         with _reading(name := f"{_IAM}/format.json"):
             stored_settings.check_iam_format(self._read_json(name))
         files, unknown = {}, []
@@ -67,7 +71,7 @@ class StoredSettings:
             below_iam = name.removeprefix("iam/")
             treatment = known_settings.look_up(known_settings.CONFIG_FILES, name)
             with _reading(path := f"config/{name}"):
-                if name != below_iam and stored_settings.is_iam_file(below_iam):
+                if name.startswith("iam/") and stored_settings.is_iam_file(below_iam):
                     files[below_iam] = self._read_json(path)
                 elif treatment is Treatment.UNKNOWN and self._is_file(path):
                     unknown.append(name)
@@ -80,7 +84,9 @@ class StoredSettings:
 
     def _names_below(self, folder: str) -> set[str]:
         """Return the relative paths of all folders below a system folder, on any of the drives."""
-        names, level = set[str](), [""]
+        names: set[str] = set()
+        # Walk the tree one level at a time. `copies` has one folder's listing from each drive.
+        level = [""]
         drives = tuple(self.volume.drives)
         while level:
             places = [(drives, f"{SYSTEM_FOLDER}/{folder}/{prefix}") for prefix in level]
@@ -106,10 +112,12 @@ class StoredSettings:
 
     def _read(self, name: str) -> bytes:
         """Return the content of a file in MinIO's system folder, or b"" if the file is absent."""
+        # The system folder has no versioning, so a file is its null version. `stored` is None for a
+        # delete marker.
         found = self.volume.versions(SYSTEM_FOLDER, name).get(NULL_VERSION)
         if found is None or found.held.version.stored is None:
             return b""
-        opened = stored_objects.open_object(SYSTEM_FOLDER, name, found.held.version, None)
+        opened = stored_objects.open_object(SYSTEM_FOLDER, name, found.held.version, master=None)
         return b"".join(
             VersionReader(opened, found).read(0, opened.listed.size_bytes, is_strict=True)
         )
@@ -118,7 +126,7 @@ class StoredSettings:
         """Return the text of a JSON file, decrypted if necessary; b"" if the file is absent.
 
         The file is plain, or is encrypted with MinIO's master key, or with the name and password of
-        its root user.
+        its root user. A file that was encrypted by KES, MinIO's key server, cannot be read.
         """
         data = self._read(name)
         if sealed_data.is_sealed_file(data):

@@ -110,10 +110,11 @@ def _delete_path(drive: str, path: str) -> int:
         OSError: The path is in no bucket, the drive is not MinIO's, or the deletion failed.
     """
     names = PurePosixPath(path).parts
-    is_in_bucket = names and not names[0].startswith((".", "/")) and ".." not in names
+    is_in_bucket = bool(names) and not names[0].startswith((".", "/")) and ".." not in names
     if not is_in_bucket:
         raise PermissionError(f"{path} is in no bucket")
-    folder_names, size_bytes = names if path.endswith("/") else names[:-1], 0
+    folder_names = names if path.endswith("/") else names[:-1]
+    size_bytes = 0
     with ExitStack() as opened:
         folders = [os.open(drive, os.O_RDONLY | os.O_DIRECTORY)]
         opened.callback(os.close, folders[0])

@@ -68,8 +68,10 @@ def record_creation(credential: Credential) -> None:
 
 def _holding(credential: Credential) -> Holding:
     """Return this node's state for a credential, from its database and its marker files."""
-    # The mark is read first: a creator removes it last, and must never seem to have neither.
+    # Read the marker file before the database. A creator first stores the credential and then
+    # removes the marker, so in this order it is never seen with neither of them.
     was_awaited = is_awaited(credential)
+    # `PEOPLE` and `KEYS` are the records of logins and keys that the region's nodes replicate.
     if credential is Credential.LOGIN:
         exists = User.objects.exists() or PEOPLE.exists()
     else:
@@ -111,7 +113,7 @@ def ask_region() -> dict[str, Report | None]:
         replies = call_many(map(PeerClient, unasked), FIRST_CREDENTIALS, None)
         answers |= {address: replies.answers.get(address) for address in unasked}
         for address in replies.refused_with(404):
-            # Any other server may answer 404 too.
+            # Release 0.5.0 answers 404, but so may a server that is no node. The cause tells which.
             if replies.errors[address].cause is Cause.VERSION:
                 answers[address] = _report_of_0_5_0(address)
         seeds = {seed for report in replies.answers.values() for seed in report.seeds}

@@ -8,6 +8,11 @@ files, which names its disk. `segment_writes` has written and synced the tempora
 The node may already have files of the same body, or receive them at the same moment, on other
 disks. The new files then replace the old files under a lock, and all rows of the body change in one
 transaction. So the body's files never end up on fewer devices than before.
+
+A `Piece` names one file of a body, and a `Folder` is the place for such files on one disk. The
+`Terms` say how the sender wants the files stored, and whether for a client's write or for a repair.
+A *mark* (`file_marks`) is an empty file that exists while a file may be on a disk without its row,
+so that the file is found after a crash. A *lone node* is the only node of its region.
 """
 
 from collections.abc import Collection, Iterator, Mapping
@@ -57,7 +62,9 @@ class NewFiles:
     ) -> None:
         self.sha256, self._file_bytes, self._terms = sha256, file_bytes, terms
         self.folders: dict[Piece, Folder] = {}
-        self.has_older_files = self._lacks_rows = False
+        self.has_older_files = False
+        # Whether files are in place whose rows are not committed yet.
+        self._lacks_rows = False
         self.error: OSError | None = None
         # A lone node commits the rows of a client's write together with the object, so no object
         # can exist for files that have not got their rows.
@@ -80,6 +87,7 @@ class NewFiles:
     def record_in_transaction(self) -> None:
         """Add the files' rows to the caller's transaction. Call `record` afterwards in any case."""
         rows = self._rows() if self._lacks_rows else []
+        # `record_first` adds a row unless the file has one, and returns whether it did.
         added = [body_locations.record_first(disk, name, size) for name, disk, size in rows]
         if added and all(added):
             database.thread_connection().on_commit(self._mark_recorded)
@@ -89,7 +97,8 @@ class NewFiles:
         if self._lacks_rows:
             commit.run(self.record_without_object)
         if self._lacks_rows:
-            # The same bytes have arrived twice at once.
+            # A row existed already, because another request has stored the same body at the same
+            # time. If all files of this request are still there, their rows replace the others.
             with self._exclusively(self.folders):
                 names = {p.file_name(self.sha256): folder for p, folder in self.folders.items()}
                 if all(folder.stat(folder.file_name(name)) for name, folder in names.items()):
@@ -97,9 +106,10 @@ class NewFiles:
             self._lacks_rows = False
 
     def record_without_object(self) -> None:
-        """Add the files' rows to a transaction that stores no object, and note the disk's change.
+        """Add the files' rows to a transaction that stores no object, and record the change's time.
 
-        The note takes the place of the object as the record of when the disk last changed.
+        The database normally learns from a new object when a disk last changed. Without an object,
+        that time must be recorded separately.
         """
         if self._lacks_rows:
             self.record_in_transaction()
@@ -127,7 +137,8 @@ class NewFiles:
         arrivals = {}
         for piece, file in files.items():
             folder = body_locations.folder_of(file.disk)
-            is_drained = folder and folder.disk and folder.disk.use == DiskUse.DRAINED
+            disk = folder.disk if folder else None
+            is_drained = disk is not None and disk.use == DiskUse.DRAINED
             if folder and folder.is_working and not is_drained:
                 arrivals[piece] = folder, Path(file.path_in(folder))
             else:
@@ -136,6 +147,7 @@ class NewFiles:
 
     def _install(self, arrivals: _Arrivals) -> None:
         """Move files into place. If the body has older files, also replace its rows, under lock."""
+        # This node keeps its bodies at an S3 endpoint, and `blobs` handles such a body's one copy.
         if settings.RS3GW_BODY_ENDPOINT is not None and list(arrivals) == [WHOLE]:
             blobs.install_file(*arrivals[WHOLE], self.sha256)
             self.folders = {WHOLE: arrivals[WHOLE][0]}
@@ -162,18 +174,26 @@ class NewFiles:
         would replace an older piece on another disk while other older pieces stay. A repair has
         chosen its disks with the older files in mind, so all its files are installed.
         """
-        k, working = min(arrivals, default=WHOLE).k, body_locations.working_ids() if older else ()
+        k = min(arrivals, default=WHOLE).k
+        working = body_locations.working_ids() if older else ()
+        # Only older files of the same code, and on working disks, matter.
         older = {piece: disk for piece, disk in older.items() if piece.k == k and disk in working}
         if self._terms.purpose is Purpose.REPAIR:
             return arrivals
         if k == 1:
+            # The table may list a first copy whose file is lost.
             if WHOLE in older and not blobs.is_on_disk(self.sha256):
                 del older[WHOLE]
             return _number_copies(list(arrivals.values()), older, self._terms.apart_from)
         if older.keys() <= arrivals.keys():
             return arrivals
-        # A piece that moved could end up beside one that stays.
-        return {p: one for p, one in arrivals.items() if older.get(p, one[0].id) == one[0].id}
+        # Some older pieces stay. A piece that changed its disk could end up on the disk of one of
+        # them, so install only the pieces that are new or that keep their disk.
+        return {
+            piece: (folder, path)
+            for piece, (folder, path) in arrivals.items()
+            if piece not in older or older[piece] == folder.id
+        }
 
     def _create_mark(self, piece: Piece, folder: Folder) -> None:
         """Mark a file as possibly lacking its row, so that it is found after a crash."""
@@ -203,6 +223,7 @@ class NewFiles:
     def _exclusively(self, folders: Mapping[Piece, Folder]) -> Iterator[None]:
         """Hold the locks of the body and of these files; at the end, delete replaced files."""
         lock = NamedLock(body_locations.LOCK_NAME, f"files {self.sha256}")
+        # Do not hold a connection of the pool while waiting for the locks.
         database.release_connections()
         with ExitStack() as locks:
             if not lock.acquire(body_locations.LOCK_SECONDS_MAX):
@@ -214,8 +235,9 @@ class NewFiles:
                 locks.enter_context(body_locations.BodyLock(folder, name))
                 body_locations.mark_former_copy(name, before.get(piece, ""), folder.id)
             yield
-            for piece in (p for p in self.folders if before.get(p, folders[p].id) != folders[p].id):
-                if former := body_locations.folder_of(before[piece]):
+            for piece in self.folders:
+                has_changed_disk = before.get(piece, folders[piece].id) != folders[piece].id
+                if has_changed_disk and (former := body_locations.folder_of(before[piece])):
                     body_locations.delete_spare_copy(former, piece.file_name(self.sha256))
 
     def _replace_rows(self) -> None:
@@ -254,16 +276,18 @@ def _number_copies(
         staying: Older copies that must not be replaced from another device.
     """
     device_of = disk_devices.by_disk() if older else {}
-    numbered, others = dict[Piece, tuple[Folder, Path]](), []
+    numbered: dict[Piece, tuple[Folder, Path]] = {}
+    others = []
     for arrival in arrivals:
         device = disk_devices.device_of(arrival[0]) if older else None
         if same := [piece for piece, disk in older.items() if device_of.get(disk) == device]:
             numbered[min(same)] = arrival
         else:
             others.append(arrival)
-    free = (p for n in count() if (p := Piece(1, n)) not in numbered and p not in staying)
+    all_copies = (Piece(1, number) for number in count())
+    free = (piece for piece in all_copies if piece not in numbered and piece not in staying)
     numbered |= dict(zip(free, others, strict=False))
     if numbered and WHOLE not in older and WHOLE not in numbered:
-        # Reads and other nodes ask for the first copy.
+        # Reads and other nodes ask for the first copy, so one of the copies must be `WHOLE`.
         numbered[WHOLE] = numbered.pop(min(numbered))
     return numbered

@@ -7,6 +7,10 @@ short-lived children, through `_run_in_child`.
 
 `rs3gw server` (MinIO's command line) and `manage.py runserver` are translated into this command,
 and set its hidden options.
+
+A start (`rs3gw.start`) examines the node's folders and database, and then creates, upgrades or
+opens the node. A `Way` tells it which command has asked, and so what it may do. The resulting
+`Action` says what it did. The *index* is the metadata of all objects in the database.
 """
 
 import argparse
@@ -66,8 +70,9 @@ class Command(NodeCommand):
         parser.add_argument(
             "--worker", action="store_true", help="run the worker too, as a child of this process"
         )
+        # `rs3gw server` passes this option if it was given several drives.
         parser.add_argument("--on-drives", action="store_true", help=argparse.SUPPRESS)
-        # `runserver` passes the next two options, as `rs3gw server` passes the one above.
+        # `runserver` passes the next two options.
         parser.add_argument("--no-worker", action="store_true", help=argparse.SUPPRESS)
         parser.add_argument("--reload", action="store_true", help=argparse.SUPPRESS)
 
@@ -75,16 +80,18 @@ class Command(NodeCommand):
         """Start the node, and serve until SIGTERM or SIGINT. A second signal ends it at once."""
         operator_lines.log_what_python_prints()
         way = way_of(options)
-        # A node that has generated its own key runs the worker too, so that without any settings
-        # this one command starts a whole node.
+        # A node that has generated its own secret key runs the worker too, so that without any
+        # settings this one command starts a whole node.
         has_worker = options["worker"] or (settings.RS3GW_HAS_OWN_KEY and not options["no_worker"])
         try:
             _check_environment()
             certificate = _certificate()
             started = starting.start(way, self.say, _run_in_child)
-            # The start has noted, in a child process, which files the index may have missed. The
-            # web processes and the worker need the flag that says so, and inherit it from here.
+            # The start has recorded, in a child process, which files on the disks the database may
+            # have missed. From now on, processes may record when a disk changes. This flag allows
+            # that, and the web processes and the worker inherit it from here.
             disk_totals.has_noted_start.set()
+            # The node was given a token with which it joins an existing region.
             if started.action is Action.JOIN:
                 token_startup.join(certificate, self.say)
             self.show_credentials(started)
@@ -92,7 +99,7 @@ class Command(NodeCommand):
             server = web_process.open_ports(certificate)
             data_location.take_in_use_lock()
             # Loading code before the fork saves memory, but takes time. A new standalone node skips
-            # it once, because jobs that set up buckets give a new node only seconds to answer.
+            # it once, because scripts that create buckets after a first start wait only seconds.
             is_new = started.action in {Action.CREATE, Action.TAKE_OVER}
             is_preloaded = settings.RS3GW_CLUSTER_ENABLED or not is_new or options["reload"]
             preload = partial(preloading.preload, has_worker=has_worker) if is_preloaded else None
@@ -104,6 +111,7 @@ class Command(NodeCommand):
         children = _children(server, certificate, options, has_worker=has_worker)
         code_snapshot.install()
         main = Supervisor(children, on_hangup=partial(web_process.reload_certificates, certificate))
+        # A rehearsal is a node that only tries out a restore from a backup.
         if settings.IS_REHEARSAL:
             rehearsal_mark.record_start(settings.RS3GW_DATA_DIR)
             self.say(rehearsal_mark.load(settings.RS3GW_DATA_DIR).describe_time())
@@ -193,9 +201,10 @@ def _admin_url() -> str:
 
 
 def _check_environment() -> None:
-    """Check the first buckets, read MinIO's file of variables, and find its drives that hang.
+    """Check the settings that are needed before a start, and find MinIO's drives that hang.
 
-    This runs in the supervisor, so that all processes of the node inherit the results.
+    The settings are the names of the buckets to create at first, and MinIO's file of environment
+    variables. This runs in the supervisor, so that all processes of the node inherit the results.
     """
     first_buckets.check()
     drives = settings.RS3GW_MINIO_DRIVES
