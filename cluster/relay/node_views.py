@@ -54,14 +54,16 @@ class _Answered(Exception):
 
 
 class NodeOwnedView(APIView):
-    # A docstring would become the description of every operation that has none of its own.
+    # The base class for views that run on the node which `?node=` names. This is a comment because
+    # OpenAPI would use a docstring to describe every operation that has no docstring of its own.
     schema = _SchemaWithNode()
 
     def initialize_request(self, request: Any, *args: Any, **kwargs: Any) -> Request:
         """Keep Django's own request and its raw body, because relaying needs both."""
         self._http_request = request
         if NODE_PARAMETER in request.GET:
-            # Reading the body keeps it, also if the check of a CSRF token parses it.
+            # Django caches a body that is read this way. Otherwise the CSRF check could consume the
+            # body by parsing it as a form, and nothing would be left to relay.
             _ = request.body
         return super().initialize_request(request, *args, **kwargs)
 

@@ -82,6 +82,8 @@ class Option:
         form_label: Replaces `label` in the admin's form.
         form_help: Replaces `meaning` and `api_help` in the admin's form.
         flag_help: Replaces `meaning` in `rs3gw rules create --help`.
+
+    In the three `..._help` attributes, None means "do not replace", and "" means "show no text".
     """
 
     default: Any
@@ -143,7 +145,8 @@ def option(**declaration: Any) -> Any:
 class RuleOptions:
     """What a user chooses for a rule besides its name, bucket and region.
 
-    The class `Rule` inherits these fields. REST and the manual list them in this order.
+    The class `Rule` inherits these fields. REST and the manual list them in this order. In the
+    texts, "here" is the source region and "there" is the destination region.
     """
 
     destination_bucket: str = option(

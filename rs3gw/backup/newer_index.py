@@ -3,12 +3,22 @@
 The index is the metadata of all objects, which lives in the database. A node without enough peers
 also keeps a backup of the index on its object disks, with a journal of the later changes. If an old
 or empty database is put in place, a node that ran with it would overwrite that better backup. So
-the start is refused. An unconfirmed (restored or copied) node may start, because it overwrites
-nothing, but the operator is warned before confirming it.
+the start is refused (`describe_if_newer`).
 
-Two things are compared. Each backup has a serial, which is also written into its disk's stamp file,
-and the database remembers the serials that it has issued for each disk (`Expected`). And each
-record of the journal has a position, which the database must have reached too.
+A node that was restored or copied is "unconfirmed" until the operator runs `rs3gw confirm`. Such a
+node may start, because it overwrites nothing, but the operator is warned before confirming it
+(`warnings`).
+
+Two things are compared:
+
+- Each backup has a *serial*, which is about its Unix time. The node also writes the serial into a
+  small *stamp* file on the disk, where it is called the generation. For each disk the database has
+  an `Expected`: `issued` is the last serial that this database has given out, `noticed` is a serial
+  from another database that the node has already accepted, and `highest` is the larger of the two.
+- Each record of the journal has a *position*, a growing number that the database must have reached
+  too.
+
+`index_copies.load()` reads the node's own record of its backups, a file in the data directory.
 """
 
 import shlex
@@ -41,7 +51,12 @@ GUIDE = "docs/guide/recover-from-disks.md"
 
 
 class Database(Enum):
-    """Whose rows the database has."""
+    """Whose rows the database has, judged by its writer ID.
+
+    The writer ID (`actor`) marks a node's changes, and is stored both in the database and in the
+    data directory. It is the same in both for `OWN`, and unknown to the data directory for
+    `FOREIGN`.
+    """
 
     OWN = auto()
     EMPTY = auto()
@@ -57,7 +72,8 @@ class Backup(NamedTuple):
     Attributes:
         serial: The generation that the disk's stamp got for this backup, about its Unix time.
         path: The path of the disk.
-        has_stamp: Whether the disk has a stamp file, which disks of older releases lack.
+        key_id: The public name of the key with which the backup is encrypted.
+        has_stamp: Whether the disk has a stamp file. Builds up to commit 6287348a wrote none.
         is_of_member: Whether the stamp says that the node had peers.
         last_record: The newest record of the journal on the disk, if it was read and has any.
     """
@@ -77,16 +93,19 @@ class Backup(NamedTuple):
 
 
 def describe_if_newer(database: Database, paths: Sequence[str]) -> str:
-    """Return "from DATE TIME UTC" if these disks have a newer index than the database; else ""."""
-    has_copies = bool(index_copies.load().copies)
-    newer = [
-        backup
-        for backup, known, lacks_records in _compare(database, paths)
-        if backup.serial > known.highest or (lacks_records and has_copies)
-        # Ignore a member's backup on a disk that is not listed. A member that joins again takes its
-        # disks back once it has the index from the other members.
-        if not backup.is_of_member or disk_list.find(backup.disk_id)
-    ]
+    """Return "from DATE TIME UTC" if these disks have a newer index than the database; else "".
+
+    A backup that the node has already noticed does not count. A journal that is ahead of the
+    database counts only if the node's own record says that it keeps backups.
+    """
+    keeps_backups = bool(index_copies.load().copies)
+    newer = []
+    for backup, known, lacks_records in _compare(database, paths):
+        is_newer = backup.serial > known.highest or (lacks_records and keeps_backups)
+        # Ignore the backup of a node with peers if the disk is not in the node's list of disks. A
+        # node that joins its peers again takes its disks back once it has the index from them.
+        if is_newer and (not backup.is_of_member or disk_list.find(backup.disk_id)):
+            newer.append(backup)
     return _describe_newest(newer) if newer else ""
 
 
@@ -101,12 +120,15 @@ def why_not_added(path: str) -> str:
     A disk is refused if it has a backup of an index that this database does not know, because that
     backup may be all that is left of a lost node.
     """
+    # `folder.run` calls a function with a time limit, because the disk may hang.
     folder = disk_folder(disk_probes.new_disk(path))
     expected, state = disk_stamps.expectations(), index_copies.load()
+    # The backups up to this serial were declared obsolete by the node that wrote them.
     ended = folder.run(partial(ended_serial, [path]))
     for backup in folder.run(partial(_backups_on, path)):
-        counted = state.serial if backup.key_id in state.key_ids and not backup.has_stamp else 0
-        if backup.serial > max(ended, counted, expected[backup.disk_id].highest):
+        # Without a stamp, only the node's own record can show that it knows the backup.
+        recorded = state.serial if backup.key_id in state.key_ids and not backup.has_stamp else 0
+        if backup.serial > max(ended, recorded, expected[backup.disk_id].highest):
             return (
                 f"It has a backup of an index {backup.describe()}, which this database does not "
                 f"know. `rs3gw setup --recover` brings that node back with its objects: see "
@@ -126,17 +148,23 @@ def recovery_command() -> str:
         if is_here:
             return "rs3gw setup --recover"
         return f"rs3gw setup --recover --dir {shlex.quote(str(file.parent))}"
-    name, path = "RS3GW_DATA_DIR", settings.RS3GW_DATA_DIR
-    if str(path) in settings.RS3GW_BODY_DIRS and not settings.RS3GW_ENV_FILE:
-        disks = shlex.quote(",".join(settings.RS3GW_BODY_DIRS))
-        name = f"RS3GW_BODY_DIRS={disks} {name}"
+    return f"{_locating_variables(file)} rs3gw backup restore --from-disks"
+
+
+def _locating_variables(settings_file: Path) -> str:
+    """Return the `NAME=value` words that let a shell command find this node's settings."""
     if settings.RS3GW_ENV_FILE:
-        name, path = env_file.VARIABLE, file
-    return f"{name}={shlex.quote(str(path))} rs3gw backup restore --from-disks"
+        return f"{env_file.VARIABLE}={shlex.quote(str(settings_file))}"
+    data_dir = str(settings.RS3GW_DATA_DIR)
+    words = f"RS3GW_DATA_DIR={shlex.quote(data_dir)}"
+    if data_dir in settings.RS3GW_BODY_DIRS:
+        disks = shlex.quote(",".join(settings.RS3GW_BODY_DIRS))
+        return f"RS3GW_BODY_DIRS={disks} {words}"
+    return words
 
 
 def find() -> list[Backup]:
-    """Return the backups that are newer than the database."""
+    """Return the backups that are newer than the database, even if the node has noticed them."""
     compared = _compare(database_state(), own_paths())
     return [
         backup
@@ -202,8 +230,8 @@ def database_state() -> Database:
     # because another process may be adopting it right now.
     proposed = identity.load_proposed()
     identity.load.cache_clear()
-    own = identity.load() if identity.path().exists() else None, proposed
-    if any(candidate and candidate.actor == actor for candidate in own):
+    adopted = identity.load() if identity.path().exists() else None
+    if any(candidate and candidate.actor == actor for candidate in (adopted, proposed)):
         return Database.OWN
     return Database.FORMER if actor in identity.former_actors() else Database.FOREIGN
 
@@ -222,8 +250,8 @@ def _compare(database: Database, paths: Sequence[str]) -> Iterator[tuple[Backup,
     # Read the disks before the database. A running node's database is then never behind the
     # records.
     backups = list(map(_with_last_record, _own_backups(paths)))
-    has_notes = database is Database.OWN and _has_table(JournalNote._meta.db_table)
-    position = notes.last_position() if has_notes else 0
+    has_journal = database is Database.OWN and _has_table(JournalNote._meta.db_table)
+    position = notes.last_position() if has_journal else 0
     has_rows = database is Database.OWN and _has_table(DiskStamp._meta.db_table)
     expected = disk_stamps.expectations() if has_rows else disk_stamps.Expectations()
     for backup in backups:
@@ -232,6 +260,7 @@ def _compare(database: Database, paths: Sequence[str]) -> Iterator[tuple[Backup,
             # Builds up to commit 6287348a wrote no stamps. Only a file in the data directory has
             # the serials of their backups.
             state = index_copies.load()
+            # `newer_serial` is a backup that a restore has passed over, so the database lacks it.
             issued = 0 if backup.serial == state.newer_serial else state.serial
             known = Expected(issued=issued, noticed=max(state.serial, state.newer_serial))
         yield backup, known, _is_newer(backup.last_record, position, known)
@@ -286,16 +315,20 @@ def _own_backups(paths: Sequence[str]) -> list[Backup]:
 
 def _backups_on(path: str) -> list[Backup]:
     """List all backups on one disk, by the names of their head files. This may hang."""
-    return [
-        Backup(
-            serial=int(name.made_at.timestamp()),
-            path=path,
-            disk_id=file.parents[1].name.removeprefix("disk-"),
-            key_id=name.key_id,
-            has_stamp=bool(stamp.generation),
-            is_of_member=bool(stamp.generation) and not stamp.is_alone,
-        )
-        for file in files_on(path, HEADS)
-        for stamp in [disk_stamps.read_file(file.parents[1])]
-        for name in HeadName.among([file.name])
-    ]
+    backups = []
+    for file in files_on(path, HEADS):
+        # A head file describes one backup, and lies in the folder `disk-ID/index`.
+        disk_root = file.parents[1]
+        stamp = disk_stamps.read_file(disk_root)
+        # `among` parses the name, and gives nothing if it is not that of a head file.
+        for name in HeadName.among([file.name]):
+            backup = Backup(
+                serial=int(name.made_at.timestamp()),
+                path=path,
+                disk_id=disk_root.name.removeprefix("disk-"),
+                key_id=name.key_id,
+                has_stamp=bool(stamp.generation),
+                is_of_member=bool(stamp.generation) and not stamp.is_alone,
+            )
+            backups.append(backup)
+    return backups

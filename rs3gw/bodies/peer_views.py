@@ -7,6 +7,13 @@ paired region is another region that shares a key with this one.
 A paired region first offers bodies (`blobs_wanted`), and then sends the wanted ones as spans
 (`spans`). Members read a body with `blob` or `read_body`, and repairs read spans. The copies and
 pieces of a new write take another way, through `rs3gw.bodies.placing.own_files`.
+
+Knowing a hash must not give access to a body. So a paired region must *show* that it has each body,
+by sending its bytes or a proof of them, even if the body is already stored here.
+
+Garbage collection deletes a body that no object uses once its file has reached a certain age.
+`blobs.reset_age` restarts that period. The `#:` comments above the views describe the endpoints for
+the generated manual.
 """
 
 import collections
@@ -74,15 +81,27 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
     """Return which of the offered bodies are needed, and which ranges of them are still missing.
 
     A member gets the answer for this node alone. A paired region gets the answer for this whole
-    region, which also names the members that are to receive the bodies. The offer's `take` lists
-    bodies that this node is asked to accept even if it is not one of their holders.
+    region, which also names the members that are to receive the bodies.
+
+    Args:
+        offer: `bodies` has the hash and size of each body. `take` lists those that this node is
+            asked to accept even if the placement does not assign them to it. `sent_by` names the
+            paired region whose offer a member passes on. `other_bytes` has the sizes of the
+            sender's related offers before and after this one.
+
+    Returns:
+        The `wanted` bodies, the `missing` ranges of interrupted transfers, and under `full` the
+        bodies of `take` for which this node has no room.
     """
     sizes = {name: size for name, size in offer["bodies"][:WANTED_MAX] if _SHA256.match(name)}
     must_take = sizes.keys() & offer.get("take", [])
+    # The bodies of `take` of which this node has no reliable file.
     lacking = must_take - own_files.lasting_among(must_take) if must_take else set()
     if caller.is_member:
         wanted = [
-            n for n, size in sizes.items() if n in lacking or wanted_bodies.from_member(n, size)
+            name
+            for name, size in sizes.items()
+            if name in lacking or wanted_bodies.from_member(name, size)
         ]
     else:
         # The timeout keeps a hanging member from delaying the sender. At worst, a body comes twice.
@@ -93,7 +112,8 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
         # hours. Renewing its age keeps the body from being deleted as unused in the meantime.
         blobs.reset_age(sha256)
     sent_by = offer.get("sent_by", "") if caller.is_member else caller.region
-    # A region that must prove that it has a body also sends spans to a member that has the body.
+    # If the offer comes from a region through a member, report the missing ranges of all bodies. To
+    # show a body, that region sends its spans even to a node that does not want them.
     resumable = sizes if caller.is_member and sent_by else wanted
     missing = partial_bodies.missing_ranges(((name, sizes[name]) for name in resumable), sent_by)
     answer = WantedBodies(wanted=wanted, missing=missing)
@@ -101,6 +121,7 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
         answer["full"] = full
     if caller.is_member:
         return answer
+    # Spread the wanted bodies over the members, and add those that the region has yet to show.
     answer = body_receivers.share_out(sizes, answer, offer.get("other_bytes", (0, 0)), sent_by)
     return region_bodies.with_bodies_to_show(caller.region, sizes, answer)
 
@@ -174,13 +195,15 @@ def spans(request: SignedRequest) -> HttpResponseBase:
     if request.method == "PUT":
         chunks = iter(partial(request.META["wsgi.input"].read, READ_BYTES), b"")
         if sender.is_member:
+            # Only streams from other regions may be encrypted, so no keys are needed.
             return _storing_response(partial(span_streams.store, named, chunks, keys=()))
-        if new := [one.length for one in named if not one.start]:
-            write_room.require_room(max(new))
+        # Check for room only when a body begins, so that transfers under way can finish.
+        if first_lengths := [span.length for span in named if span.start == 0]:
+            write_room.require_room(max(first_lengths))
         return _storing_response(partial(_store_spans_of_region, request, named, chunks))
     if sender.is_member and request.method == "GET":
-        content = span_streams.encode(named, span_streams.read_locally, None)
-        # Only repairs read spans.
+        content = span_streams.encode(named, span_streams.read_locally, coding=None)
+        # Only repairs read spans, so let the disk reads of clients go first.
         content = disk_priority.read_behind_clients(content)
         return StreamingHttpResponse(content, content_type=FRAMES_CONTENT_TYPE)
     return refusal(403, "Forbidden", "Only members of this region may read bodies.")
@@ -191,15 +214,22 @@ def _store_spans_of_region(
 ) -> SpanResults:
     """Store the spans of another region, and apply the batch of events that came with them.
 
-    The batch is applied only if this region now has all the bodies that the batch needs.
+    A batch is a list of replicated changes, such as the creation of the objects with these bodies.
+    It is applied only if this region now has all the bodies that the batch needs.
+
+    The query parameter `unoffered` says that the sender has skipped the offer to save a round trip.
+    If this node cannot take all the bodies itself, it refuses them and asks for an offer.
     """
     sender, sizes = _caller_of(request), dict(span.body for span in named)
     if "unoffered" in request.GET:
         if not body_receivers.takes_bodies_itself(sum(sizes.values())):
-            # The sender now offers the bodies, and learns which members have room for them.
+            # Read and discard the request. The sender then offers the bodies, and learns which
+            # members have room for them.
             collections.deque(chunks, maxlen=0)
             return SpanResults(stored=[], failed=dict.fromkeys(sizes, "must offer it first"))
-        # Pieces of a body that was shown before are not written. An offer would have kept its file.
+        # The spans of a body that the region has shown before are not written again, so its
+        # existing file must outlast the transfer. Normally the offer resets that file's age. Here
+        # the first span of each body that comes in several spans does so.
         for sha256 in {span.sha256 for span in named if not span.start and not span.is_whole}:
             blobs.reset_age(sha256)
     keys = list(link_keys(sender.region))
@@ -251,5 +281,6 @@ def read_body(_: Caller, body: tuple[str, int]) -> bytes:
     if not _SHA256.match(sha256) or not 0 < size_bytes <= MODEST_BYTES_MAX:
         raise RequestRefused("Name a body by its SHA-256, and read a large one with GET.")
     data = b"".join(span_streams.read_locally(body_spans.Span(sha256, size_bytes, 0, size_bytes)))
+    # This response does not depend on the database, so it need not wait for the database's sync.
     database.answer_without_sync()
     return data

@@ -4,6 +4,10 @@ That command gets only a list of drives. This module examines each drive in a ch
 a hanging ("silent") drive cannot block the start, and lets `core.drive_choice` choose the data
 directory, which has the index (the database of the objects' metadata). The result goes into
 environment variables, so this must run before Django reads the settings.
+
+On each drive the node uses either the top folder or, if the drives have the files of a former MinIO
+server, a hidden folder beside those files. A `Drive` is the pair of these two folders. A "store" is
+one installation: the files of one node, or of one MinIO.
 """
 
 import os
@@ -30,6 +34,7 @@ def survey(drives: Sequence[Path], failed: str = "") -> Layout:
             not chosen as the data directory.
     """
     paths = [Path(os.path.abspath(drive)) for drive in drives]  # noqa: PTH100  (`resolve` could hang)
+    # `answers` has the result of `_look_at` for each drive that has answered in time.
     answers = silent_drives.ask_each(paths, _look_at)
     answered = {drive.top.path: drive for drive, _ in answers}
     seen = [answered.get(str(path)) or _silent(path) for path in paths]
@@ -39,6 +44,7 @@ def survey(drives: Sequence[Path], failed: str = "") -> Layout:
         for folder, real_path in zip(drive, real_paths, strict=True)
         if real_path == failed
     )
+    # A lost index can be recovered from the drives only if the node has no external database.
     may_recover = not env.is_set("RS3GW_DATABASE_URL")
     return drive_choice.choose(seen, may_recover=may_recover, failed=next(failed_folders, ""))
 
@@ -59,6 +65,7 @@ def use(drives: Sequence[Path], failed: str = "") -> Layout:
         operator_lines.note(
             f"{problem} The start goes on asking, because no other drive has the index."
         )
+        # Forget which drives have hung, so that the next survey asks them again.
         silent_drives.forget()
     if silent := silent_drives.among(drives):
         operator_lines.note(f"{silent_drives.describe(silent)} The others are used.")
@@ -81,7 +88,8 @@ def use(drives: Sequence[Path], failed: str = "") -> Layout:
 def follow_data_dir_variable() -> None:
     """Resolve `RS3GW_DATA_DIR` as `rs3gw server` would, if it names a range or a drive of MinIO.
 
-    This lets other commands, as in `docker exec`, find the node by the argument that `server` got.
+    A range is MinIO's notation for several paths, such as `/data{1...4}`. This lets other commands,
+    as in `docker exec`, find the node by the argument that `server` got.
     """
     named = os.environ.get("RS3GW_DATA_DIR", "")
     if minio_drives.RANGE.search(named) or (named and minio_drives.may_be_of_minio(Path(named))):
@@ -90,7 +98,8 @@ def follow_data_dir_variable() -> None:
 
 def listed_disks() -> list[str]:
     """Return the paths in the environment variable RS3GW_BODY_DIRS."""
-    return list(filter(None, map(str.strip, os.environ.get("RS3GW_BODY_DIRS", "").split(","))))
+    entries = os.environ.get("RS3GW_BODY_DIRS", "").split(",")
+    return [entry.strip() for entry in entries if entry.strip()]
 
 
 def _look_at(path: Path) -> tuple[Drive, list[str]]:

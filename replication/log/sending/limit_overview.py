@@ -63,8 +63,10 @@ def read() -> LimitOverview:
         rate = traffic.rates.get(one.row.key, 0.0)
         peak = max(rate, peaks.get(one.row.key, 0.0))
         measured.append(replace(one, current_bytes_per_second=rate, peak_bytes_per_second=peak))
-    is_any_shared = any(one.row.is_shared for one in limits)
-    warnings = [*traffic.unknown, *(sharing_warnings() if is_any_shared else [])]
+    # `traffic.unknown` has a sentence for each node whose rates are missing from the sums.
+    warnings = list(traffic.unknown)
+    if any(one.row.is_shared for one in limits):
+        warnings += sharing_warnings()
     return LimitOverview(limits=measured, warnings=warnings)
 
 
@@ -74,7 +76,8 @@ def list_limits() -> list[LimitInUse]:
     rules = BucketReplicationConfig.objects.select_related("region").order_by("name")
     of_rules = []
     for rule in rules.filter(Q(bandwidth_bytes_per_second__gt=0) | ~Q(schedule=[])):
-        # A stored row of this scope only says until when the rule's limit is lifted.
+        # An operator can lift (suspend) a rule's limit for a while. The rule then also has a stored
+        # row, which only says until when. Take that row out of `stored`, so it is listed once.
         row = stored.pop(f"rule/{rule.name}", BandwidthLimit(scope=LimitScope.RULE, name=rule.name))
         row.bytes_per_second, row.schedule = rule.bandwidth_bytes_per_second, rule.schedule
         row.per_node = rule.limit_per_node

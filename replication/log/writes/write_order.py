@@ -13,6 +13,11 @@ mode `quorum` or `sync` asks a majority of the members for the key instead.
 A promise can break unnoticed, and does not cover the writes of background jobs. So if a member
 confirms a write but serves another version of the key, `WriteOrder.is_kept_by` checks afterwards
 whether the order was violated.
+
+Each write is recorded as an event. The pair (`actor`, `seq`) identifies the write by its writer's
+ID and that writer's sequence number. `hlc` is its timestamp, from a hybrid logical clock, and
+`context` says which other writes its writer had seen. Only writes in the modes `quorum` and `sync`
+wait for other members to confirm them; a write in the mode `async` does not.
 """
 
 import enum
@@ -65,6 +70,7 @@ class WriteOrder:
             quorum_reads.merge_key(self.bucket, event.key, timeout_seconds=timeout_seconds)
             rivals = _overtaking_writes_of_region(self.bucket, event)
             if self.evidence is Evidence.NONE:
+                # Without promises, nothing can show that a rival was concurrent.
                 return not rivals
             return _were_all_promised(self.bucket, rivals)
         except (Rs3gwError, OperationalError):
@@ -103,11 +109,13 @@ def fetch_promised_writes(bucket: Bucket, key: str) -> bool:
 
     Returns:
         Whether every member's promise holds and all announced writes are here. Always False for a
-        job and in a bucket with local reads, because neither asks for promises.
+        background job, and in a bucket that is set to answer reads from each node's own data
+        ("local reads"), because neither asks for promises.
     """
     if not change_notes.is_client_request() or bucket_consistency.has_local_reads(bucket):
         return False
-    return not latest_changes.fetch_key(bucket.name, key, is_read=False)
+    members_with_missing_writes = latest_changes.fetch_key(bucket.name, key, is_read=False)
+    return not members_with_missing_writes
 
 
 def fetch_earlier_attributes(bucket: Bucket, key: str, mode: ReplicationMode) -> bool:
@@ -119,8 +127,9 @@ def fetch_earlier_attributes(bucket: Bucket, key: str, mode: ReplicationMode) ->
         Whether a majority has answered.
     """
     fetch_promised_writes(bucket, key)
-    waits = mode != ReplicationMode.ASYNCHRONOUS
-    return waits and _fetch_from_majority(bucket, key) is Evidence.MAJORITY
+    if mode == ReplicationMode.ASYNCHRONOUS:
+        return False
+    return _fetch_from_majority(bucket, key) is Evidence.MAJORITY
 
 
 def _fetch_from_majority(bucket: Bucket, key: str) -> Evidence:
@@ -135,10 +144,13 @@ def _fetch_from_majority(bucket: Bucket, key: str) -> Evidence:
 def _overtaking_writes_of_region(bucket: Bucket, event: ReplicationEvent) -> list[Entry]:
     """Return the versions, written in this region, that win over `event` without having seen it."""
     current = selectors.find_bucket(bucket.name) or bucket
+    # A key can have several concurrent values, called siblings. Its "heads" are the siblings that
+    # decide which value wins.
     heads = key_heads.read_heads(current.pk, event.key, [event.version_id])
     write = Sibling(Stamp(event.actor, event.seq, event.hlc), event.context)
     entries = rows.read_entries([value.row_id for value in overtaking_values(heads, write)])
-    # An expiry loses against every write that it has not seen, whatever its time.
+    # An expiry (a delete by a lifecycle rule) is no rival: it loses against every write that it has
+    # not seen, whatever its timestamp.
     return [
         entry
         for entry in entries
@@ -159,6 +171,7 @@ def _were_all_promised(bucket: Bucket, writes: list[Entry]) -> bool:
     members = promise_requests.ask_again({entry.origin_node for entry in writes})
     for entry in writes:
         member = members.get(entry.origin_node)
+        # `member.held` is this node's record of the promises that the member has given it.
         if member is None or not member.held.has_promised(entry.actor, entry.seq):
             return False
         event = latest_changes.read_event(member, bucket.name, entry.key, (entry.actor, entry.seq))

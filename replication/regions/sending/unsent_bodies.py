@@ -7,6 +7,10 @@ which ones it lacks. For brand-new bodies the offer is skipped, which saves a ro
 The offer is still needed for a body that the other region may have in whole or in part: that of a
 copy, a rename, a repair, or a transfer that was broken off. A wrong guess in either direction costs
 only time or bytes.
+
+A batch is a group of events (records of changes) that are sent together. A very small body is
+"inline": it is kept with its object's metadata, and is never offered. This module calls all other
+bodies "files". A `Body` is the pair of a hash and a size in bytes.
 """
 
 import threading
@@ -29,7 +33,8 @@ NEW_MS = 3000
 # The most entries in `begun`. This is more bodies than a process sends within `NEW_MS`.
 REMEMBERED_MAX = 4096
 # Returns a row if one of the given bodies is used by two objects or parts, or if this region's
-# table of bodies has listed it since before a given time.
+# table of bodies has listed it since before a given time. `_has_known_body` replaces `{marks}` with
+# one SQL placeholder for each hash.
 _KNOWN_BODY = (
     "SELECT sha256 FROM ("
     "SELECT sha256 FROM storage_objectversion WHERE sha256 IN ({marks}) AND NOT (sha256 = '') "
@@ -50,7 +55,8 @@ def begin_sending(
     """Record that these events are being sent to a region; return whether to skip the offer.
 
     The offer is skipped only if all bodies belong to recent original writes in this region, none
-    was sent before or is used by another object, and their number and size are within the limits.
+    was sent before or is used by another object, and they fit into a single request: at most
+    `SPANS_MAX` bodies with at most `CHECKED_AT_ONCE_BYTES_MAX` bytes in all.
 
     Args:
         events: The records of the changes in the batch.
@@ -61,7 +67,7 @@ def begin_sending(
     recent = [event for event in with_files if event.created_at_ms >= oldest_ms]
     files = _files_of(recent)
     is_first_attempt = _remember(region, files)
-    unattached = [body for body in files if body[0] not in attached]
+    unattached = [(sha256, size_bytes) for sha256, size_bytes in files if sha256 not in attached]
     return (
         is_first_attempt
         and len(recent) == len(with_files)
@@ -75,7 +81,7 @@ def begin_sending(
 def _files_of(events: Sequence[ReplicationEvent]) -> set[Body]:
     """Return the hash and size of the events' bodies, except those small enough to be inline."""
     bodies = (body for event in events for body in entry_conversion.event_bodies(event))
-    return {body for body in bodies if not body_reads.is_inline(body[1])}
+    return {(sha256, size) for sha256, size in bodies if not body_reads.is_inline(size)}
 
 
 def _is_local_write(event: ReplicationEvent) -> bool:
@@ -97,6 +103,7 @@ def _remember(region: str, files: Collection[Body]) -> bool:
 def _has_known_body(names: Sequence[str], oldest_ms: int) -> bool:
     """Return whether any of these hashes is used twice, or was in the region before `oldest_ms`."""
     query = _KNOWN_BODY.format(marks=", ".join(["%s"] * len(names)))
-    # Among one more use than there are bodies, some body occurs twice.
+    # Limit the rows that the query reads, since a body may have very many uses. The limit hides
+    # nothing: if N bodies have N + 1 uses, then at least one body is used twice among those.
     uses_max = len(names) + 1
     return database.fetch_one(query, (*names, *names, uses_max, *names, oldest_ms)) is not None

@@ -1,12 +1,18 @@
 """Measures whether the region's data fits under a placement plan, and explains what is lacking.
 
-A body is the stored bytes of an object. A plan says in which *form* bodies are kept: as whole
-copies, or as the pieces of an erasure code of which any `k` restore the body. `PlanInputs` has all
-that a plan is computed from: the nodes, the protection goal and the stored maps.
+Before the region (a cluster of nodes) changes its protection or admits a node, and before a disk is
+drained, `lack_of_room` checks that the change can be completed. This module collects the stored
+sizes and the free space of the nodes, and `core.change_room` does the arithmetic.
 
-Before the region changes its protection or admits a node, and before a disk is drained,
-`lack_of_room` checks that the change can be completed. This module collects the stored sizes and
-the free space of the nodes, and `core.change_room` does the arithmetic.
+- A *body* is the stored bytes of an object. A *large* body is big enough for erasure coding.
+- A *plan* says in which *form* bodies are kept: as whole copies (`k` = 1), or as the pieces of an
+  erasure code of which any `k` restore the body.
+- `PlanInputs` has all that a plan is computed from: the nodes, the protection goal, and the stored
+  maps that assign bodies to nodes.
+- A `Machine` is a node in a plan. Its `disks` are one number of bytes for each of its disks.
+- A `Room` is the free and the total bytes of a node or a disk. Background work must leave some
+  space for the writes of clients. So it may use only `Room.rebuild_bytes` for whole copies, and
+  `Room.coding_bytes` for pieces.
 """
 
 from collections import Counter
@@ -37,7 +43,10 @@ NewRooms = Mapping[str, Room] | None
 
 
 def stored() -> Stored:
-    """Return the counts and sizes of the small and the large bodies, by their group of nodes."""
+    """Return the counts and sizes of the small bodies and of the large bodies.
+
+    The bodies are grouped by which nodes have their files.
+    """
     large = copy_counts.large_groups()
     return Stored(copy_tally.minus(copy_counts.groups(), large), large)
 
@@ -54,12 +63,17 @@ def lack_of_room(
         rooms: The space of nodes that are about to join.
         disk_id: A disk of this node that is to be drained, and so does not count.
     """
-    plan, bodies, share = after.piece_plan(), stored(), copy_counts.large_share()
+    plan, bodies = after.piece_plan(), stored()
+    # The fraction of all bytes that are in large bodies.
+    share = copy_counts.large_share()
     needed_bytes = stored_bytes = move_previews.total_load().size_bytes
     if not stored_bytes:
         return ""
-    if lack := plan_texts.lack(plan, *piece_room.lack(plan, is_coded=bool(share))):
+    # First, there must be enough disks and nodes to keep the files of a body apart.
+    missing_disks, missing_nodes = piece_room.lack(plan, is_coded=bool(share))
+    if lack := plan_texts.lack(plan, missing_disks, missing_nodes):
         return lack
+    # Second, all bodies must fit once the change is complete.
     if before and bodies.to_write(plan).bodies:
         needed_bytes = change_room.needed_bytes(stored_bytes, _room_bytes(before, rooms))
     space = _space(after, rooms, disk_id)
@@ -70,6 +84,7 @@ def lack_of_room(
             f"That needs room for {format_bytes(stored_bytes)} of objects{for_new}, but the disks "
             f"would hold only {format_bytes(room_bytes)}. {_what_to_add(space, needed_bytes)}"
         )
+    # Third, there must be enough free space to carry the change out.
     if full := ", ".join(change_room.too_full_to_begin(plan, space, bodies)):
         return (
             f"An object needs room for its new form beside its old one, and disks of {full} are "
@@ -117,7 +132,11 @@ def _room_bytes(inputs: PlanInputs, rooms: NewRooms = None) -> int:
 
 
 def _space(inputs: PlanInputs, rooms: NewRooms = None, disk_id: str = "") -> Space:
-    """Collect the capacity, the free space and the share of each node, for `change_room`."""
+    """Collect the figures that `change_room` needs about each node.
+
+    These are the capacity of its disks, their free space for files of the new form, and the share
+    of all bytes that the plan puts on the node. The arguments are those of `lack_of_room`.
+    """
     plan = inputs.piece_plan()
     k, all_rooms = goal_costs.large_form(plan).k, _rooms(plan, rooms)
 
@@ -125,29 +144,45 @@ def _space(inputs: PlanInputs, rooms: NewRooms = None, disk_id: str = "") -> Spa
         return room.rebuild_bytes if k == 1 else room.coding_bytes
 
     free = {name: replace(room, free_bytes=for_files(room)) for name, room in all_rooms.items()}
-    own = [for_files(room) for room in member_room.own_devices().values()]
-    machines = usable(plan, (), disk_id, rooms)
+    own_free = [for_files(room) for room in member_room.own_devices().values()]
+    machines = usable(plan, down=(), disk_id=disk_id, new=rooms)
     return Space(
         usable=[_without_leftovers(one, k) for one in machines],
-        free=piece_room.with_disks(piece_room.with_rooms(plan, free), identity.load().node_id, own),
+        free=_machines_with(plan, free, own_free),
         shares=move_previews.shares_of(inputs.plan()),
     )
+
+
+def _machines_with(
+    plan: PiecePlan, rooms: dict[str, Room], own_disks: Collection[int]
+) -> list[Machine]:
+    """Return the nodes of a plan with a number of free bytes for each of their disks.
+
+    Args:
+        rooms: The space of each whole node, from which the figures of its disks are estimated.
+        own_disks: The measured figures of this node's disks, which replace the estimate unless they
+            are empty.
+    """
+    estimated = piece_room.with_rooms(plan, rooms)
+    return piece_room.with_disks(estimated, identity.load().node_id, own_disks)
 
 
 def _without_leftovers(machine: Machine, k: int) -> Machine:
     """Return a node with its disks reduced by the files that an abandoned change has left there.
 
-    This applies only to a node that waits to be admitted. Its files of another code than `k` take
-    space until the new change is complete.
+    This applies only to a node that waits to be admitted. It may have files of another code than
+    the planned code `k`, and those take space until the new change is complete. All its disks are
+    reduced by the same fraction.
     """
     name = machine.node_id
     if name not in body_holders.current_inputs().waiting_nodes:
         return machine
+    # A file of the code `other_k` has 1/`other_k` of its body's size.
     left_bytes = sum(
-        load.size_bytes * counts.get(name, 0) // other
+        load.size_bytes * files_by_node.get(name, 0) // other_k
         for group, load in copy_counts.large_groups().items()
-        for other, counts in holdings.counts_in(group).items()
-        if other != k
+        for other_k, files_by_node in holdings.counts_in(group).items()
+        if other_k != k
     )
     part = max(0.0, 1 - left_bytes / max(1, sum(machine.disks)))
     return replace(machine, disks=tuple(int(part * size) for size in machine.disks))
@@ -161,7 +196,10 @@ def _rooms(plan: PiecePlan, new: NewRooms) -> dict[str, Room]:
     rooms = {}
     for one in plan.machines:
         room = (new or {}).get(one.node_id) or member_room.room_of(one.node_id)
-        rooms[one.node_id] = Room(0, sum(one.disks)) if one.disks and room == UNLIMITED else room
+        # `room_of` gives `UNLIMITED` for a node that has not reported.
+        if one.disks and room == UNLIMITED:
+            room = Room(free_bytes=0, total_bytes=sum(one.disks))
+        rooms[one.node_id] = room
     return rooms
 
 
@@ -176,16 +214,30 @@ def usable(
     Args:
         down: The nodes whose space does not count.
         disk_id: A disk of this node that does not count; "" for none.
+        new: The space of nodes that are about to join.
     """
     groups, reported, rooms = copy_counts.groups(), _rooms(plan, new), {}
     for name in plan.working_disks.keys() - down:
         size_bytes = reported[name].rebuild_bytes + copy_tally.bytes_on(groups, name)
         rooms[name] = Room(size_bytes, size_bytes)
+    own_drives = _own_drive_capacities(disk_id)
+    # A node that stores its bodies at an S3 endpoint has unlimited space, whatever its drives.
+    is_unlimited = member_room.own_room() == UNLIMITED
+    return _machines_with(plan, rooms, () if is_unlimited else own_drives)
+
+
+def _own_drive_capacities(excluded_disk_id: str) -> list[int]:
+    """Return the capacity for bodies of each of this node's drives, leaving one disk out.
+
+    A disk is a folder. Several disks may share a file system (`device`), whose free space must
+    count only once, and several file systems may share a drive.
+    """
     in_use = (d for d in disk_list.all_disks() if d.is_working and d.use == DiskUse.IN_USE)
-    staying = [disk for disk in in_use if disk.id != disk_id]
-    own = Counter({disk.device: member_room.room_on(disk).rebuild_bytes for disk in staying})
-    for disk in (one for one in disk_list.all_disks() if one.is_working and one.device in own):
-        own[disk.device] += body_locations.contents_of(disk.id).size_bytes
-    drives = [sum_by_file_system(one, lambda disk: own[disk.device]) for one in by_drive(staying)]
-    known = () if member_room.own_room() == UNLIMITED else drives
-    return piece_room.with_disks(piece_room.with_rooms(plan, rooms), identity.load().node_id, known)
+    staying = [disk for disk in in_use if disk.id != excluded_disk_id]
+    capacity = Counter({disk.device: member_room.room_on(disk).rebuild_bytes for disk in staying})
+    for disk in disk_list.all_disks():
+        if disk.is_working and disk.device in capacity:
+            capacity[disk.device] += body_locations.contents_of(disk.id).size_bytes
+    return [
+        sum_by_file_system(disks, lambda disk: capacity[disk.device]) for disks in by_drive(staying)
+    ]

@@ -28,7 +28,9 @@ from rs3gw.storage.disks.shared_space import Space, space_at
 def current() -> Sharing:
     """Return which machines and drives the members share, without a request or a disk read.
 
-    The hardware of a member whose older release publishes no label is guessed.
+    Releases before 0.6.0 publish no label. The hardware of such a member is guessed from a "twin",
+    which is another member that looks alike (see `_hardware_of_twin`), and the member is reported
+    as `assumed`.
     """
     own = _own_hardware()
     members = (cluster.self_info(), *cluster.peers())
@@ -108,8 +110,10 @@ def _unshortened_hardware() -> NodeHardware:
     """Return this node's machine, and the hardware of its data directory and of each disk."""
     machine, data_directory = _machine_and_data_directory(str(settings.RS3GW_DATA_DIR))
     if settings.RS3GW_BODY_STORE == "s3":
+        # The objects are at an S3 endpoint, so the node has no disks for them.
         return NodeHardware(machine, data_directory, ())
     if not (disks := disk_list.all_disks()):
+        # A node without listed disks keeps its objects in its data directory.
         return NodeHardware(machine, data_directory, (data_directory,))
     working = [disk for disk in disks if disk.is_working and disk.use != DiskUse.DRAINED]
     return NodeHardware(machine, data_directory, tuple(map(_hardware_of, by_drive(working))))

@@ -6,6 +6,10 @@ settings that name MinIO's drives. So the backup of the database on the node's d
 settings in its manifest, and a recovery restores them.
 
 MinIO's own variables are not kept on the disks, because they contain MinIO's keys.
+
+A "drive" here is one of MinIO's top folders, and a "disk" is a folder in which the node stores
+objects. In a takeover, each disk is the hidden folder on a drive. The "restored settings" are a
+file in the data directory whose values serve as defaults at each start.
 """
 
 import os
@@ -56,7 +60,8 @@ def adopt(manifest: Mapping[str, Any]) -> None:
 
 def _settings_of_older_backup(manifest: Mapping[str, Any]) -> dict[str, str]:
     """Derive the setting with MinIO's drives from the disks in a manifest from before 0.6.0."""
-    drives = list(filter(None, map(_drive_of, manifest["disk_paths"].values())))
+    drives = [drive for path in manifest["disk_paths"].values() if (drive := _drive_of(path))]
+    # Disks on MinIO's drives count only if an import job is this node's, or no node's yet.
     has_jobs = any(job.node in ("", identity.load().node_id) for job in takeover_status.jobs())
     return {minio_drives.SETTING: ",".join(drives)} if drives and has_jobs else {}
 
@@ -69,19 +74,20 @@ def _at_present_paths(drives: Sequence[str], former_paths: Mapping[str, str]) ->
     Args:
         former_paths: The path of each of the node's disks, by its ID, when the backup was made.
     """
+    # The present path of each working drive, by its former path.
     moves = {
         _drive_of(former_paths.get(disk.id, "")): _drive_of(disk.path)
         for disk in disk_list.all_disks()
         if disk.is_working
     }
     moved = [moves.get(drive.strip()) or drive.strip() for drive in drives]
-    # If a drive has moved to a dead drive's path, that path occurs twice. A former path then fills
-    # the list up.
+    # If a drive has moved to a dead drive's path, that path occurs twice in `moved`. Drop the
+    # duplicate, and append former paths that are now unused to keep the number of drives.
     return list(dict.fromkeys([*moved, *drives]))[: len(drives)]
 
 
 def _drive_of(disk_path: str) -> str:
-    """Return the drive of MinIO whose hidden folder a disk is; "" for any other disk."""
+    """Return the path of MinIO's drive on which a disk is the hidden folder, or else "" if none."""
     path = Path(disk_path)
     return str(path.parent) if path.name == minio_drives.OWN_FOLDER else ""
 

@@ -7,6 +7,12 @@ database, the list of disks and the membership.
 
 It has two callers: the census, which counts the files of bodies and queues the steps, and the
 workers of the repair queue, which decide again just before they carry out a step.
+
+A step is normally chosen by the census, but an error or a job can also *request* one. A body's
+`facts` are what the database has on it: this node's files, the result of the last count, the newer
+reports of other members, and its `item` (entry) in the repair queue. A node's *holding* is its
+files of one body, grouped by *device*, which is a number shared by disks that fail together (-1 if
+there is no such disk). `COUNTED_PLACES` are the places in which a file counts as a copy.
 """
 
 from collections.abc import Mapping, Sequence
@@ -104,13 +110,17 @@ def _region_state(plan: Plan) -> RegionState:
     A member is *known* if this node has read the member's complete table of files.
     """
     snapshot = cluster_selectors.snapshot()
-    own, nodes = snapshot.own.node_id, {n.node_id: n for n in (*snapshot.members, snapshot.own)}
+    own = snapshot.own.node_id
+    nodes = {node.node_id: node for node in (*snapshot.members, snapshot.own)}
     tables = {table.node_id: table for table in member_tables.all_tables()}
     up = {own, *(node.node_id for node in snapshot.routable)}
+    # `is_whole` means that a table lists all files of its node. A member's table must also be the
+    # member's present one (`is_trusted`).
     known = {own} if body_locations.is_whole() else set()
     for name in tables.keys() & nodes:
         if tables[name].is_whole and member_tables.is_trusted(tables[name], nodes[name]):
             known.add(name)
+    # This node always gets a state, even if the map does not have it.
     zones = {member.node_id: member.failure_domain for member in (Member(own), *plan.members)}
     members = {
         name: MemberState(
@@ -125,6 +135,8 @@ def _region_state(plan: Plan) -> RegionState:
         for name, zone in zones.items()
     }
     region = RegionState(own=own, members=members, factor=body_holders.replication_factor(plan))
+    # `plan.pieces` is the part of the plan that spreads copies and pieces over single disks. It is
+    # None until a person has set the region's protection.
     if plan.pieces is None:
         return region
     return replace(
@@ -150,13 +162,15 @@ def state_of(body: Body, view: View) -> BodyState:
     The files of other nodes come from the last count and from newer reports. This node's own files
     count only if they are on a working disk and are not suspected of damage.
 
-    The census gives the same verdict to bodies with equal `facts` and an equal `Likeness`. So
-    anything else that a decision is to depend on must become a field of `Facts`.
+    The census caches decisions under a key that consists of a body's `facts` and of what
+    `core.likeness.Likeness` derives. So if a decision is to depend on anything else, add that as a
+    field to `body_rows.Facts`, or bodies that differ in it would get the same decision.
     """
     facts, item = body.facts, body.facts.item
     held = (facts.last_count.held if facts.last_count else {}) | dict(facts.reported)
     files = _own_files(dict(facts.disks), view)
     if not files and facts.is_in_database:
+        # A small body in the database counts as one whole copy.
         files = {WHOLE: OwnFile(DATA_DIRECTORY_ID, -1, Place.DATABASE)}
     state = BodyState(
         size_bytes=body.size_bytes,
@@ -168,6 +182,7 @@ def state_of(body: Body, view: View) -> BodyState:
         was_protected=facts.was_protected,
     )
     if view.plan.pieces and code_for(view.plan, body.size_bytes) > 1:
+        # The body is to be erasure-coded, and `slots` names the node for each piece.
         state.slots = view.plan.pieces.slots(body.sha256)
     suspects = _apply_request(state, item) if item else ()
     devices = {
@@ -204,9 +219,11 @@ def _apply_request(state: BodyState, item: Item) -> set[Piece]:
     }
     damaged = working.keys() & map(piece_of, (item.damaged_files or "").split())
     if damaged:
-        # Only a check replaces these files, and it asks backups and other regions too.
+        # Request a check, because only that step replaces damaged files. It also looks for intact
+        # bytes in backups and in other regions.
         state.requested, state.requested_disk = Step.CHECK, working[min(damaged)].disk
     if item.kind == Step.CHECK and len(state.files) == 1:
+        # The check can only mean this node's single file, whichever disk the item names.
         state.requested_disk = next(iter(state.files.values())).disk
     if state.requested is not Step.CHECK:
         return set()

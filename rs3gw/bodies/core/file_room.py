@@ -19,6 +19,14 @@ class FileRoom:
     """Estimates how many files of one body fit on each node.
 
     For this node it knows the free space of each device. For another node it knows only the total.
+
+    In the methods, `wanted` are the files that the body should have on a node; all have the same
+    `k`. Repairs normally leave a part of each disk free, so that clients can still write.
+
+    Args:
+        body: The body's size and history.
+        region: The state and the free space of each node. `region.own` is this node's name.
+        present: The body's existing files: `here` on this node, and `held` on each node.
     """
 
     __slots__ = ("_body", "_present", "_region")
@@ -42,7 +50,8 @@ class FileRoom:
 
     def own_devices(self, k: int) -> set[int]:
         """Return the numbers of this node's devices that have room for a file with this `k`."""
-        rooms, file_bytes = self._region.devices.items(), self._body.size_bytes // k
+        rooms = self._region.devices.items()
+        file_bytes = self._body.size_bytes // k
         return {device for device, room in rooms if file_bytes < self.usable_bytes(k, room)}
 
     def files_max(self, node: str, k: int, wanted: Sequence[Piece]) -> int:
@@ -57,6 +66,7 @@ class FileRoom:
         if node == self._region.own:
             used = {file.device for piece, file in self._present.here.items() if piece in wanted}
             return len(used | self.own_devices(k))
+        # Each file takes 1/k of the body's size, and a node can have one file on each working disk.
         fitting = self.usable_bytes(k, state.room) * k // max(1, self._body.size_bytes)
         return max(present, min(state.working_disks, present + fitting))
 
@@ -66,6 +76,7 @@ class FileRoom:
 
     def is_ample(self, node: str, wanted: Sequence[Piece]) -> bool:
         """Return whether a node can take these files without using the room kept for clients."""
+        # `rebuild_bytes` is the free space minus the room that is kept for clients.
         file_bytes = self._body.size_bytes // wanted[0].k
         if node != self._region.own:
             return len(wanted) * file_bytes < self._region.members[node].room.rebuild_bytes

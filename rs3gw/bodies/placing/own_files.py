@@ -7,6 +7,10 @@ fail together).
 
 A write on this node calls `write` and `keep` directly. The other nodes of the region reach the same
 functions through the `handle_...` functions, which serve the endpoints in `file_endpoints`.
+
+A `Piece` identifies one file of a body, also if that file is a whole copy. A request's `terms` say
+how to choose the disks. Garbage collection deletes a file that no object uses after a *grace
+period*, and *marks* the file in the database before it *drops* (deletes) it.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -41,6 +45,8 @@ from rs3gw.storage.disks.parallel_disks import BEHIND_FACTOR
 from rs3gw.storage.disks.segment_writes import TemporaryFile
 from rs3gw.storage.errors import BodyStoreDown
 
+# The report of a holding includes the body's size. The answers of this module leave that out.
+_NO_SIZE = 0
 # The key of the pool of threads that write the bodies of one request in parallel.
 _THREADS = ("own", "WRITE", "files")
 # For how many seconds the bodies of a request are written one after the other, before the rest are
@@ -81,9 +87,11 @@ def write(request: SegmentWrite) -> Result:
     """
     segment, terms = request.segment, request.terms
     if request.files is None:
+        # This is the first segment. The keys of `segment.data` are the files to create.
         written = segment_writes.begin(segment, sorted(segment.data), terms)
     else:
         written = segment_writes.append(segment, request.files, terms)
+    # Only the last segment has an `ending`, which carries the body's hash.
     if segment.ending is None or not written.files:
         return Result(written.files, written.full_disks, error=written.error)
     sha256 = segment.ending.sha256
@@ -94,7 +102,12 @@ def write(request: SegmentWrite) -> Result:
     except (OSError, BodyStoreDown) as error:
         return Result(full_disks=written.full_disks, error=error)
     holding = _holding_with(sha256, new.folders) if new.has_older_files else _holding(new.folders)
-    return Result({}, written.full_disks, holding, new, new.error or written.error)
+    return Result(
+        full_disks=written.full_disks,
+        holding=holding,
+        new_files=new,
+        error=new.error or written.error,
+    )
 
 
 def _holding(folders: Mapping[Piece, Folder]) -> Holding:
@@ -124,8 +137,11 @@ def keep(hashes: Sequence[str]) -> dict[str, Holding]:
 def _lasting_devices(hashes: Sequence[str]) -> dict[str, dict[Piece, int]]:
     """Return the device of each file that `lasting_among` accepts, by body and then by piece."""
     recorded = body_locations.file_names(hashes)
+    # The ID of the disk, by the name of the file.
     disks = {name: disk for files in recorded.values() for name, disk in files.items()}
     device_of, found = disk_devices.by_disk(), dict[str, dict[Piece, int]]()
+    # A body's first whole copy is named by the bare hash, so look for that name even if it has no
+    # record. The device -1 stands for an unknown device.
     for name in lasting_among({*hashes, *disks}):
         device = device_of.get(disks.get(name, DATA_DIRECTORY_ID), -1)
         found.setdefault(pieces.hash_of(name), {})[pieces.piece_of(name)] = device
@@ -140,6 +156,7 @@ def lasting_among(names: Collection[str]) -> set[str]:
     present = list(filter(blobs.is_on_disk, names))
     if not present:
         return set()
+    # Tell garbage collection that new objects are about to use these bodies.
     awaited_objects.expect(set(map(pieces.hash_of, present)))
     for name in present:
         blobs.reset_age(name)
@@ -156,6 +173,7 @@ def handle_write_request(_: Caller, requests: Sequence[SegmentWrite]) -> list[Wr
     with disk_priority.behind_clients(applies=requests[0].is_background):
         results = _write_all(requests)
     if not _record(results):
+        # Nothing was committed, so the response need not wait for the database's sync.
         database.answer_without_sync()
     return list(map(_answer_for, results))
 
@@ -189,11 +207,15 @@ def _write_side_by_side(requests: Sequence[SegmentWrite]) -> list[Result]:
     began_at, seconds = clock.monotonic(), file_endpoints.WRITE_FILES.timeout_seconds
     late = set(started)
     if not wait(late, BEHIND_SECONDS, FIRST_COMPLETED).done:
-        # A disk that hangs may have taken all threads.
+        # Nothing has finished, so a hanging disk may have taken all threads. Cancel the writes that
+        # have not begun.
         late = {future for future in late if not future.cancel()}
+    # Wait for the first body as long as the request may take, and for each further body only as
+    # long as the comment on `BEHIND_SECONDS` says.
     while late and (done := wait(late, seconds, FIRST_COMPLETED).done):
         late -= done
         seconds = BEHIND_SECONDS + BEHIND_FACTOR * (clock.monotonic() - began_at)
+    # A late write that is already running goes on, and records its files when it ends.
     for future in late:
         if not future.cancel():
             future.add_done_callback(lambda ended: _record([ended.result()]))
@@ -213,7 +235,7 @@ def _answer_for(result: Result) -> WriteAnswer:
     return WriteAnswer(
         files={str(piece): (file.disk, file.name) for piece, file in result.files.items()},
         full_disks=result.full_disks,
-        holding=holdings.to_report(0, result.holding),
+        holding=holdings.to_report(_NO_SIZE, result.holding),
     )
 
 
@@ -233,4 +255,4 @@ def handle_keep_request(_: Caller, hashes: list[str]) -> dict[str, Report]:
     if cluster_selectors.snapshot().is_closed_by_leave:
         return {}
     asked = list(filter(is_hash, hashes[: file_endpoints.KEPT_BODIES_MAX]))
-    return {name: holdings.to_report(0, holding) for name, holding in keep(asked).items()}
+    return {name: holdings.to_report(_NO_SIZE, holding) for name, holding in keep(asked).items()}

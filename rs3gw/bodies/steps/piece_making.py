@@ -43,20 +43,30 @@ def make(body: Body, decision: Decision, paced: Paced) -> None:
     When the body has to be encoded, the missing pieces of other nodes may be made in the same pass.
 
     Args:
+        decision: `to_make` has the files that this node lacks, and `to_make_for_others` those of
+            other nodes. `present.here` are this node's existing files, and `wanted` says which
+            files each node should have. An existing file that is not wanted is *spare*, and will be
+            deleted later.
         paced: Passes chunks on within the bandwidth limit for repairs.
 
     Raises:
         OSError, StorageError: The body cannot be read, or this node has stored no file.
     """
-    own, missing, k = identity.load().node_id, decision.to_make, decision.to_make[0].k
-    # The disk of a spare piece is used only where there are too few others.
-    has_enough_free = len(decision.devices_for(missing[0])[0]) >= len(missing)
+    own = identity.load().node_id
+    missing = decision.to_make
+    k = missing[0].k
+    # New files must avoid the disks of the `staying` files. Those are all existing files if there
+    # are enough unused disks. Otherwise a new file may share a disk with a spare file.
+    unused_devices, _ = decision.devices_for(missing[0])
+    has_enough_free = len(unused_devices) >= len(missing)
     staying = [p for p in decision.present.here if has_enough_free or p in decision.wanted.own]
     terms = {own: _terms(body, k, staying, decision.room.kept_share(k))}
+    # Copy the pieces if the census (the periodic count of all files) has seen them on other nodes.
     at_members = {one.piece: one for one in piece_places.by_census(body[0])} if k > 1 else {}
     if at_members.keys() >= set(missing):
         with suppress(BodyMissing):
             return _copy(body, [at_members[piece] for piece in missing], terms[own], paced)
+    # Otherwise, or if the copy has not found them, compute the files from the body.
     for_others = decision.to_make_for_others
     for node, theirs in for_others.items():
         staying = [piece for piece in decision.wanted.files[node] if piece not in theirs]
@@ -71,7 +81,9 @@ def rewrite(body: Body, piece: Piece) -> None:
     the body.
     """
     own = identity.load().node_id
-    _compute(body, {own: [piece]}, {own: _terms(body, piece.k, (), 0.0)}, iter)
+    terms = _terms(body, piece.k, apart_from=(), kept_share=0.0)
+    # `iter` passes the chunks on without a bandwidth limit.
+    _compute(body, {own: [piece]}, {own: terms}, paced=iter)
 
 
 def _terms(body: Body, k: int, apart_from: Iterable[Piece], kept_share: float) -> Terms:
@@ -96,10 +108,13 @@ def _compute(body: Body, files: Files, terms: Mapping[str, Terms], paced: Paced)
     The first node in `files` must be this node, and only its failure raises an error. Another node
     that fails makes its pieces itself later.
     """
+    # `is_named` says that the body's hash is known in advance. `may_give_up` answers whether the
+    # write can do without certain nodes, and a repair never says so.
     stream = FileStream(
         files, terms, expected_bytes=body[1], is_named=True, may_give_up=lambda _: False
     )
     stream.send_all(paced(read_checked(body)), body[0])
+    # A share is one node's part of the write, and the first share is this node's.
     _record(stream.shares[0].result)
 
 
@@ -108,6 +123,8 @@ def _copy(body: Body, sources: Sequence[StoredPiece], terms: Terms, paced: Paced
     result = Result()
     try:
         for segment in _copied_segments(body, sources, paced):
+            # `result.files` are the open temporary files, and None asks for new ones. The result
+            # has none after the last segment, or if all writes have failed.
             result = own_files.write(SegmentWrite(segment, result.files or None, terms))
             if not result.files:
                 break
@@ -122,8 +139,10 @@ def _copied_segments(body: Body, sources: Sequence[StoredPiece], paced: Paced) -
     Each segment has one block of each piece, with the block's checksum. The first segment also has
     the files' header. A last, empty segment completes the files.
     """
+    # The checksums of a file's blocks start from a seed that depends on the file's name.
     seeds = {one.piece: pieces.seed_of(one.piece.file_name(body[0]), body[1]) for one in sources}
     offset = 0
+    # Stripe number N consists of block number N of each piece.
     for stripe, blocks in enumerate(piece_reads.read_each(body, sources)):
         header = [] if stripe else [pieces.HEADER.pack(pieces.MAGIC, body[1])]
         data: dict[Piece, list[Block]] = {}
@@ -131,7 +150,7 @@ def _copied_segments(body: Body, sources: Sequence[StoredPiece], paced: Paced) -
             block = b"".join(paced(iter([bytes(blocks[piece.number])])))
             data[piece] = [*header, block, pieces.block_sum(seed, stripe, block)]
         size_bytes = sum(map(len, data[sources[0].piece]))
-        yield Segment(offset, size_bytes, data, None)
+        yield Segment(offset, size_bytes, data, ending=None)
         offset += size_bytes
     if offset != Stripes(sources[0].piece.k, body[1]).file_bytes:
         raise BodyMissing("its source ended early")

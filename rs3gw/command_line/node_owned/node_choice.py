@@ -148,7 +148,7 @@ def lists_region() -> bool:
 
     If the result is False, the command's single node has been chosen as a side effect. Without
     `--node`, a person at a terminal sees all nodes. A script sees only the answering node, as in
-    earlier releases. Behind a load balancer that node would be random, so there a script sees all
+    release 0.5.0. Behind a load balancer that node would be random, so there a script sees all
     nodes too.
 
     Raises:
@@ -213,7 +213,7 @@ def name_node(name: str) -> None:
     """Choose the node `name`, after checking that it exists and that requests can reach it.
 
     Raises:
-        RemoteError: `name` is `all` or unknown, or a node of an older release could receive the
+        RemoteError: `name` is `all` or unknown, or a node of release 0.5.0 could receive the
             requests and carry them out on itself.
     """
     members = region()
@@ -235,6 +235,7 @@ def _use(name: str) -> None:
     options, members = invocation.options(), region()
     options["node"] = name
     if members.has_relay:
+        # `invocation.api()` wraps its client with this function.
         options[invocation.AT_NODE] = lambda api: AtNode(api, name, members.has_peers, api.url)
         options["advises_node"] = members.has_peers
 
@@ -250,9 +251,9 @@ def _is_upgraded_in_part() -> bool:
 
 @fallback_for(Level.V0_5_0)
 def _refuse_where_names_are_ignored(name: str) -> None:
-    """Raise `RemoteError` if a request for the node `name` could reach a node of an older release.
+    """Raise `RemoteError` if a request for the node `name` could reach a node of release 0.5.0.
 
-    The older node would ignore `?node=`, and carry out the request on itself.
+    Such a node would ignore `?node=`, and carry out the request on itself.
     """
     members = region()
     if members.older and members.is_balanced:

@@ -25,6 +25,7 @@ class WalIndex:
         # While a connection is open, SQLite neither deletes nor truncates the file.
         self._connection = sqlite3.connect(path, check_same_thread=False)
         try:
+            # Any read makes SQLite create the `-shm` file if it is missing.
             self._connection.execute("PRAGMA data_version").fetchall()
             file = os.open(f"{os.path.realpath(path)}-shm", os.O_RDONLY | os.O_CLOEXEC)
         except (OSError, sqlite3.Error):

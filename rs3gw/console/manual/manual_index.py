@@ -11,6 +11,7 @@ import posixpath
 import re
 from dataclasses import dataclass
 
+# Matches a list item such as `- [Title](guide/page.md): summary`.
 ENTRY = re.compile(r"- \[([^]]+)\]\(([^)#]+)\):? *(.*)")
 # The searches leave out the pages of this tab, so that they stay out of a user's way.
 TAB_FOR_MAINTAINERS = "Internals"

@@ -56,6 +56,11 @@ def start(
     The bucket is created if it is missing, and may hold objects. With `restart`, an open import
     walks its source again.
 
+    Args:
+        bucket: The bucket in this region. The bucket at the source is `options.source`.
+        region: The name of the S3 region; "" for an import from MinIO's drives.
+        author: Who has asked for the import.
+
     Raises:
         ControlError: There is no such source, a bucket name is invalid, or an import is open.
     """
@@ -73,6 +78,9 @@ def start(
         bucket_writes.put_bucket_setting(
             bucket=target, name="versioning", value="Enabled", author=author
         )
+    # Copies from MinIO's drives that were not verified as they arrived need a later check, whose
+    # progress is in `TakenBucket`. An import that verifies all copies needs none. The job's option
+    # `is_checked` passes that fact on to the other nodes.
     if options.verifies_all:
         TakenBucket.objects.get_or_create(name=bucket, defaults={"stage": CheckStage.CHECKED})
     if options.is_from_drives:
@@ -94,7 +102,7 @@ def is_exact_import_open(bucket: str) -> bool:
     """Return whether an unfinished exact import fills the bucket for its present owner."""
     jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=bucket, state__in=OPEN_STATES)
     exact = (job for job in jobs if Options.from_json(job.options).is_exact)
-    return not all(map(job_owners.has_bucket_owner_changed, exact))
+    return any(not job_owners.has_bucket_owner_changed(job) for job in exact)
 
 
 def finish(job: CopyJob, *, author: str, deletes: Deletes | None = None) -> None:
@@ -154,6 +162,7 @@ def operator_advice(job: CopyJob) -> str:
             f"All objects are here except {job.left:,}. If a drive or a key is missing, bring it "
             "back and restart the node. To go on without them, finish the import."
         )
+        # `job.causes` has the reasons why keys were not copied. `MISMATCH` is a wrong entity tag.
         if MISMATCH in job.causes:
             advice += (
                 " If MinIO ran with --no-compat, its entity tags are random: restart the node with "
@@ -180,7 +189,7 @@ def check_deletion(bucket: Bucket) -> None:
 
 def open_drives(options: Options) -> "DriveSource":
     """Return the source that reads an import's bucket from MinIO's drives."""
-    # Few nodes need this code.
+    # Imported late, so that the many nodes without MinIO's drives never load this code.
     from rs3gw.importing.drives.drive_source import DriveSource
 
     return DriveSource(options.source)

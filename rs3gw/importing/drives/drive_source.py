@@ -8,6 +8,10 @@ copied read through this class. "Here" means in this region, where the copies ar
 A version "can be refuted" if MinIO recorded something that would reveal wrong bytes: an MD5 as its
 entity tag, an additional checksum, or a cipher's authentication tags. Other versions are read with
 `is_strict`, which verifies each block by a spare shard or by the shards' slow checksums.
+
+A `ListedVersion` is a version as the catalog lists it, and `reader.opened` is the same version as
+the drives describe it. `reader.opened.object_key` is its encryption key (not its name), and is set
+only for an encrypted object. A `Pace` wraps a stream of chunks to keep it within a bandwidth limit.
 """
 
 import threading
@@ -54,8 +58,10 @@ class DriveSource:
 
     def __init__(self, bucket: str) -> None:
         self._name, self._absent = bucket, AbsentVersions(bucket)
-        # A key may have thousands of versions, and all are in one file.
+        # Each thread's cache of the last key's versions. A key may have thousands of versions, and
+        # all are in one file, which should not be parsed again for each of them.
         self._last_key = threading.local()
+        # Limits the number of parallel transfers from this source.
         self.window = window_of("", is_upload=False)
 
     def keys_from(self, first: str, count: int) -> list[list[ListedVersion]]:
@@ -69,6 +75,7 @@ class DriveSource:
             if not keys:
                 break
             found += self.without_deleted(keys)
+            # Continue with the smallest possible name after the last key.
             first = keys[-1][0].key + "\0"
         return found
 
@@ -79,6 +86,8 @@ class DriveSource:
         key with no remaining version is dropped.
         """
         names = [versions[0].key for versions in keys]
+        # The import records what has become of each version. Without such records, and without an
+        # import by release 0.5.0 (which kept none), nothing has arrived that could be deleted.
         records = taken_versions.of_keys(self._name, names)
         if not names or not (records or self._absent.earlier_import):
             return keys
@@ -97,10 +106,12 @@ class DriveSource:
     def list_keys(
         self, after: str, *, has_versions: bool
     ) -> tuple[list[list[ListedVersion]], bool]:
+        """Return the next page of keys, each with all its versions, and whether it is the last."""
         keys = self.keys_from(minio_catalog.position_after(after), LISTED_MAX)
         return keys, len(keys) < LISTED_MAX
 
     def versions_of(self, key: str) -> list[ListedVersion]:
+        """Return the versions of one key, without those that clients may have deleted here."""
         keys = [one for one in minio_catalog.keys_from(self._name, key, 1) if one[0].key == key]
         return next(iter(self.without_deleted(keys)), [])
 
@@ -112,18 +123,22 @@ class DriveSource:
         return []
 
     def head(self, key: str, version_id: str = "") -> SourceObject | None:
+        """Return a version's headers; None if it is missing or cannot be read."""
         with suppress(EventRefused):
             return self._describe(key, version_id)
         return None
 
     def part_sizes(self, listed: ListedVersion) -> Sequence[int]:
+        """Return the sizes of the parts in which to fetch a version; empty to fetch it whole."""
         return self._describe(listed.key, listed.version_id).part_sizes
 
     def open(self, key: str, version_id: str = "") -> tuple[SourceObject, Iterator[bytes]]:
+        """Return a version's headers, and an iterator over all its bytes."""
         found = self._describe(key, version_id)
         return found, self.read(found.listed, 0, found.listed.size_bytes)
 
     def read(self, listed: ListedVersion, start: int, length: int) -> Iterator[bytes]:
+        """Yield a range of a version for the import job, which verifies the bytes afterwards."""
         with _reading(listed.key):
             reader = self._unchanged(listed)
             yield from reader.read(start, length, is_strict=not reader.can_be_refuted)
@@ -138,8 +153,10 @@ class DriveSource:
         """
         with _reading(found.listed.key):
             reader = self._unchanged(found.listed)
-            if reader.opened.object_key or not reader.can_be_refuted:
-                return bool(reader.opened.object_key)
+            if reader.opened.object_key:
+                return True
+            if not reader.can_be_refuted:
+                return False
             verdict = reader.verify(pace)
             if list(verdict.digests) != list(parts):
                 raise Mismatch("two reads have given different bytes")
@@ -189,6 +206,7 @@ class DriveSource:
             raise ValueError("its import has found it damaged")
 
     def _describe(self, key: str, version_id: str) -> SourceObject:
+        """Read a version's headers from the drives; raise `EventRefused` if that fails."""
         with _reading(key):
             return self._reader(key, version_id).opened.describe()
 

@@ -8,6 +8,10 @@ which MinIO encrypted before it cut the blocks.
 
 A spare shard beyond `k` reveals a damaged shard, and `core/verification.py` verifies the object as
 a whole. All reads raise `ValueError` for an object that is damaged beyond repair.
+
+The checks compare the bytes with MinIO's "records": the entity tag or checksum that MinIO saved
+when the object was written. Their `Verdict` has the digests that were computed, and says whether
+such a record has confirmed the bytes.
 """
 
 import math
@@ -90,6 +94,8 @@ class VersionReader:
         With `is_strict`, a block without a spare shard is verified by the shards' slow checksums.
         Without `is_strict`, the caller must verify the bytes.
         """
+        # `start` is relative to the present part, so it is negative in the range's later parts.
+        # `stored_bytes` is a part's size as stored, and `size` is its size after decryption.
         for (number, stored_bytes), size in zip(
             self.opened.stored.parts, self.opened.part_sizes, strict=True
         ):
@@ -124,7 +130,12 @@ class VersionReader:
         return verdict
 
     def verify(self, pace: Pace = iter) -> Verdict:
-        """Read the whole object, discard the bytes, and return the verdict or raise `Mismatch`."""
+        """Read the whole object, discard the bytes, and return the verdict or raise `Mismatch`.
+
+        Args:
+            pace: Wraps the stream of blocks to limit its speed. The default sets no limit.
+        """
+        # A `for` loop discards the value that a generator returns, so `blocks` saves it here.
         verdicts = []
 
         def blocks() -> Iterator[bytes]:
@@ -147,7 +158,9 @@ class VersionReader:
         Raises:
             Mismatch: A block differs from the verified one.
         """
-        block_bytes, end, at = self.opened.stored.block_bytes, start + length, 0
+        block_bytes, end = self.opened.stored.block_bytes, start + length
+        # The offset of the present block in the object.
+        at = 0
         sizes = (
             min(block_bytes, part_bytes - offset)
             for part_bytes in self.opened.part_sizes
@@ -163,6 +176,7 @@ class VersionReader:
 
     def _decrypt(self, part: int, stored_bytes: int, start: int, end: int) -> Iterator[bytes]:
         """Yield the plain bytes from `start` to `end` of an encrypted part, packet by packet."""
+        # A packet takes `PACKET_BYTES` as stored, and has `PAYLOAD_BYTES` of plain bytes.
         key, first = self.opened.part_key(part), start // PAYLOAD_BYTES
         stored_end = min(stored_bytes, math.ceil(end / PAYLOAD_BYTES) * PACKET_BYTES)
         blocks = self._read_stored(
@@ -189,7 +203,8 @@ class VersionReader:
         """Read one block's shard at the file offset `start` from each drive in turn, lazily."""
         for holder in self._holders:
             data = holder.read(part, start, DIGEST_BYTES + shard_bytes)
-            # Files that a crash has filled with zeros would confirm each other.
+            # Skip a short read. Also skip a file that a crash has filled with zeros, because such
+            # shards agree with each other, and would pass as a valid block of zeros.
             if len(data) == DIGEST_BYTES + shard_bytes and not data.startswith(_ZEROED):
                 yield Shard(holder.number, data[:DIGEST_BYTES], data[DIGEST_BYTES:])
 
@@ -201,6 +216,9 @@ class VersionReader:
         """
         wanted, by_number = self.opened.stored, {}
         data_dir = xl_meta.id_text(wanted.data_dir)
+        # `place` is a drive's index in the lists of `found`, and `record` is that drive's entry for
+        # the version in its `xl.meta`. A drive whose record names another data folder has the
+        # shards of another write, and is skipped.
         for place, record in self.found.held.records.items():
             with suppress(xl_meta.BadFormat):
                 own = xl_meta.parse_version(record).stored
@@ -208,6 +226,7 @@ class VersionReader:
                     shards = xl_meta.inline_shards(self.found.files[place])
                     inline = shards.get(self.opened.version.version_id, shards.get(data_dir))
                     folder = f"{self.found.folders[place]}/{data_dir}"
+                    # MinIO counts the shards from 1.
                     number = own.shard_numbers[place] - 1
                     by_number[number] = _Holder(number, self.found.drives[place], folder, inline)
         return [by_number[number] for number in sorted(by_number)]

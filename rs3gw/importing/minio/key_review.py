@@ -1,13 +1,17 @@
 """Finds the keys that release 0.5.0 has imported from MinIO's drives with too many rights.
 
 A "takeover" imports the users, access keys and objects on the drives of a stopped MinIO. MinIO can
-lock keys out by means that rs3gw does not have, and `access_rules` describes each as a
-`Restriction`. Silo is a fork of MinIO that allows less for the same policy. `AUTHOR` marks what the
-takeover has created, and the record `WHOLE_REVIEW` says whether this review was complete.
+lock keys out by means that rs3gw does not have, and `access_rules` describes each such case as a
+`Restriction`. Release 0.5.0 imported keys turned on although MinIO had locked them out, or may
+have. It also ignored that Silo, a fork of MinIO, allows less than MinIO for the same policy.
 
-That release imported keys turned on although MinIO had locked them out, or may have. The review
-applies today's rules to those keys and records the result. It turns nothing off, because clients
+This review applies today's rules to those keys, and to the buckets that the takeover has made
+public. It stores a `Record` for each doubtful key or bucket. It turns nothing off, because clients
 may depend on the keys by now; `key_decisions` does that when a person asks.
+
+One more record, under the name `WHOLE_REVIEW`, stands for the review itself. Its `reason` says what
+could not be read, and is "" once a review was complete. `AUTHOR` is the author's name on all that
+the takeover has created. `Iam` is MinIO's users, groups, policies and keys.
 """
 
 import os
@@ -35,6 +39,7 @@ from rs3gw.storage import selectors
 
 # The name that a new node gives its first key, which is MinIO's root user after a takeover.
 FIRST_KEY = "first"
+_ROOT_USER_VARIABLE, _ROOT_PASSWORD_VARIABLE = minio_drives.ROOT_KEY
 _ONLY_SOME_VARIABLES = (
     "The setup of that release kept only some of MinIO's variables. Look in MinIO's file of "
     "variables, usually /etc/default/minio, for MINIO_API_ROOT_ACCESS, MINIO_POLICY_PLUGIN_URL and "
@@ -73,6 +78,7 @@ def run(say: Callable[[str], None]) -> None:
             "`rs3gw takeover turn-off-keys`."
         )
     whole = replace(earlier or Record(), reason=" ".join(gaps))
+    # Stop warning about the gaps once a person has made a decision about them.
     if gaps and not whole.decided_by:
         say(f"It is unknown whether MinIO had locked out keys that work here. {whole.reason}")
     # This record is written last, so that an interrupted review is repeated.
@@ -83,7 +89,9 @@ def run(say: Callable[[str], None]) -> None:
 
 def _read_minio() -> tuple[ServerConfig, Contents, list[str]]:
     """Return as much as can be read of MinIO's settings, and a sentence for each missing part."""
-    config, iam, buckets, gaps = ServerConfig(minio_variables.current(), {}), Iam(), {}, []
+    # These values stay if the drives cannot be read: only what the environment says.
+    config = ServerConfig(minio_variables.current(), {})
+    iam, buckets, gaps = Iam(), {}, []
     try:
         stored = StoredSettings(open_volume(settings.RS3GW_MINIO_DRIVES))
         if stored.has_config():
@@ -95,6 +103,7 @@ def _read_minio() -> tuple[ServerConfig, Contents, list[str]]:
             gaps.append("MinIO's settings are no longer on its drives, or the drives are missing.")
     except Rs3gwError as error:
         gaps.append(error.message)
+    # This variable is set if the process has all of MinIO's variables, and not only a copied few.
     if minio_variables.ARE_COMPLETE not in os.environ:
         gaps.append(_ONLY_SOME_VARIABLES)
     return config, Contents(buckets, {}, iam), gaps
@@ -105,14 +114,14 @@ def _find(config: ServerConfig, contents: Contents) -> Iterator[tuple[Name, Reco
     restrictions = access_rules.find_restrictions(config, contents)
     if services.is_silo(config, contents):
         restrictions += _rights_that_silo_withheld(contents.iam)
-    root_user = minio_drives.variable(minio_drives.ROOT_KEY[0])
+    root_user = minio_drives.variable(_ROOT_USER_VARIABLE)
     restrictions = [*_replaced_root_key(root_user), *restrictions]
     keys = _imported_keys(root_user, contents.iam)
-    for name, one in access_rules.restricted_keys(
-        restrictions, keys, contents.iam, root_user
-    ).items():
+    restricted = access_rules.restricted_keys(restrictions, keys, contents.iam, root_user)
+    for name, one in restricted.items():
         yield (Subject.KEY, name), Record(reason=one.reason, is_certain=one.is_certain)
     for bucket in selectors.list_buckets(ROOT):
+        # A bucket counts only if its present policy is still the one that the takeover has set.
         policy = registers.settings_of(bucket).last_write("policy")
         restriction = access_rules.restriction_of_anonymous(restrictions, bucket.name)
         if restriction and policy and not policy.is_deleted and policy.author == AUTHOR:
@@ -124,6 +133,7 @@ def _imported_keys(root_user: str, iam: Iam) -> dict[str, Key]:
 
     Each key names its user as MinIO did, so keys of the account `root` belong to `root_user`.
     """
+    # The second name is the environment's root user, if MinIO's file of variables has replaced it.
     root_keys = {root_user, os.environ.get(minio_variables.REPLACED_ROOT_USER)}
     found = {}
     for name, key in access_keys.KEYS.read_all().items():
@@ -143,7 +153,7 @@ def _replaced_root_key(root_user: str) -> Iterator[Restriction]:
     name = os.environ.get(minio_variables.REPLACED_ROOT_USER, "")
     if (key := access_keys.find_key(name)) is None:
         return
-    root_password = minio_drives.variable(minio_drives.ROOT_KEY[1])
+    root_password = minio_drives.variable(_ROOT_PASSWORD_VARIABLE)
     if (name, access_keys.decrypt_secret(key)) != (root_user, root_password):
         reason = (
             f"MinIO refused this key, because {minio_variables.CONFIG_FILE} named another root "
@@ -165,6 +175,7 @@ def _rights_that_silo_withheld(iam: Iam) -> Iterator[Restriction]:
             continue
         granted = [*here.get("groups", ()), *here.get("attached_policies", ())]
         at_silo = {*user.groups, *user.policies}
+        # The takeover may have put a prefix before the name of a group or a policy.
         if any(
             {one, one.removeprefix(services.TAKEOVER_PREFIX)}.isdisjoint(at_silo) for one in granted
         ):

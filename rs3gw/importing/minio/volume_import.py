@@ -1,14 +1,22 @@
 """Takes over the drives of a stopped MinIO when a node starts.
 
-Each start calls `take_over`. It scans the drives into the "catalog", a list of all object versions,
-creates MinIO's buckets and users, and starts an import job for each bucket. The worker then copies
-the objects. MinIO's "traces" are file times on the drives, which show whether MinIO has run since
-the scan. The "check" (`recheck`) is a job that verifies and repairs copies. `say` receives lines
-for the log.
+Each start calls `take_over`. It scans the drives, creates MinIO's buckets and users, and starts an
+import job for each bucket. The node's background worker then copies the objects. `say` receives
+lines for the log, and "here" means in this node's own storage.
 
 The first start refuses drives that it cannot take over completely. A later start serves what is
 here in any case, because clients may have written to it, and the admin's overview says what is
 missing.
+
+- The *catalog* is a file that lists all object versions on the drives. Its `State` has facts about
+  the scan. `State.report` stays "" until the buckets and users have been imported.
+- A *survey* scans the drives into the catalog, and reads MinIO's buckets and users.
+- MinIO's *traces* are file times on the drives, which show whether MinIO has run since the scan.
+  There are none if no drive with MinIO's files can be read.
+- A *record* (`TakenVersion`) says what has become of one version. The version is *settled* if its
+  copy is verified, or if a client has replaced it. Release 0.5.0 kept no records.
+- The *check* (`recheck`) is a job that verifies the copies, and fetches wrong or missing ones.
+- The *removal* deletes MinIO's files of settled versions when the operator asks for it.
 """
 
 import sqlite3
@@ -51,7 +59,8 @@ def look_first(say: Say) -> Survey:
     except VolumeUnusable as error:
         raise Refused(error.message) from None
     if reasons := list(volume_survey.obstacles(survey)):
-        # A key or a permission may be mended without a trace of MinIO.
+        # Delete the catalog, so that the next start scans again. The operator may supply a missing
+        # encryption key or file permission, and the traces would not show that change.
         minio_catalog.path().unlink()
         raise Refused(*reasons)
     return survey
@@ -61,26 +70,33 @@ def take_over(say: Say, protect: Callable[[int], None]) -> None:
     """Import what MinIO's drives have gained since the last start, and resume unfinished work.
 
     Args:
-        protect: Sets how many drives may fail, unless the node has a protection or buckets already.
+        protect: Sets the number of drives that may fail without a loss of data, unless the node
+            has such a setting already. It is called only if the node has no buckets yet.
 
     Raises:
         Refused: A first takeover is impossible, or an import is open on a node of a cluster.
         MinioRuns: MinIO has not stopped.
     """
     _skip_silent_drives()
-    jobs, now = takeover_status.jobs(), traces.read(settings.RS3GW_MINIO_DRIVES)
+    jobs = takeover_status.jobs()
+    present_traces = traces.read(settings.RS3GW_MINIO_DRIVES)
     is_open = any(job.is_open for job in jobs)
     if is_open and settings.RS3GW_CLUSTER_ENABLED:
         raise Refused(volume_survey.NOT_ALONE)
+    # Deal with what release 0.5.0 has imported: review its access keys, and mark its buckets as
+    # unchecked.
     volume_contents.review_earlier_takeover(say)
     unrecorded = recheck.adopt_unrecorded_imports()
-    if now:
+    if present_traces:
         _update_old_catalog(say, was_served=bool(jobs))
-        _import_what_is_new(say, protect, jobs, now)
+        _import_what_is_new(say, protect, jobs, present_traces)
         _retry_unfinished({job.bucket for job in unrecorded})
     elif not is_open:
+        # MinIO's files are gone, and no import needs their list any more.
         minio_catalog.delete()
-    if now or settings.RS3GW_MINIO_RANDOM_ETAGS:
+    # The setting says that MinIO's entity tags are no MD5s. Copies that were judged wrong by their
+    # entity tags then deserve a new check, even without the drives.
+    if present_traces or settings.RS3GW_MINIO_RANDOM_ETAGS:
         _retry_unsettled()
     if recheck.start_if_needed():
         say("The objects from MinIO are being checked. Buckets > Move from MinIO shows the result")
@@ -101,11 +117,13 @@ def _import_what_is_new(
         now: MinIO's present traces.
     """
     state = minio_catalog.state()
+    # Clients may have used the buckets if an import was set up completely, or has begun to copy.
     was_served = bool(jobs and state and state.report) or any(job.worked_at for job in jobs)
     has_minio_run = bool(state and traces.have_changed(state.traces, now))
     if state and _is_imported(state, now):
         return
     if not was_served:
+        # This is the first takeover. The parity is the number of drives that may fail.
         survey = look_first(say)
         if not selectors.list_buckets():
             parity = volume_survey.parity_that_fits(survey)
@@ -115,13 +133,18 @@ def _import_what_is_new(
     elif not settings.RS3GW_CLUSTER_ENABLED:
         _import_changes(say, has_minio_run=has_minio_run)
     elif not has_minio_run:
-        is_listed = state and state.report and volume_survey.is_current(state, now)
+        # A node of a cluster cannot import MinIO's changes, but it can renew its catalog.
+        is_listed = bool(state and state.report and volume_survey.is_current(state, now))
         if not is_listed:
             _list_again_in_cluster(say, state)
 
 
 def _update_old_catalog(say: Say, *, was_served: bool) -> None:
-    """Correct a catalog of 0.5.0, and keep the old one, which shows what that release has seen."""
+    """Bring a catalog that release 0.5.0 has written up to date.
+
+    If no import has begun (`was_served` is False), the catalog is simply deleted. Otherwise a copy
+    of the old catalog is kept, because it shows which versions that release has seen.
+    """
     state = minio_catalog.state()
     if state is None or state.format == minio_catalog.FORMAT:
         return
@@ -136,17 +159,23 @@ def _update_old_catalog(say: Say, *, was_served: bool) -> None:
 
 
 def _list_again_in_cluster(say: Say, before: minio_catalog.State | None) -> None:
-    """List the drives after one has returned or the catalog was lost, and let the check fetch.
+    """Renew the catalog on a node of a cluster, and start the check for versions not yet here.
 
-    An import cannot run in a cluster, because the other nodes cannot read the drives. The records
-    outlast the catalog, so a bucket stays checked if they settle all of its listed versions.
+    This is needed after a missing drive has returned, or after the catalog was lost. An import
+    cannot run in a cluster, because the other nodes cannot read the drives, so the check fetches
+    the versions instead. A bucket needs no new check if all versions in the new catalog have
+    settled records.
+
+    Args:
+        before: The state of the former catalog, whose report is kept.
     """
     try:
         survey = volume_survey.look(say)
     except Rs3gwError as error:
         say(f"MinIO's drives cannot be listed now. {error.message}")
         return
-    # Until the state is saved, each start comes here again, so a kill cannot skip the check.
+    # Request the check before saving the state. If the process is killed in between, the next start
+    # comes here again, so the check is never skipped.
     names = [job.bucket for job in takeover_status.jobs()]
     if unsettled := list(filter(taken_versions.has_unsettled_listed, names)):
         recheck.check_again(unsettled)
@@ -171,12 +200,20 @@ def _is_imported(state: minio_catalog.State, now: traces.Traces) -> bool:
 
     The database may be older than the catalog, so the import jobs are checked too.
     """
-    has_all = state.report and not takeover_status.buckets_without_import(state)
-    return bool(has_all) and volume_survey.is_current(state, now)
+    if not state.report or takeover_status.buckets_without_import(state):
+        return False
+    return volume_survey.is_current(state, now)
 
 
 def _retry_unfinished(unrecorded: Collection[str]) -> None:
-    """Start the imports again that have stopped, and the open ones of 0.5.0, from the first key."""
+    """Restart, from the first key, the imports that have stopped or that keep no records.
+
+    An import has stopped if it was cancelled, or if it has done what it could and waits in the
+    phase `READY`. An import whose bucket was deleted is not restarted.
+
+    Args:
+        unrecorded: The buckets whose imports were begun by release 0.5.0, and so have no records.
+    """
     if settings.RS3GW_CLUSTER_ENABLED:
         return
     for job in takeover_status.jobs():
@@ -191,6 +228,7 @@ def _retry_unfinished(unrecorded: Collection[str]) -> None:
 
 def _retry_unsettled() -> None:
     """Check the wrong and missing versions again: a drive, a key or a setting may be back."""
+    # An open import retries the missing versions of its bucket itself.
     retrying = {job.bucket for job in takeover_status.jobs() if job.is_open}
     wrong, missing = (
         set(taken_versions.in_state(state).values_list("bucket", flat=True).distinct())
@@ -216,7 +254,11 @@ def _import(survey: Survey, say: Say, *, is_first: bool) -> None:
 
 
 def _save_state(survey: Survey, report: str) -> None:
-    """Store in the catalog the import's report, the totals, and which buckets are outdated."""
+    """Store in the catalog the import's report, the totals, and which buckets are outdated.
+
+    A bucket is outdated if its import job is based on an earlier scan, and MinIO has added versions
+    since then.
+    """
     state = replace(survey.state, buckets=sorted(survey.contents.buckets), report=report)
     state.total_keys, state.total_bytes = minio_catalog.totals()
     state.are_files_removed = state.are_files_removed or _has_removal_left_nothing(state)
@@ -232,7 +274,11 @@ def _save_state(survey: Survey, report: str) -> None:
 
 
 def _has_removal_left_nothing(state: minio_catalog.State) -> bool:
-    """Return whether an earlier removal has deleted all versions, which a new catalog forgets."""
+    """Return whether the drives have no versions because a removal has deleted their files.
+
+    A new catalog does not know of earlier removals, so the records are asked. `LEFTOVER` marks the
+    versions that are on too few drives to be read.
+    """
     if state.total_keys or minio_catalog.with_remark(minio_catalog.LEFTOVER).count:
         return False
     return TakenVersion.objects.filter(is_removed=True).exists()

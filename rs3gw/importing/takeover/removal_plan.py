@@ -34,6 +34,8 @@ _NO_RIGHT = (
     "the node runs, such as with `docker exec --user 0`."
 )
 _UNSETTLED_STATES = [state for state in TakenState if state not in SETTLED_STATES]
+# The catalog also lists things that cannot be imported, each with a "remark" that says why. These
+# are the texts for users, by the kind of remark.
 _REMARKS = {
     minio_catalog.LEFTOVER: "Versions that too few drives have to be read",
     minio_catalog.OTHER_FILE: "Files that are no objects of MinIO",
@@ -45,9 +47,10 @@ class RemovalPlan:
     """What a removal of MinIO's files would do now.
 
     Attributes:
-        versions, size_bytes: Of the versions whose files it would remove.
-        replaced_versions: How many of those clients had deleted or overwritten here before the
-            versions could be verified.
+        versions: The number of versions whose files it would remove.
+        size_bytes: The total size of those versions.
+        replaced_versions: How many of those versions were deleted or overwritten here by clients
+            before they could be verified.
         protection: How many drives may fail once MinIO's files are gone, in a sentence.
         stays: What it would leave, in sentences.
         obstacle: Why it cannot start; "" if it can.
@@ -64,6 +67,7 @@ class RemovalPlan:
 def current() -> RemovalPlan:
     """Return what a removal would delete and keep now, according to the versions' records."""
     records = TakenVersion.objects.filter(is_removed=False)
+    # One file describes all versions of a key, so leave out each key with an unsettled version.
     for state in _UNSETTLED_STATES:
         of_key = taken_versions.in_state(state).filter(
             bucket=OuterRef("bucket"), key=OuterRef("key")
@@ -109,6 +113,7 @@ def may_delete() -> bool:
         (drive, partial(file_deletion.may_delete, drive, state.buckets if state else []))
         for drive in open_drives.answering()
     ]
+    # A drive that hangs gives None, which is no refusal.
     return False not in drive_reads.read_all(reads)
 
 
@@ -125,6 +130,7 @@ def _what_stays() -> list[str]:
     """Return one sentence for each kind of file that a removal would leave on the drives."""
     if minio_catalog.state() is None:
         return []
+    # Each value is a `Named`: a count with the first few names, which formats itself as text.
     named = {
         f"Keys with versions that {one.label}": taken_versions.named(one)
         for one in _UNSETTLED_STATES

@@ -4,6 +4,10 @@ An operator adds a disk to a node by giving the path of a folder. If the drive i
 yet, the node would fill the file system above the folder, and a later mount would hide its files.
 `disk_changes` therefore calls `require_mounted` before it uses a folder. A *marker* is the small
 file that identifies a folder as a disk of rs3gw.
+
+A *plain folder* is a disk that is deliberately just a directory on a shared file system, without a
+mount of its own. A `Probe` is the result of examining a folder: its marker, its state and its file
+system.
 """
 
 import math
@@ -44,16 +48,23 @@ def require_mounted(path: str, old: Disk | None, *, allow_shared: bool | None) -
         return
     disks = [disk for disk in disk_list.all_disks() if disk.has_marker]
     working = [disk for disk in disks if disk.is_working]
+    # The node's disks on the same file system as the new folder.
     sharers = [disk for disk in working if _is_same(disk, found)]
     owner = _system_owner(found)
+    # The node evidently uses plain folders if two of its disks share this file system, or if one
+    # disk shares it with the operating system or the data directory.
     has_plain_folders = len(sharers) > 1 or bool(sharers and owner)
     if old is None and has_plain_folders and (sharers == working or allow_shared is None):
         return
     if not disks and allow_shared is None:
+        # A script from before the option gives the node its first disk.
         return
+    # Find out what else uses the file system. If nothing does, the folder has a mount of its own.
     if not owner and sharers:
         owner = f"the disk {sharers[0].path}"
-    if owner := owner or _folder_of_mount_points(path, found, working):
+    if not owner:
+        owner = _folder_of_mount_points(path, found, working)
+    if owner:
         raise DiskNotMounted(
             f"{path} is on the same file system as {owner}, so the new disk is probably not "
             "mounted. Mount it there first: a later mount would hide the node's files."
@@ -94,6 +105,7 @@ def _folder_of_mount_points(path: str, found: Probe, working: list[Disk]) -> str
     above_disks = {parent for disk in working for parent in Path(disk.path).parents}
     if common := next((parent for parent in Path(path).parents if parent in above_disks), None):
         with suppress(OSError):
+            # `run` calls the function with a time limit, because the file system may hang.
             space = disk_folder(disk_probes.new_disk(path)).run(partial(space_at, common))
             return str(common) if _is_same(space, found) else ""
     return ""

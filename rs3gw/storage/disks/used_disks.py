@@ -36,7 +36,8 @@ class Owner(Enum):
     UNKNOWN = auto()
 
 
-# Returns the state of the node with this name.
+# A `Slot` is a callback that `rs3gw.wiring` connects to a function of a higher layer, which this
+# package may not import. This one returns the state of the node with the given name.
 owner_named: Slot[[str], Owner] = Slot()
 # Returns why the disk at a path should be used to recover the index, and not simply be added; "" if
 # it may be added.
@@ -58,7 +59,10 @@ def take(path: str, marker: Marker) -> Disk:
         disk = _make_own(path, marker)
     except OSError as error:
         raise DiskError(f"{path} cannot be used: {disk_probes.why_not_written(error)}") from None
+    # Record that the disk has files of which the index may know nothing, so that they are kept.
     blind_periods.record_used_disk(disk.id)
+    # A disk's stamp shows whether the disk is newer or older than the index. The operator has added
+    # this disk on purpose, so a difference must not raise an alarm.
     disk_stamps.accept(disk)
     return replace(disk, use=DiskUse.IN_USE, is_indexed=False, taken_ms=clock.now_ms())
 
@@ -70,6 +74,7 @@ def _why_not_taken(path: str, marker: Marker) -> str:
     if marker.disk_id in paths:
         return why_refused(marker, paths, own_id)
     if name == own_id:
+        # Without other nodes, this former disk may have the only backup of a newer index.
         return "" if disk_stamps.has_other_members() else why_for_recovery(path)
     owner = owner_named(name)
     if owner is Owner.UNKNOWN or not is_from_this_region(path, marker):
@@ -99,6 +104,8 @@ def is_from_this_region(path: str, marker: Marker) -> bool:
         return marker.cluster_id == disk_probes.cluster_id()
     # Up to 0.4.0 a marker named no cluster, so only the files can tell.
     folder, unknown_count = disk_folder(Disk(id=marker.disk_id, path=path)), 0
+    # Files are named by the hash of their object's bytes, and sorted into subfolders by the hash's
+    # first two digits. One hash that the index knows is proof enough.
     for prefix, directory in product(PREFIXES, DIRECTORIES):
         names = list(filter(pieces.is_file_name, folder.list_names(f"{directory}/{prefix}")))
         if names and not body_references.with_prefix(prefix).isdisjoint(map(pieces.hash_of, names)):
@@ -115,7 +122,9 @@ def _make_own(path: str, marker: Marker) -> Disk:
     is_own = marker.node_id == own_id
     disk = Disk(id=marker.disk_id, path=path) if is_own else disk_probes.new_disk(path)
     run = disk_folder(disk).run
-    # A crash may have come between the two steps below.
+    # Changing the ID takes two steps: store the new marker, and then rename the subfolder. An
+    # earlier attempt may have crashed between them, so finish its rename first. `run` calls a
+    # function with a time limit, because the disk may hang.
     run(partial(_rename_folder, path, marker))
     if not is_own:
         renamed = Marker(own_id, disk.id, disk_probes.cluster_id(), former_id=marker.disk_id)

@@ -54,10 +54,13 @@ class _State:
 
     def update_with_rest(self, rest: bytes) -> None:
         """Pad the last 1 to 31 bytes of the input to a packet, and mix it and its length in."""
-        size, whole = len(rest), len(rest) & ~3
+        size = len(rest)
+        # The number of bytes in complete words of four bytes.
+        whole = size - size % 4
         self.v0 = [(lane + (size << 32) + size) & _64_BITS for lane in self.v0]
         self.v1 = [_rotate(lane >> 32, size) << 32 | _rotate(lane, size) for lane in self.v1]
         packet = bytearray(rest[:whole].ljust(_PACKET.size, b"\0"))
+        # The algorithm prescribes these places for the bytes of an incomplete last word.
         if size >= 16:
             packet[28:] = rest[-4:]
         elif odd := rest[whole:]:
@@ -72,12 +75,9 @@ class _State:
 
     def _reduce(self, first: int) -> bytes:
         """Return half of the digest: the modular reduction of the lanes `first` and `first + 1`."""
-        low, high = (
-            sum(((v[first + n] + mul[first + n]) & _64_BITS) << 64 * n for n in (0, 1))
-            for v, mul in ((self.v0, self.mul0), (self.v1, self.mul1))
-        )
-        high &= _126_BITS
-        return ((low ^ high << 1 ^ high << 2) & _128_BITS).to_bytes(16, "little")
+        low = _add_two_lanes(self.v0, self.mul0, first)
+        high = _add_two_lanes(self.v1, self.mul1, first) & _126_BITS
+        return ((low ^ (high << 1) ^ (high << 2)) & _128_BITS).to_bytes(16, "little")
 
 
 def digest(data: bytes) -> bytes:
@@ -90,7 +90,15 @@ def digest(data: bytes) -> bytes:
     return state.finish()
 
 
+def _add_two_lanes(one: Sequence[int], other: Sequence[int], first: int) -> int:
+    """Add the lanes `first` and `first + 1` of two vectors, and join the sums into 128 bits."""
+    lower = (one[first] + other[first]) & _64_BITS
+    upper = (one[first + 1] + other[first + 1]) & _64_BITS
+    return (upper << 64) | lower
+
+
 def _swap_halves(lane: int) -> int:
+    """Exchange the upper and the lower 32 bits of a lane."""
     return (lane >> 32 | lane << 32) & _64_BITS
 
 

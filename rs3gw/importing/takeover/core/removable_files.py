@@ -41,7 +41,8 @@ def removable_files(
             return False
         if version.version_id != NULL_VERSION:
             return True
-        # An older `null` version is on an outdated drive that missed an overwrite at MinIO.
+        # Without versioning, every write of a key has the ID `null`, so the dates must be compared.
+        # An older date means that this drive has missed an overwrite at MinIO.
         modified_ms, settled_ms = version.modified_ns // 1_000_000, dates[NULL_VERSION]
         return modified_ms == settled_ms or (modified_ms < settled_ms and are_drives_whole)
 

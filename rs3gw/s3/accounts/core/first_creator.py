@@ -86,7 +86,8 @@ def choose(credential: Credential, own: Report, answers: Mapping[str, Report | N
         answers: The report from each address that was asked, or None if it did not answer. The
             addresses are this node's seeds, their seeds, and so on.
     """
-    reports = [own, *filter(None, answers.values())]
+    reports = [own, *(report for report in answers.values() if report is not None)]
+    # Look for the creator first, so that the result can name the node that has printed the secret.
     for holding in (Holding.CREATED, Holding.PRESENT):
         if holder := next((one for one in reports if one.holding(credential) is holding), None):
             return Choice(Outcome.EXISTS, holder if holding is Holding.CREATED else None)
@@ -112,12 +113,14 @@ def _founders(own: Report, answers: Mapping[str, Report | None]) -> list[Report]
         """Return `start` and all nodes that can be reached from it through seeds, by node ID."""
         known, unread = {start.node_id: start}, [start]
         while unread:
-            for seed in filter(None, map(answers.get, unread.pop().seeds)):
-                if seed.node_id not in known:
+            for address in unread.pop().seeds:
+                seed = answers.get(address)
+                if seed is not None and seed.node_id not in known:
                     known[seed.node_id] = seed
                     unread.append(seed)
         return known
 
+    # For each node that this node knows, the nodes that it knows in turn, including itself.
     known = {node_id: known_to(report) for node_id, report in known_to(own).items()}
     return [
         others[node_id]

@@ -63,6 +63,8 @@ class Command(ReportCommand, DjangosCheck):
 
     def _show_start(self) -> None:
         """Print the evidence and the verdict of a start; exit with 1 if it would be refused."""
+        # `rs3gw server DRIVES` puts the data directory on one of the disks for objects. Gather the
+        # evidence for that way of starting if the settings look like it.
         is_on_drives = str(settings.RS3GW_DATA_DIR) in settings.RS3GW_BODY_DIRS
         evidence = gathering.gather(Way.SERVE_DRIVES if is_on_drives else Way.CREATE_AND_SERVE)
         verdict = decide(evidence)
@@ -72,6 +74,7 @@ class Command(ReportCommand, DjangosCheck):
         ]
         lines = [f"{name}: {text}" for name, text in facts]
         shown = {"evidence": lines, "verdict": verdict.action, "reason": verdict.reason}
+        # The holder is the process that has locked the data directory.
         is_running = bool(evidence.data_dir.holder)
         note = (
             ["The node is running, so this is what a second start would do."] if is_running else []
@@ -79,9 +82,8 @@ class Command(ReportCommand, DjangosCheck):
         self.show(shown, ["", *lines, "", *note, f"verdict: {verdict.action}. {verdict.reason}"])
         # A missing secret key or database does not fail the command, because scripts check settings
         # on machines that have neither.
-        lacks_database = (
-            evidence.database.contents is Contents.UNKNOWN and evidence.database.problem
-        )
+        database = evidence.database
+        lacks_database = database.contents is Contents.UNKNOWN and bool(database.problem)
         lacks_key = not evidence.settings.has_key and verdict.reason in {NO_KEY, CLUSTER_INCOMPLETE}
         if verdict.action is Action.REFUSE and not (lacks_database or lacks_key):
             raise SystemExit(1)
