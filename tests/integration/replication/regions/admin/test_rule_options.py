@@ -119,6 +119,8 @@ def test_number_above_maximum_is_refused(console, region, name):
 def test_declaration_with_minimum_needs_maximum():
     with pytest.raises(ValueError, match="also needs a maximum"):
         Option(default=5, meaning="A number.", group=Group.HOW_FAST, minimum=1)
+    with pytest.raises(ValueError, match="outside the option"):
+        Option(default=0, meaning="A number.", group=Group.HOW_FAST, minimum=1, maximum=9)
 
 
 @for_each_option
