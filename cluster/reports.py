@@ -69,8 +69,9 @@ class Section(Generic[T]):
         for_region: Returns the value for the paired region with the given name.
         on_arrival: Is called with the sender's name and the value, whenever a value arrives.
         is_kept: Whether each sender's last value stays in memory, where `received` finds it.
-        is_urgent: Returns whether a changed value must go to the members at the next tick, even if
-            the change was caused only by replication traffic or by no database commit at all.
+        is_urgent: Returns whether a changed value must go to the members at the next tick, whatever
+            caused the change. This matters for a change that comes from replication traffic, or
+            that involves no database commit.
         is_for_all: Returns whether each tick must reach all members, and not only a few.
         uses_only_database: Whether `for_members` and `on_arrival` depend on nothing but the
             database. Their calls are then cached until the next commit, which spares an idle node.
@@ -136,6 +137,7 @@ class Section(Generic[T]):
             logger.warning("%s sent a malformed section %s: %s", sender, self.wire_name, error)
             return
         if self.is_kept:
+            # `live_columns` keeps JSON values in memory, for all processes of this node.
             live_columns.keep_value(self._key(sender), [clock.monotonic(), sent])
         self.on_arrival(sender, value)
 
@@ -150,9 +152,10 @@ class Section(Generic[T]):
         kept = live_columns.find_value(self._key(sender), asks_others=asks_others)
         if kept is None:
             return Received()
-        age_seconds = max(0.0, clock.monotonic() - kept[0])
+        arrived_at, sent = kept
+        age_seconds = max(0.0, clock.monotonic() - arrived_at)
         is_known = age_seconds <= UNKNOWN_AFTER_SECONDS
-        return Received(self.codec.decode(kept[1]) if is_known else None, age_seconds)
+        return Received(self.codec.decode(sent) if is_known else None, age_seconds)
 
     def _key(self, sender: str) -> str:
         """Return the name under which a sender's last value is kept in memory."""
@@ -197,6 +200,7 @@ def receive_all(sections: Iterable[Section[Any]], sender: str, sent: Mapping[str
         OperationalError: The database was busy or full, so the report should be sent again.
     """
     known = [one for one in sections if one.wire_name in sent]
+    # `run_steps` makes every call even if one of them fails, and then raises the first error.
     run_steps(*(partial(_receive_or_log, one, sender, sent[one.wire_name]) for one in known))
 
 

@@ -2,11 +2,15 @@
 
 The index is the metadata of all objects, in the database. If the region has too few nodes to keep
 enough copies of the index, each node keeps a backup on several of its own disks, with a journal of
-the later changes. `rs3gw.backup.on_disks` writes those backups. This module has the light parts
-that requests and status pages need too.
+the later changes. `rs3gw.backup.on_disks` writes those backups. This module has only what requests
+and status pages need too: the record, the status and the backups' key.
 
 The record (`State`) is a JSON file in the data directory. It cannot be a row in the database,
 because saving that row would be a change that calls for the next backup.
+
+Each change in the journal has a position, a number that only grows. A `Holder` is a disk that gets
+the journal. The protection goal says how many disks may fail without a loss (`goal.disks`). An
+unconfirmed node is a restored or copied node that an operator has not confirmed yet.
 """
 
 import json
@@ -49,8 +53,9 @@ class Copy:
         tried_at: The Unix time of the last attempt.
         failures: The number of failed attempts in a row.
         problem: The error of the last attempt; "" after a success.
-        returned_ms: The disk's `returned_ms` when its backups began. If the disk has another value
-            now, it has been away since, and its backup cannot be trusted.
+        returned_ms: The time of the disk's last return from an absence, as it was when the disk's
+            backups began. If the disk has another value now, it has been away since, and its
+            backup cannot be trusted.
     """
 
     made_at: float = 0.0
@@ -146,9 +151,10 @@ def is_ended() -> bool:
 
 
 def may_have_journal() -> bool:
-    """Return False if the journal is known to be off, so that an answer need not wait for it.
+    """Return False if the journal is known to be off, so that a response need not wait for it.
 
-    This is called for every answer, so it only reads memory once the node has started.
+    This is called for every response to a client, so it only reads memory once the node has
+    started. The journal's phase is UNKNOWN after a start; without backups it is set to OFF here.
 
     Raises:
         OperationalError: The node has backups, but the journal's state file cannot be used.
@@ -167,18 +173,18 @@ def may_have_journal() -> bool:
 
 
 def current_disks(state: State) -> list[Disk]:
-    """Return the working disks whose backup and journal have all that the node has answered."""
+    """Return the working disks whose backup and journal have every acknowledged change."""
     holders = _holders()
-    return [
-        disk
-        for disk in disk_list.all_disks()
-        if disk.is_working
-        and (holder := holders.get(disk.id))
-        and (copy := state.copies.get(disk.id))
-        and not holder.problem
-        and copy.position >= holder.since
-        and copy.returned_ms == disk.returned_ms
-    ]
+    current = []
+    for disk in disk_list.all_disks():
+        holder, copy = holders.get(disk.id), state.copies.get(disk.id)
+        if not disk.is_working or holder is None or copy is None:
+            continue
+        journal_continues_backup = copy.position >= holder.since
+        was_away = copy.returned_ms != disk.returned_ms
+        if journal_continues_backup and not holder.problem and not was_away:
+            current.append(disk)
+    return current
 
 
 def _holders() -> dict[str, Holder]:
@@ -224,6 +230,7 @@ def is_key_on_disks() -> bool:
     It does so if it has generated the key itself, and its data directory is one of its disks.
     Otherwise the key would be lost together with that disk.
     """
+    # `MARKER_NAME` is the file that marks a folder as a disk of a node.
     return settings.RS3GW_HAS_OWN_KEY and _path(MARKER_NAME).exists()
 
 

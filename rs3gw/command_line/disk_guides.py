@@ -21,12 +21,11 @@ def row_for_people(disk: Report) -> Report:
     drive's warning.
     """
     is_assumed = disk.get("is_assumed_separate") and not disk["same_file_system_as"]
+    drive_texts = [disk.get("drive"), "assumed separate" if is_assumed else ""]
     return {
         **disk,
         "path": disk["path"] or disk.get("former_path"),
-        "drive": ", ".join(
-            filter(None, [disk.get("drive"), "assumed separate" if is_assumed else ""])
-        ),
+        "drive": ", ".join(text for text in drive_texts if text),
         "state": "being read" if disk.get("is_being_read") else disk["state"],
         "problem": disk["problem"] or disk.get("drive_warning"),
         # For a failed disk, the step below the table already says what blocks the rebuild.

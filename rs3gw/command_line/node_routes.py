@@ -42,7 +42,7 @@ _ADVISED = re.compile(
 def is_node_owned(method: str, path: str) -> bool:
     """Return whether the result of a request depends on the node that carries it out."""
     path = path.partition("?")[0]
-    is_of_region = method != "GET" and _CHANGE_OF_TARGET.match(path)
+    is_of_region = method != "GET" and bool(_CHANGE_OF_TARGET.match(path))
     return bool(_NODE_OWNED.match(path)) and not is_of_region
 
 
@@ -97,7 +97,7 @@ class AtNode:
         try:
             return self.api.send(method, path, query=named, body=body, allows_bytes=allows_bytes)
         except RemoteError as error:
-            # Without a status, the error is about the address and not about the node.
+            # An error without an HTTP status concerns the client's address, not the named node.
             if not (self.has_peers and error.status):
                 raise
             lead = "" if error.message.startswith(self.node_id) else f"{self.node_id}: "

@@ -89,6 +89,7 @@ class SessionStore(SessionBase):
         self._text = session_key or None
         self._cookie = _Cookie()
         self._login: _Login | None = None
+        # The name of the login record in the cookie, if this node does not have that record.
         self._unknown_record = ""
         self.is_for_region = False
         self.other_node_id = ""
@@ -166,6 +167,7 @@ class SessionStore(SessionBase):
         somebody is logged in, they are moved into the login record.
         """
         cookie = replace(self._cookie, data=data)
+        # `cookie` refers to `data`, so it shrinks when an attempt is dropped from `data`.
         while len(cookie.sealed()) > COOKIE_CHARS_MAX:
             if not session_contents.drop_oldest_sign_on(data):
                 break
@@ -227,7 +229,7 @@ def _open(text: str) -> _Cookie:
 def _overflow_of(record: LoginRecord, secret: str) -> dict[str, Any]:
     """Decrypt the session data that were too large for the cookie and are in the login record."""
     if not record["overflow"]:
-        # It has not reached this node yet.
+        # The update of the record that added the data has not reached this node yet.
         return {}
     packed = secretbox.unseal_with(secret, record["overflow"], purpose=PURPOSE)
     return dict(json.loads(zlib.decompress(packed)))
@@ -241,7 +243,8 @@ class SessionMiddleware(middleware.SessionMiddleware):
         session = getattr(request, "session", None)
         if isinstance(session, SessionStore):
             session.is_for_region = True
-            # Django's admin only redirects a logout of somebody whom it does not know.
+            # If this node does not know the login, Django's admin answers a logout with a redirect
+            # and ends nothing. The login may be valid on other nodes, so it is ended here.
             is_logout = request.method == "POST" and request.path == LOGOUT_PATH
             if is_logout and response.status_code == HTTPStatus.FOUND:
                 session.log_out()

@@ -30,7 +30,8 @@ from rs3gw.common.environment import silent_drives
 
 logger = logging.getLogger(__name__)
 FILE_NAME = ".rs3gw-lock"
-# A node of 0.5.0 has no lock file, but keeps a shared lock on this file of its data directory.
+# A node of release 0.5.0 has no lock file, but keeps a shared lock on this file of its data
+# directory.
 ANCHOR_NAME = "location.anchor"
 # The description of the holder is padded to this size, so that it overwrites a longer, older one.
 RECORD_BYTES = 512
@@ -96,10 +97,12 @@ def take(data_dir: str, drives: Sequence[str], purpose: str, seconds_max: float)
         "holder": f"process {os.getpid()} on {socket.gethostname()}, {purpose}, since "
         f"{clock.utcnow():%F %T} UTC",
     }
-    with _new_sockets([*filter(None, [data_dir]), *drives]) as senders:
+    paths = [data_dir, *drives] if data_dir else list(drives)
+    with _new_sockets(paths) as senders:
         lock = partial(_lock_and_report, senders)
         outcomes = [lock(data_dir)] if data_dir in senders else []
         if Outcome.IN_USE not in outcomes:
+            # `ask_each` calls `lock` for each drive in a child process.
             others = [path for path in senders if path != data_dir]
             outcomes += silent_drives.ask_each(others, lock, seconds_max)
     if Outcome.IN_USE in outcomes:

@@ -4,6 +4,9 @@ A start has three steps. `gathering` collects facts about the node's folders and
 evidence). `core.verdict` decides from those whether to create, upgrade, recover or serve the node,
 to wait, or to refuse (the verdict). This module then locks the folders, and `carrying_out` does
 what was decided. The steps are repeated if one of them has changed the facts.
+
+A `Way` is the command that asks for the start, such as `serve` or `migrate`. A disk marker is the
+file by which a node claims a drive.
 """
 
 import logging
@@ -27,7 +30,7 @@ logger = logging.getLogger(__name__)
 POLL_SECONDS = 0.5
 # The most rounds of one start. An upgrade, a failed recovery and each lost race for the locks take
 # one more round; the limit only ends a start that would otherwise loop forever.
-QUESTIONS_MAX = 20
+ROUNDS_MAX = 20
 Result = TypeVar("Result")
 
 
@@ -80,8 +83,8 @@ def start(way: Way, say: Say = logger.info, run: Runner = _run_here) -> Started:
 
 
 def _start(way: Way, say: Say, run: Runner) -> Started:
-    """Repeat the three steps until the node has started, for at most `QUESTIONS_MAX` rounds."""
-    for _ in range(QUESTIONS_MAX):
+    """Repeat the three steps until the node has started, for at most `ROUNDS_MAX` rounds."""
+    for _ in range(ROUNDS_MAX):
         # Drop the locks of the previous round. In a full or read-only folder, the lock file cannot
         # record its holder, so this process would take its own lock for another node's.
         folder_locks.release_all()
@@ -129,9 +132,12 @@ def _wait_for_verdict(way: Way, say: Say, run: Runner) -> tuple[Evidence, Verdic
         # During the wait, another process may move the database to another drive, or generate the
         # secret key. Only a restart reads such changes into the settings.
         must_restart = way.serves or not evidence.settings.has_key
+        # Let the next round try the drives that did not answer, and connect to the database anew.
         silent_drives.forget()
         connections.close_all()
         clock.sleep(POLL_SECONDS)
+        # A node that waits to join a cluster must restart once it has received the cluster's secret
+        # and settings (the join grant).
         if evidence.peers is Peers.AWAITED and join_grant.exists(settings.RS3GW_DATA_DIR):
             installation.restart_process()
     if must_restart and verdict.action is not Action.WAIT:
@@ -163,12 +169,12 @@ def _take_folders(evidence: Evidence) -> bool:
     # A drive without a disk marker gets no lock file if a known disk belongs there, because the
     # folder is then an empty mount point. Nor does it get one before a restore. The first of
     # `own_folders` is the data directory.
-    drives = [
-        folder.path
-        for folder in evidence.own_folders[1:]
-        if folder.reach is Reach.PRESENT
-        and (folder.disk_of is not None or not (folder.is_expected or is_restore))
-    ]
+    drives = []
+    for folder in evidence.own_folders[1:]:
+        has_marker = folder.disk_of is not None
+        must_stay_untouched = not has_marker and (folder.is_expected or is_restore)
+        if folder.reach is Reach.PRESENT and not must_stay_untouched:
+            drives.append(folder.path)
     return folder_locks.take(
         "" if is_restore and evidence.is_new else data_dir.path,
         drives,

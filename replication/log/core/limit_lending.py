@@ -66,10 +66,12 @@ def demand_of(readings: Sequence[Reading], limit_bytes_per_second: float) -> Dem
         return Demand()
     first, last = readings[0], readings[-1]
     rate = max(0.0, last.paid_bytes - first.paid_bytes) / (last.at - first.at)
-    # A loan that has just arrived cannot have been used yet.
+    # Take the lowest allowed rate, because a loan that has just arrived cannot have been used yet.
     allowed = min(one.allowed_bytes_per_second for one in readings)
     used = min(1.0, rate / limit_bytes_per_second)
-    return Demand(used, 1.0 if rate >= SATURATED * allowed else min(1.0, used * HEADROOM))
+    is_held_back = rate >= SATURATED * allowed
+    need = 1.0 if is_held_back else min(1.0, used * HEADROOM)
+    return Demand(used, need)
 
 
 def own_part(nodes: int) -> float:
@@ -94,6 +96,7 @@ def lend(lender: str, demands: Mapping[str, Demand], nodes: int) -> dict[str, fl
     }
     if spare[lender] <= 0:
         return {}
+    # A busy node is listed even if it lacks nothing, so that it gets a part of what is left over.
     lacking = {
         node: max(0.0, demand.need - part)
         for node, demand in demands.items()
@@ -125,5 +128,6 @@ def _divide(pool: float, lacking: Mapping[str, float]) -> dict[str, float]:
 def allowed_share(loans: Sequence[float], nodes: int) -> float:
     """Return the fraction of a limit that a node may use: its own part plus its received loans."""
     part = own_part(nodes)
-    # A lender that counts fewer nodes believes its part to be larger.
+    # No loan counts for more than one node's part. A lender that knows of fewer nodes believes its
+    # part to be larger, and may therefore offer too much.
     return min(1.0, part + math.fsum(min(loan, part) for loan in loans))

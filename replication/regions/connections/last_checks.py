@@ -48,7 +48,8 @@ def save(region: ReplicationRegion, checks: Sequence[dict[str, str]], *, author:
     )
     can_share = not cluster.write_refusal_reason() and not cluster.nodes_below(Level.V0_6_0)
     if cluster.peers() and can_share:
-        # A test changes no setting, so the audit log needs none of its details.
+        # A test changes no setting, so the audit log needs none of its details. `collect_changes`
+        # catches those details in a list, which is discarded here.
         with audit_trail.collect_changes():
             write_register(LAST_CHECKS, region.name, results, author=author)
     return _save_row(region, results)
@@ -71,6 +72,8 @@ def _save_row(region: ReplicationRegion, results: CheckResults) -> RegionTest:
     return RegionTest.objects.update_or_create(region=region, defaults=fields)[0]
 
 
+# Declares the registers, one for each paired region. A node calls `_apply` with each new value. The
+# history keeps no former results, and the admin does not list them among the settings.
 LAST_CHECKS = registers.Kind(
     "region-test", CheckResults, apply=_apply, forgets_values=True, is_listed=False
 )

@@ -6,6 +6,10 @@ is stored as several copies or erasure-coded pieces, which must go to different 
 file system that several nodes share is divided evenly among them, so that its space counts once.
 
 This module is pure. `answer` turns the collected `RoomFacts` into a `RoomLeft`.
+
+A protection goal says how many disks and nodes may fail without a loss. A region with such a goal
+places copies and pieces on single disks, by a `PiecePlan`, whose `machines` are the nodes with the
+sizes of their disks. A region without a goal places whole copies on nodes.
 """
 
 from collections import defaultdict
@@ -56,7 +60,17 @@ class NodeSpace:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RoomLeft:
-    """How much clients can still write. Space that nodes share counts once."""
+    """How much clients can still write. Space that nodes share counts once.
+
+    Attributes:
+        headline: The answer in one line.
+        detail: Sentences that relate the answer to the disks' free space.
+        unknown: Sentences on what could not be taken into account; "" if all is known.
+        free_bytes: The size of the new objects that still fit; None without a known limit.
+        disk_free_bytes: The unused space of all disks; None if no node has reported a disk.
+        disk_total_bytes: The size of all disks; None if no node has reported a disk.
+        disk_count: The number of working disks.
+    """
 
     headline: str
     detail: str
@@ -72,7 +86,8 @@ class RoomFacts:
     """The inputs from which `answer` works out how much room is left.
 
     Attributes:
-        plan: The placement map. Its `pieces` is set if the region has a protection goal.
+        plan: The placement map, which says on which nodes objects belong. Its `pieces` is set if
+            the region has a protection goal.
         replication_factor: How many nodes get a whole copy of an object; 0 for all nodes.
         spaces: The space of each node, by the node's name.
         sharing: Which nodes share drives and file systems.
@@ -113,6 +128,8 @@ def answer(facts: RoomFacts) -> RoomLeft:
 
 def writable_bytes(facts: RoomFacts) -> int | None:
     """Return the total size of the new objects that still fit; None without a known limit."""
+    # The takers are the nodes that get new objects: those with a weight in the placement map, or
+    # all nodes if none has a weight.
     takers = [member.node_id for member in facts.plan.members if member.weight > 0]
     takers = takers or list(facts.spaces)
     parts = {name: _own_part(facts, name, takers) for name in takers if name in facts.spaces}
@@ -122,9 +139,11 @@ def writable_bytes(facts: RoomFacts) -> int | None:
     if pieces and pieces.machines and UNLIMITED not in rooms.values():
         found = _with_goal(pieces, parts, facts.large_share)
     elif len(facts.spaces) == 1 or not any(member.weight for member in facts.plan.members):
+        # There is one node, or the map places nothing, so the free space is simply added up.
         is_unlimited = UNLIMITED in rooms.values()
         found = None if is_unlimited else sum(room.free_bytes for room in rooms.values())
     else:
+        # The placement map spreads whole copies over several nodes.
         found = region_room.writable_bytes(facts.plan, rooms, facts.replication_factor)
     return 0 if found is not None and found < facts.full_bytes else found
 
@@ -232,4 +251,5 @@ def _unknowns(facts: RoomFacts) -> Iterator[str]:
             f"The space of {format_nodes(facts.unreported_nodes)} is unknown, so there may be "
             "less room."
         )
-    yield from filter(None, [drive_sharing.unknown(facts.sharing)])
+    if unknown_drives := drive_sharing.unknown(facts.sharing):
+        yield unknown_drives

@@ -35,7 +35,7 @@ def current(protection: Protection, may_fail: MayFail) -> DiskGuide:
     sentences = (repair_text(protection, found), may_fail.detail, may_fail.unknown)
     return DiskGuide(
         headline=may_fail.headline,
-        detail=" ".join(filter(None, sentences)),
+        detail=" ".join(sentence for sentence in sentences if sentence),
         unreadable_objects=protection.unreadable_objects,
         disks_may_fail=may_fail.disks,
         steps=found,
@@ -56,13 +56,13 @@ def steps(protection: Protection) -> list[DiskStep]:
 
     Steps with a command for the operator come first.
     """
-    older = cluster.nodes_below(Level.V0_6_0)
+    nodes_before_0_6_0 = cluster.nodes_below(Level.V0_6_0)
     found = (
         disk_advice.step_for(
             node_id,
             disk,
             has_unreadable=bool(protection.unreadable_objects),
-            can_be_named=node_id not in older,
+            can_be_named=node_id not in nodes_before_0_6_0,
         )
         for node_id, problems in disk_reports.problems_by_node().items()
         for disk in problems

@@ -7,6 +7,9 @@ records on the disks. A holder is a disk that currently gets the records.
 
 The node's processes share a `JournalState`. Its phase is UNKNOWN after a start, until `resume` has
 compared the database with the disks; then it is ON or OFF.
+
+A segment is one file of the journal. A node is "unconfirmed" if it may be a restored or copied
+node. Such a node deletes and sends nothing until an operator confirms it.
 """
 
 import logging
@@ -30,8 +33,8 @@ from rs3gw.storage.disks import disk_list
 from rs3gw.storage.disks.body_folders import disk_folder
 
 logger = logging.getLogger(__name__)
-# A new journal begins at the Unix time multiplied by this number. It is more changes than a node
-# makes in a second, and more than a database is ever ahead of its journal.
+# A new journal begins at the Unix time multiplied by this number, or later. A node makes fewer
+# changes than this in a second, and a database is never this many changes ahead of its journal.
 POSITIONS_PER_SECOND = 2**24
 
 
@@ -60,7 +63,8 @@ def begin_if_off() -> None:
     except OperationalError as error:
         raise BackupError("The database is busy. The backup is made again.") from error
     found = _read(disk_list.all_disks()).values()
-    position = position_after(max([notes.last_position(), *map(OnDisk.last_position, found)]))
+    highest = max([notes.last_position(), *map(OnDisk.last_position, found)])
+    position = position_after(highest)
     notes.set_positions(position)
     _set_phase(Phase.ON, position)
 
@@ -111,16 +115,20 @@ def resume(state: JournalState) -> None:
     if newest > notes.last_position():
         stop_at_older_database(state)
         return
-    # If the disks with the newest records are away, the notes at `newest` may have been trimmed
-    # already. The journal then continues at the database's last position.
+    # Continue at the last note up to `newest`. If the disks with the newest records are away, all
+    # those notes may have been deleted already, and the first call returns 0. The journal then
+    # continues at the database's last position.
     position = notes.last_position(newest) or notes.last_position()
     records = [record for journal in found.values() for record in journal.records]
-    holders = {
-        disk.id: Holder(since=copies[disk.id].position, cut=f"start {clock.now_ms()}")
-        for disk, on_disk in found.items()
-        if not on_disk.may_lack_end
-        and _fill_gaps(disk, on_disk, Chains(copies[disk.id].position, records), position)
-    }
+    holders = {}
+    for disk, on_disk in found.items():
+        if on_disk.may_lack_end:
+            # The journal has gone on without this disk, or a file there cannot be read.
+            continue
+        backup_position = copies[disk.id].position
+        if _fill_gaps(disk, on_disk, Chains(backup_position, records), position):
+            # A new value of `cut` makes each process begin a new segment on the disk.
+            holders[disk.id] = Holder(since=backup_position, cut=f"start {clock.now_ms()}")
     state.reset(Phase.ON if position else Phase.OFF, position)
     state.set_holders(holders)
 
@@ -139,6 +147,7 @@ def _fill_gaps(disk: Disk, own: OnDisk, chains: Chains, position: int) -> bool:
     """
     if not chains.reaches(position):
         return False
+    # A span is the range of positions that a record covers.
     spans = {record.span for record in own.records}
     missing = [record for record in chains.records_up_to(position) if record.span not in spans]
     if sum(record.size_bytes for record in missing) > SEGMENT_BYTES:

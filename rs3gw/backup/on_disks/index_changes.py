@@ -4,6 +4,10 @@ The index is the metadata of all objects, in the database. Each backup remembers
 `mark` and `basis`, which are compared with their current values. A changed mark means that a backup
 should follow some time, since the journal of changed rows covers the gap. A changed basis means
 that a backup is needed at once.
+
+The table `storage_clockshard` has a row for each shard of the event log, and each change of an
+object or a setting updates one of these rows. `position` is the shard's place in the log, `actor`
+is its writer's ID, and `hlc` is its timestamp from a hybrid logical clock.
 """
 
 import hashlib
@@ -19,7 +23,10 @@ from rs3gw.storage.disks import disk_list
 
 @cached_while_quiet
 def mark() -> str:
-    """Return a fingerprint that changes with objects and settings, but not with a backup."""
+    """Return a fingerprint that changes with objects and settings, but not with a backup.
+
+    The decorator caches the result until the next database commit that concerns it.
+    """
     log = database.fetch_all("SELECT actor, position FROM storage_clockshard ORDER BY shard", ())
     return _digest(log, row_changes.progress())
 
@@ -47,10 +54,13 @@ def _digest(*values: object) -> str:
 
 
 def follower(disk_id: str) -> str:
-    """Return the name under which a disk's backup follows the log of changed rows."""
+    """Return the name under which a disk's backup is registered with `row_changes`.
+
+    `row_changes` records updated and deleted rows only while a backup, its "follower", needs them.
+    """
     return f"disk-{disk_id}"
 
 
 def followers() -> list[str]:
-    """Return those names for all disks with a backup, so that the log is kept for them."""
+    """Return the follower name of each disk that has a backup."""
     return list(map(follower, index_copies.load().copies))

@@ -9,6 +9,12 @@ Most bodies that the census looks at are new writes. They differ only in their h
 that the placement map names for them), and in which holders have reported their copy so far. A
 region of five nodes has a few dozen such cases, however many bodies it gets. So `Verdicts` caches
 one verdict for each case.
+
+A body's `Facts` are all that is known about it except its hash, size and time, and `facts.item` is
+its entry in the repair queue. A `Count` is the census's row for a body, and a `View` has the inputs
+that are the same for all bodies. `Likeness` reduces a body's size and holders to a cache key. A
+body is "protected" if it has all its copies or erasure-coded pieces, and "settled" if it needs no
+repair and no move.
 """
 
 from collections.abc import Hashable
@@ -74,7 +80,8 @@ class Verdicts:
     def on(self, body: Body) -> Verdict:
         """Return the verdict for a body, from the cache if a similar body was seen before."""
         plan = self._view.plan
-        # No other body has the same item, and hardly any has its pieces in the same places.
+        # Two kinds of body are not cached. No other body has the same item in the repair queue,
+        # and hardly any erasure-coded body has its pieces in the same places as another.
         if body.facts.item or code_for(plan, body.size_bytes) > 1:
             return self._new_verdict(body)
         holders = plan.holders(body.sha256, self._view.region.factor)
@@ -95,9 +102,12 @@ class Verdicts:
         if wanted := _request_for(facts, state, self._requested):
             state.requested, state.requested_disk = wanted, self._disk
         decision = _decide(state, region)
+        # `is_marked` means that a file of the body on this node is about to be deleted.
         step = decision.step_with_mark() if facts.is_marked else decision.step
         old, new = facts.last_count, _new_count(facts, decision, region)
-        had, has = (count.held.get(region.own, ()) if count else () for count in (old, new))
+        # These are this node's files of the body, in the old count and in the new count.
+        had = old.held.get(region.own, ()) if old else ()
+        has = new.held.get(region.own, ()) if new else ()
         has_lost_file = bool(holdings.pieces_in(had) - holdings.pieces_in(has))
         return Verdict(
             decision=decision,
@@ -172,6 +182,10 @@ def _keeps_time(old: Count, new: Count, decision: Decision, region: RegionState)
     if old.nodes == new.nodes:
         return True
     wanted = decision.wanted
+    # The files have changed. Each branch asks whether the body was lacking something before.
+    # `old.nodes` has one word for each file, and `strength` says how many whole copies files are
+    # worth.
+    # `is_plain` means that no node has, or is to get, anything but one whole copy.
     if wanted.is_plain:
         return len(old.nodes.split()) < wanted.copy_count
     if wanted.is_protected:

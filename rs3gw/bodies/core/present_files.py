@@ -3,6 +3,9 @@
 A body is the stored bytes of an object. Its files are whole copies (`k` = 1), or pieces of an
 erasure code of which any `k` restore the body. The members are the nodes of this region.
 `body_steps` compares these present files with the wanted files to choose the next repair step.
+
+`Holdings` maps each node to its files of the body, grouped by disk. In a `RegionState`, `up` names
+the members that answer. `COUNTED_PLACES` are the states of a disk in which its files still count.
 """
 
 from collections.abc import Collection
@@ -38,7 +41,9 @@ class PresentFiles:
     def __init__(self, body: BodyState, region: RegionState) -> None:
         self._body, self._region = body, region
         self.held = {node: own for node, own in body.held.items() if node in region.members}
-        self.here = {p: file for p, file in body.files.items() if file.place in COUNTED_PLACES}
+        self.here = {
+            piece: file for piece, file in body.files.items() if file.place in COUNTED_PLACES
+        }
         self.failed = sorted(body.files.keys() - self.here.keys())
         self.codes = {piece.k for own in self.held.values() for disk in own for piece in disk}
         self.live_copies = strength(self.held, region.up, region)
@@ -62,5 +67,8 @@ class PresentFiles:
 
     def nodes_with_other_form(self, k: int) -> list[str]:
         """Return the members that have a file of the body whose code differs from `k`."""
-        held = self.held.items()
-        return [node for node, own in held if any(p.k != k for p in holdings.pieces_in(own))]
+        return [
+            node
+            for node, files in self.held.items()
+            if any(piece.k != k for piece in holdings.pieces_in(files))
+        ]

@@ -8,6 +8,9 @@ their names and sizes to one node here. The answer (`WantedBodies`) lists the bo
 The node that gets the offer takes the bodies itself while it has ample room. Otherwise each body
 goes directly to a member that will keep it, so an object may be larger than any node. A taker is a
 member that accepts new bodies.
+
+A batch is a group of changes that a region replicates together. The bodies of one batch may come in
+several offers.
 """
 
 from collections.abc import Mapping, Sequence
@@ -64,14 +67,16 @@ def share_out(
 def add_stored_bodies(sizes: Mapping[str, int], answer: WantedBodies, sent_by: str) -> WantedBodies:
     """Add to an answer the bodies that are here already, but that the sender must prove to have.
 
-    The region `sent_by` then sends a proof or the bytes. Each body is assigned to the member that
-    has received a part of it, or else to the member with the most room. A full region refuses
-    nothing here, because a proof needs no room.
+    Without a proof, a region could get at stored bytes by merely knowing their hash. So the region
+    `sent_by` sends a proof or the bytes. Each body is assigned to the member that has received a
+    part of it, or else to the member with the most room. A full region refuses nothing here,
+    because a proof needs no room.
     """
     own = identity.load().node_id
+    # For each member that can be chosen, the missing ranges of the bodies that it has in part.
     begun = {own: partial_bodies.missing_ranges(sizes.items(), sent_by)}
     if not takes_bodies_itself(sum(sizes.values())):
-        # A member of 0.5.0 would not mark the bodies as shown.
+        # A member that runs release 0.5.0 would not record that the sender has given its proof.
         members = [node for node in _other_takers() if node.level >= Level.V0_6_0]
         for node, reply in _offer_to_members(members, sizes, sent_by).items():
             begun[node] = reply.get("missing", {})
@@ -117,23 +122,31 @@ def _choose_receivers(
     A member that has begun to receive the body is preferred, and then one that will keep it. The
     room for each body's copies is subtracted from `free_bytes`, which is changed in place.
     """
-    own, plan, takers = identity.load().node_id, body_holders.current_plan(), list(free_bytes)
+    own = identity.load().node_id
+    plan = body_holders.current_plan()
+    takers = list(free_bytes)
     zones = {member.node_id: member.failure_domain for member in plan.members}
     wanted = {node: set(answer["wanted"]) for node, answer in answers.items()}
     refused = {node: set(answer.get("full", ())) for node, answer in answers.items()}
-    copies, receivers = body_holders.replication_factor() or len(takers), {}
+    # A replication factor of 0 means a copy on every node.
+    copies = body_holders.replication_factor() or len(takers)
+    receivers = {}
     for name, size_bytes in sizes.items():
+        # Find the members that have the body, that have a part of it, and that lack room for it.
         having = {node for node in answers if name not in wanted[node]}
         begun = [node for node in answers if name in answers[node].get("missing", ())]
         full = {n for n in takers if free_bytes[n] < size_bytes or name in refused.get(n, ())}
         full = full.difference(having, begun)
+        # Choose the keepers, the members that will store the copies, and deduct their room. With
+        # the factor 0, `holders` lists all members in their order of preference for this body.
         with_room = [node for node in plan.holders(name, 0) if node in free_bytes.keys() - full]
         keepers = spread_over_zones(with_room, zones, copies)
         for node in set(keepers).difference(having, begun):
             free_bytes[node] -= size_bytes
         if not having:
             write_room.require_enough(takers, full)
-            choices = (*begun, *{own}.intersection(keepers), *keepers, *with_room, own)
+            own_if_keeper = [own] if own in keepers else []
+            choices = (*begun, *own_if_keeper, *keepers, *with_room, own)
             receivers[name] = next(node for node in choices if node in answers)
     return receivers
 
@@ -148,6 +161,7 @@ def _offer_to_members(
     """
     offer = OfferedBodies(bodies=list(sizes.items()), take=list(sizes), sent_by=sent_by)
     seconds = WANTED_BODIES.timeout_seconds + SEEK_SECONDS * len(sizes)
+    # Hold no database connection while waiting for the other members.
     database.release_connections()
     return dict(call_many(members, WANTED_BODIES, offer, timeout_seconds=seconds).answers)
 

@@ -36,5 +36,6 @@ def lines(command: str, given: Facts, response: Any) -> list[str]:
         return []
     fields = response if isinstance(response, Mapping) else {"results": response}
     facts = {**given, **{f"given_{name}": value for name, value in given.items()}, **fields}
+    # The table has either an outcome, or a function that chooses an outcome from the facts.
     outcome = declared(facts) if callable(declared) else declared
     return list(outcome.lines(facts)) if outcome else []

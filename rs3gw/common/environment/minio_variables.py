@@ -3,6 +3,9 @@
 MinIO also reads variables from the file in `MINIO_CONFIG_ENV_FILE`, and it accepts older names for
 its root user. `resolve` applies both rules to `os.environ`, so that the rest of rs3gw can read each
 variable under its current name.
+
+A variable `NAME_FILE` names a secret file that contains the value of `NAME`.
+`minio_drives.ROOT_KEY` is the pair of variables for the root user and its password.
 """
 
 import os
@@ -53,16 +56,20 @@ def resolve() -> None:
     Raises:
         SettingError: The file of variables exists, but it cannot be read.
     """
+    # Drop the image's defaults whose files do not exist.
     for name, default in _DEFAULTS_OF_IMAGE.items():
         places = (default, minio_drives.SECRETS / default)
         if os.environ.get(name) == default and not any(os.access(path, os.F_OK) for path in places):
             del os.environ[name]
+    # Give the variables that name secret files their current names.
     for older, newer in _OLDER_NAMES.items():
         if file := os.environ.pop(f"{older}_FILE", ""):
             os.environ.setdefault(f"{newer}_FILE", file)
-    # The variable is removed, because the process may lose the right to read the file.
+    # Apply the file of variables. Its variable is removed so that the file is read only once,
+    # because the process may later lose the right to read it.
     if file := os.environ.pop(CONFIG_FILE, ""):
         _apply(_read_file(file))
+    # Copy the values from the former names last, because the file may use those names too.
     for older, newer in _OLDER_NAMES.items():
         if os.environ.get(older) and not os.environ.get(newer):
             os.environ[newer] = os.environ[older]
@@ -73,7 +80,8 @@ def _apply(values: dict[str, str]) -> None:
 
     As in MinIO, the file's values replace the values from the environment and from secret files.
     """
-    if not values.keys().isdisjoint((*minio_drives.ROOT_KEY, *_OLDER_NAMES)):
+    sets_root_key = any(name in values for name in (*minio_drives.ROOT_KEY, *_OLDER_NAMES))
+    if sets_root_key:
         user = minio_drives.variable("MINIO_ROOT_USER") or os.environ.get("MINIO_ACCESS_KEY", "")
         os.environ[REPLACED_ROOT_USER] = user
     for name, value in values.items():

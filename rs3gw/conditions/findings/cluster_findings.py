@@ -3,6 +3,8 @@
 A region is a cluster of nodes, its members. A finding is one occurrence of a problem that is
 declared in `declared`; the overview page, the REST API, the metrics and the alerts all show the
 findings. The positional arguments of `finding` are its headline, its detail and its buttons.
+
+A seed is a node whose address is in the settings, so that this node can find its cluster.
 """
 
 from collections.abc import Iterator, Sequence

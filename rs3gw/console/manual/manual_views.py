@@ -19,7 +19,8 @@ from rs3gw.people import members
 CONTENTS_SECTIONS_MIN = 4
 # Above this many sections, the table of contents lists only the main ones.
 CONTENTS_SECTIONS_MAX = 30
-# A drawing has its colours in a style element, which the admin's own policy would refuse.
+# The Content-Security-Policy for SVG drawings. A drawing has its colours in a style element, which
+# the admin's own policy would refuse.
 DRAWING_POLICY = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'; sandbox"
 
 
@@ -46,6 +47,7 @@ def manual_page(request: HttpRequest, address: str = "") -> HttpResponse:
 
 
 def _markdown_page(request: HttpRequest, name: str, markdown: str) -> HttpResponse:
+    """Render a Markdown file as a page of the admin. Its first heading becomes the title."""
     resolve_link = partial(manual_files.url_of_link, on_page=name)
     html, sections = markdown_pages.render_page(markdown, resolve_link)
     context = {
@@ -62,7 +64,7 @@ def _markdown_page(request: HttpRequest, name: str, markdown: str) -> HttpRespon
 def _place_in_index(name: str) -> dict[str, object]:
     """Return the context for a page's navigation: the headings above it, and its group's pages.
 
-    The result is empty for a page that the index does not list, such as a single decision.
+    The result is empty for a page that the index does not list, such as one design decision.
     """
     entries = manual_files.index_entries()
     own = next((entry for entry in entries if entry.path == name), None)

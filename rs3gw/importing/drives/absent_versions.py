@@ -6,6 +6,8 @@ client has deleted it here and its tombstone has expired, so it must not come ba
 
 A `TakenVersion` record of the version settles the question. Release 0.5.0 kept no such records, so
 for its imports this module gathers the evidence that `explain_absence` weighs.
+
+A tombstone is the record that a version was deleted.
 """
 
 from functools import cached_property
@@ -62,4 +64,5 @@ class AbsentVersions:
         except (KeyError, ValueError):
             # The version is unreadable, which is no evidence that the earlier import missed it.
             return True
-        return found.held.is_on_write_quorum(len(found.drives), found.drives.count(""))
+        missing_drives = found.drives.count("")
+        return found.held.is_on_write_quorum(len(found.drives), missing_drives)

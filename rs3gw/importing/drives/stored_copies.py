@@ -8,6 +8,9 @@ drives, and compares that with the copy and with MinIO's other checksums.
 An `Entry` is the metadata of a stored version. Its `headers.imported` may have the mark
 `UNVERIFIED` (nothing can verify the bytes) or `WRONG_BYTES` (the version is not served). A
 `Transfer` limits the rate of the reads, and can interrupt them.
+
+A `Verdict` is the result of reading an original: its digests, and whether they match what MinIO
+recorded. `EventRefused` means here that an original cannot be read or has wrong bytes.
 """
 
 from collections.abc import Sequence
@@ -71,8 +74,10 @@ def check_and_repair(copy: StoredCopy, transfer: Transfer) -> TakenState:
     """
     bucket, entry = copy.bucket, copy.entry
     md5s = _read_md5s(entry, transfer)
+    # The usual case: the stored bytes give the entity tag.
     if md5s is not None and gives_etag(md5s, entry.etag):
         return _mark(copy, TakenState.VERIFIED)
+    # Otherwise compare the copy with an original, and fetch the original if they differ.
     if found := _judge_original(copy, transfer):
         source, listed, verdict = found
         if _md5s_of(verdict) == md5s:
@@ -83,6 +88,7 @@ def check_and_repair(copy: StoredCopy, transfer: Transfer) -> TakenState:
         with suppress(EventRefused, NoRoomForImport):
             version_corrections.fetch_again(source, listed, bucket, entry, transfer)
             return TakenState.REPAIRED if verdict.is_verified else TakenState.UNVERIFIED
+    # The copy was neither confirmed nor repaired. If it cannot be read now, its mark stays.
     if md5s is None:
         return TakenState.WRONG if WRONG_BYTES in entry.headers.imported else TakenState.UNVERIFIED
     is_wrong = found is not None or _should_give_etag(copy)
@@ -134,7 +140,9 @@ def _md5s_of(verdict: Verdict) -> list[str]:
 
 def can_prove_wrong() -> bool:
     """Return whether a mismatch with the entity tag proves a copy from these drives wrong."""
-    # A single drive has no shards to mix up, and there 0.5.0 compared MinIO's own checksums.
+    # A mismatch proves nothing if MinIO made random entity tags. Nor does it count for a MinIO with
+    # one drive: it has no erasure-coded shards that release 0.5.0 could have mixed up, and that
+    # release compared the bytes with MinIO's own checksums there.
     return not settings.RS3GW_MINIO_RANDOM_ETAGS and len(settings.RS3GW_MINIO_DRIVES) != 1
 
 

@@ -17,6 +17,9 @@ from rs3gw.importing.minio.key_decisions import KeyReview, ReviewedItem
 
 PERMISSION = "s3.change_accesskey"
 
+# `serializer_of` builds a serializer from a dataclass, and its keywords are the help texts of the
+# fields. It also remembers the serializer, so a call whose result is unused declares how a nested
+# dataclass appears in the later serializers.
 serializer_of(
     ReviewedItem,
     "MinioReviewedItem",

@@ -29,6 +29,9 @@ from rs3gw.importing.takeover import file_removal, removal_plan
 from rs3gw.importing.takeover.removal_plan import RemovalPlan
 from rs3gw.people.core.roles import ADMIN_ONLY
 
+# `serializer_of` builds a serializer from a dataclass, and its keywords are the help texts of the
+# fields. It also remembers the serializer, so a call whose result is unused declares how a nested
+# dataclass appears in the later serializers.
 serializer_of(VersionCount, "TakeoverVersionCount")
 serializer_of(VersionState, "TakeoverVersionState")
 ReportSerializer = serializer_of(

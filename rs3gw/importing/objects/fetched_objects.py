@@ -110,7 +110,10 @@ def _marked_as_unverified(headers: ObjectHeaders) -> ObjectHeaders:
 
 
 class Transfer(RateLimiter):
-    """The bandwidth and the room that an import's threads share, and the signal to abort them."""
+    """The bandwidth and the room that an import's threads share, and the signal to abort them.
+
+    A rate of 0 bytes per second means no limit.
+    """
 
     def __init__(self, bytes_per_second: int = 0) -> None:
         super().__init__(lambda: bytes_per_second)
@@ -201,6 +204,7 @@ def _import_whole(
         # Keep the ETag, so that clients find the object unchanged.
         body.md5_hex = etag or body.md5_hex
         if exact:
+            # Store the bytes here, because `exact.save` replaces the ordinary write.
             body.install()
             entry = Entry(bucket_id=bucket.pk, key=key, headers=headers, etag=body.md5_hex)
             entry.sha256, entry.size_bytes = body.sha256_hex, body.size_bytes
@@ -224,10 +228,15 @@ def _is_verified(
 
 
 def _unchanged_condition(bucket: Bucket, key: str) -> Callable[[Entry | None], None]:
-    """Return a condition that refuses to replace a local write or delete."""
+    """Return a check that keeps an import from replacing what a client wrote or deleted here.
+
+    The write calls the check, which raises `KeyChangedLocally` unless the key has no history, or
+    its newest version is an imported copy.
+    """
 
     def check(_: Entry | None) -> None:
         local = local_key_state(selectors.newest_entries(bucket, [key]).get(key))
+        # `has_values` also finds a key of which only a delete is left.
         exists = local is not None or key_heads.has_values(bucket.pk, key)
         if exists and (local is None or not local.mark):
             raise KeyChangedLocally
@@ -248,6 +257,7 @@ def _import_in_parts(
     source_object = source.head(listed.key, listed.version_id)
     if source_object is None or source_object.listed != listed:
         raise EventRefused(f"{listed.key} was changed at its source; the import tries it again")
+    # Continue the multipart upload of an interrupted attempt, or begin a new upload.
     upload = _find_open_upload(bucket, listed) or multipart_parts.create_upload(
         bucket=bucket,
         new=multipart_parts.NewUpload(
@@ -256,22 +266,26 @@ def _import_in_parts(
             owner=bucket.owner,
         ),
     )
-    key = stored_data_key(upload_headers(upload).encryption)
+    data_key = stored_data_key(upload_headers(upload).encryption)
     sizes = dict(UploadPart.objects.filter(upload=upload).values_list("number", "size_bytes"))
-    starts, lengths = [0, *accumulate(part_sizes)], dict(enumerate(part_sizes, start=1))
+    starts = [0, *accumulate(part_sizes)]
+    lengths = dict(enumerate(part_sizes, start=1))
 
     def fetch(number: int) -> None:
         chunks = transfer.read(source.read(listed, starts[number - 1], lengths[number]))
-        body = new_bodies.receive(chunks, bucket, key=key, expected_bytes=lengths[number])
+        body = new_bodies.receive(chunks, bucket, key=data_key, expected_bytes=lengths[number])
         part_writes.put_part(upload, number, body)
 
+    # Fetch, in parallel, the parts that are not stored yet with their full length.
     missing = [number for number, length in lengths.items() if sizes.get(number) != length]
     downloads = ParallelTransfers(source.window, transfer.bytes_per_second())
     downloads.run(fetch, missing, lambda number: lengths[number], are_parts=True)
+    # Verify the parts, and store them as one object.
     parts = list(UploadPart.objects.filter(upload=upload).order_by("number"))
     etags = [(part.number, part.etag) for part in parts]
     completion = multipart_uploads.Completion(
         parts=etags,
+        # The object gets no S3 checksums, and so no checksum type.
         checksums=lambda _: ({}, ""),
         condition=_unchanged_condition(bucket, listed.key),
     )

@@ -23,10 +23,15 @@ class JobThreads:
     """
 
     def __init__(self, turn: Turn[HealingJob]) -> None:
-        self._turn, self.transfer = turn, Transfer()
-        self.parallel = ParallelTransfers(window_of("", is_upload=False), poll=self._poll)
+        self._turn = turn
+        self.transfer = Transfer()
+        # A window limits the parallel transfers with one region. MinIO's drives are no region, so
+        # they use the window of the empty name.
+        window = window_of("", is_upload=False)
+        self.parallel = ParallelTransfers(window, poll=self._poll)
 
     def _poll(self) -> None:
+        """Interrupt the reads if the job has to stop. `is_halted` also saves the job regularly."""
         if self._turn.is_halted():
             self.transfer.halted.set()
 

@@ -2,9 +2,10 @@
 
 Every version is identified by its writer (the "actor", a number for the node that wrote it) and
 that writer's sequence number. A region that has lost its data gets its versions back from its
-mirror, a second region with a copy of everything. These versions are copied, and are not recorded
-as applied events. Once such a version is deleted, nothing else would show that this region ever had
-it.
+mirror, a second region with a copy of everything. A region normally knows which
+versions it has had from the replicated changes ("events") that it has applied. But returned
+versions are copied without events. Once such a version is deleted, nothing else would show that
+this region ever had it.
 
 So the highest returned number of each lost writer is kept in a register, a small value that is
 replicated to all nodes. The job that moves objects to storage classes calls `record`, and
@@ -44,6 +45,7 @@ def record() -> None:
     skipped.
     """
     own = region_identity.load_own()
+    # `lost_before_hlc` is the timestamp before which changes were lost; 0 if there was no loss.
     if not own.lost_before_hlc:
         return
     remote = set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))

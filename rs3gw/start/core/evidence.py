@@ -190,7 +190,8 @@ class History:
         is_marked: Whether the node is marked as unconfirmed already.
         stays_unconfirmed: Whether the node can never be confirmed, because it only rehearses a
             restore or has RS3GW_STAY_UNCONFIRMED.
-        was_restored: Whether an older release restored the node without marking it as unconfirmed.
+        was_restored: Whether a build before commit 1901a5e7 restored the node, and the node has not
+            run since. Those builds did not mark a restored node as unconfirmed.
         was_interrupted: Whether a recovery of the index from the drives began but did not finish.
     """
 

@@ -28,7 +28,8 @@ def device_of(folder: Folder) -> int:
     """
     if folder.disk:
         return _numbers().get(folder.id, folder.disk.device)
-    # A system on a RAID over all drives does not make those drives one.
+    # This is the data directory. It may span several drives, as on a RAID. It takes the number of
+    # only one of them, so that those drives still count as separate devices.
     sharer = next(iter(beside_data_directory()), None)
     return _numbers().get(sharer.id, sharer.device) if sharer else 0
 

@@ -58,7 +58,7 @@ def find_restrictions(config: ServerConfig | None, contents: Contents) -> list[R
 
 def _of_server(config: ServerConfig) -> Iterator[Restriction]:
     """Yield the restrictions that follow from MinIO's server settings and variables."""
-    # MinIO takes every other value than `on` for `off`.
+    # If the setting has a value, MinIO treats anything but `on` as `off`.
     if config.get("api", "root_access") not in ("", "on"):
         reason = "MinIO refused its root user and that user's service accounts (api root_access)."
         yield Restriction(Scope.ROOT, "", reason, is_certain=True)
@@ -68,7 +68,8 @@ def _of_server(config: ServerConfig) -> Iterator[Restriction]:
                 f"MinIO let a plugin decide signed requests ({section}). rs3gw asks no plugin, and "
                 "the policies alone may allow more."
             )
-            # For an anonymous request, MinIO asks only the bucket's policy.
+            # Public buckets are not affected: for an anonymous request, MinIO asks only the
+            # bucket's policy.
             yield Restriction(Scope.ALL_KEYS, "", reason)
     is_ldap_off = config.get("identity_ldap", "enable").lower() in _OFF
     if config.get("identity_ldap", "server_addr") and not is_ldap_off:
@@ -103,6 +104,7 @@ def _unknown_variables(config: ServerConfig) -> Iterator[str]:
 
 
 def _unknown_bucket_files(files: Iterable[str]) -> Iterator[str]:
+    """Yield the names of those settings files of a bucket that rs3gw does not know."""
     for name in sorted(files):
         if known_settings.look_up(known_settings.BUCKET_FIELDS, name) is Treatment.UNKNOWN:
             yield name
@@ -182,7 +184,9 @@ def _concerns(restriction: Restriction, name: str, key: Key, iam: Iam, root_user
         case Scope.KEY:
             concerns = name == restriction.name
         case Scope.BUCKET:
-            bucket, documents = restriction.name, map(iam.policies.get, iam.policies_of(key.user))
+            # A key reaches a bucket if its user does, and the key's own policy, if any, does too.
+            bucket = restriction.name
+            documents = map(iam.policies.get, iam.policies_of(key.user))
             user_may = is_of_root or any(_may_reach(one, bucket) for one in documents)
             concerns = user_may and (key.policy is None or _may_reach(key.policy, bucket))
     return concerns
@@ -210,8 +214,10 @@ def _may_match(pattern: str, bucket: str) -> bool:
     A policy variable such as `${aws:username}` counts as a wildcard.
     """
     # A star also matches slashes, so only the text before the first star can rule a bucket out.
-    start, star, _ = _POLICY_VARIABLE.sub("*", pattern.removeprefix("arn:aws:s3:::")).partition("*")
+    resource = _POLICY_VARIABLE.sub("*", pattern.removeprefix("arn:aws:s3:::"))
+    start, star, _ = resource.partition("*")
     name, slash, _ = start.partition("/")
     if star and not slash:
         name += "*"
+    # The second test covers a `?` that stands for the slash after the name of the bucket.
     return fnmatchcase(bucket, name) or fnmatchcase(f"{bucket}/", name[: len(bucket) + 1])
