@@ -116,7 +116,7 @@ def test_number_above_maximum_is_refused(console, region, name):
         rule_writes.save_rule(name="out", bucket="photos", region=region, **too_large)
 
 
-def test_declaration_with_minimum_needs_maximum():
+def test_declaration_with_contradictory_limits_is_refused():
     with pytest.raises(ValueError, match="also needs a maximum"):
         Option(default=5, meaning="A number.", group=Group.HOW_FAST, minimum=1)
     with pytest.raises(ValueError, match="outside the option"):
