@@ -44,6 +44,7 @@ from rs3gw.common.web import node_urls
 from rs3gw.people import relayed_logins
 from rs3gw.people.relayed_logins import RelayedLogin
 
+# The query parameter that names the node which is to answer, and its value for all nodes.
 NODE_PARAMETER, ALL_NODES = "node", "all"
 # How many seconds `ask_all` waits for the slowest node, which may first have to import the admin.
 LIST_SECONDS = 5.0
@@ -115,12 +116,15 @@ def forward(request: HttpRequest, node_id: str) -> HttpResponse:
     if node is None:
         raise NoSuchNode
     envelope = _copy_of(request)
-    # A page shows the messages that wait, but the live parts of a page do not.
+    # Only an admin page has a CSRF token. A whole page shows the pending messages, but a part of a
+    # page that refreshes itself (`?live`) does not.
     if envelope.csrf_token and request.method == "GET" and "live" not in request.GET:
         waiting = messages.get_messages(request)
         envelope = replace(envelope, notices=[Notice.from_message(one) for one in waiting])
     reply = _exchange({node_id: envelope}, [node], WORK_SECONDS)[node_id]
-    for notice in envelope.notices if isinstance(reply, str) else reply.notices:
+    # Without a response, the pending messages were not shown, and are put back.
+    notices = envelope.notices if isinstance(reply, str) else reply.notices
+    for notice in notices:
         messages.add_message(request, notice.level, notice.content)
     if isinstance(reply, str):
         raise NodeUnavailable(reply)
@@ -176,6 +180,7 @@ def post_to_all(
         for notice in reply.notices:
             named = format_html("On {}: {}", node_id, notice.content)
             messages.add_message(request, notice.level, named)
+    # A member that has responded writes its own entry in the audit log, so this node needs none.
     if all(isinstance(reply, ResponseEnvelope) for reply in replies.values()):
         leave_entry_to_owner(request)
 
@@ -265,13 +270,17 @@ def _exchange(
 
     is_change = any(envelope.method not in READS for envelope in envelopes.values())
     peers = [node for node in nodes if not node.is_self]
+    # The nodes that get no request, each with the sentence that says why.
     unasked = _older_nodes(peers)
-    # A frozen node would carry out a change whenever it wakes, long after the person has given up.
+    # The ping keeps a change away from a frozen node, which would carry the change out whenever it
+    # wakes, long after the person has given up.
     doubted = [
         node for node in peers if node.node_id not in unasked and (is_change or _was_silent(node))
     ]
     unasked |= _silent_nodes(doubted)
-    requests = {node: _addressed(envelopes[node], node) for node in envelopes}
+
+    # Start the calls to the other nodes, and answer this node's envelope while they run.
+    requests = {node_id: _addressed(envelope, node_id) for node_id, envelope in envelopes.items()}
     pending = start_calls(
         RELAY,
         [(node, requests[node.node_id]) for node in peers if node.node_id not in unasked],
@@ -283,6 +292,7 @@ def _exchange(
     database.release_connections()
     replies = pending.wait()
 
+    # Collect the results of the nodes that were not asked, have failed, or have responded.
     unchanged = f" {NOTHING_CHANGED}" if is_change else ""
     results: dict[str, ResponseEnvelope | str] = {
         node_id: reason + unchanged for node_id, reason in unasked.items()

@@ -2,8 +2,9 @@
 
 In a takeover, a node copies the objects from the drives of a stopped MinIO, and then checks the
 copies against what MinIO recorded. These rows belong to the node that has the drives, and are not
-replicated. They are in the database, and not in the catalog of the drives, so that a restore or a
-recovery brings them back together with the objects that they describe.
+replicated. They are in the database, so that a restore or a recovery brings them back together with
+the objects that they describe. The catalog, which lists all versions on MinIO's drives, would not
+do for that, because it is a separate file.
 """
 
 from django.db import models
@@ -26,8 +27,8 @@ class TakenBucket(models.Model):
     A bucket that was imported from the drives and has no row here counts as unchecked.
 
     Attributes:
-        earlier_import: An `EarlierImport` as JSON if versions were copied without a `TakenVersion`,
-            as 0.5.0 did. Otherwise empty.
+        earlier_import: If versions were copied without a `TakenVersion`, as release 0.5.0 did, the
+            known facts about that import (an `EarlierImport` as JSON). Otherwise empty.
         cursor_key: The last key that the check has finished.
     """
 
@@ -62,8 +63,9 @@ SETTLED_STATES = (TakenState.VERIFIED, TakenState.REPAIRED, TakenState.REPLACED)
 class TakenVersion(models.Model):
     """The takeover's record of a version on MinIO's drives, or of a client's wrong copy of it.
 
-    The row outlasts the version's tombstone. The row therefore distinguishes a version that a
-    client has deleted from a version that has never arrived.
+    A deleted version leaves a tombstone (a record of the deletion) only for a while, but this row
+    stays. The row therefore distinguishes a version that a client has deleted from a version that
+    has never arrived.
 
     Attributes:
         version_id: "" for the versions of a damaged key, whose ids cannot be read.

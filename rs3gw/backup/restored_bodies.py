@@ -54,11 +54,14 @@ class RestoredBodies:
         """
         files = _Files(self._plan, self._node_id, sha256, self._surviving.disks_of(sha256))
         try:
+            # This reads all chunks. A small body comes back in `body.inline`, and the chunks of a
+            # large body are passed to `files.receive`.
             body = blobs.stage_raw(chunks, sink=files.receive)
             if body.inline is not None:
                 rows.upsert_inline(sha256, body.inline)
-            # A body that the S3 body store has needs no file. Any other body goes to the disks,
-            # because the original node may still use that store, so nothing is written there yet.
+            # A node may keep its bodies at an S3 endpoint, and a body that is intact there needs no
+            # file. A body that is missing there goes to the disks: the restore writes nothing to
+            # the endpoint, because the node from which the backup came may still be using it.
             elif not _is_in_s3_body_store(sha256):
                 files.install(body.sha256_hex)
         finally:
@@ -84,6 +87,7 @@ def _has_room_for_all(plan: PiecePlan) -> bool:
     """Return whether this node's disks can take all restored objects, coded by this plan."""
     is_large = Q(size_bytes__gte=CODED_BYTES_MIN)
     is_in_file = Q(size_bytes__gt=settings.RS3GW_INLINE_BODY_MAX_BYTES)
+    # `all` defaults to 1 to avoid a division by zero below.
     sizes = ObjectVersion._base_manager.aggregate(
         all=Sum("size_bytes", filter=is_in_file, default=1),
         large=Sum("size_bytes", filter=is_large & is_in_file, default=0),
@@ -117,6 +121,7 @@ class _Files:
         self, plan: Plan | None, node_id: str, sha256: str, damaged: Mapping[Piece, str]
     ) -> None:
         self._plan, self._node_id, self._damaged = plan, node_id, damaged
+        # The parameters for writing the files. A size of 0 means that the size is not known.
         self._terms = Terms(name=sha256, file_bytes=0)
         self._gatherer = Gatherer()
         self._cutter: Cutter | None = None
@@ -151,7 +156,7 @@ class _Files:
         be written than are needed to read the body.
         """
         if self._cutter is None:
-            self._cutter = cutter = Cutter(self._wanted(), self._terms.name, 0)
+            self._cutter = cutter = Cutter(self._wanted(), self._terms.name, expected_bytes=0)
             segment = cutter.cut(chunks, sha256)
             written = segment_writes.begin(segment, cutter.files, self._terms, self._damaged)
         else:
@@ -171,6 +176,7 @@ class _Files:
         if self._plan is None:
             return [WHOLE]
         size_bytes = self._gatherer.size_bytes
+        # Plan for this node alone. With `is_accepted`, the body is not refused for lack of room.
         planner = WritePlanner(
             plan=self._plan,
             own=self._node_id,
@@ -182,4 +188,4 @@ class _Files:
             obstacles=Obstacles(),
             is_accepted=True,
         )
-        return planner.next_files({}).get(self._node_id, [WHOLE])
+        return planner.next_files(stored={}).get(self._node_id, [WHOLE])

@@ -1,7 +1,11 @@
 """Lets S3 requests reach objects that an import has not copied into their bucket yet.
 
-Imports live in `rs3gw.importing`, which lies above this package because it creates S3's users and
-bucket settings. This module declares what S3 needs of imports, and `rs3gw.wiring` connects it.
+An import copies objects from a *source*: another S3 store, or the drives of a stopped MinIO. It is
+*open* until it has been finished or cancelled. An `Entry` describes one version of an object.
+
+The code of imports, `rs3gw.importing`, depends on this package, so this package must not depend on
+it. This module therefore declares what S3 needs as protocols and as `Slot`s, which are callbacks
+that `rs3gw.wiring` connects.
 """
 
 from collections.abc import Iterator
@@ -26,7 +30,9 @@ class SourceReads(Protocol):
         version_id: str | None = None,
         held: Entry | None = None,
     ) -> Entry | None:
-        """Return an object that has not arrived yet, and store it first if `is_stored` is set.
+        """Return an object that has not arrived yet; None if the source does not have it either.
+
+        With `is_stored`, the object is first copied into the bucket.
 
         `held` is the imported version that the caller has found in the bucket. It is returned
         unchanged if no import of the bucket is open.
@@ -80,4 +86,5 @@ is_exact_import_open: Slot[[str], bool] = Slot()
 
 def is_at_source(entry: Entry) -> bool:
     """Return whether an object exists only at the source of an import."""
+    # Such an entry has no row in the database, but has the mark of an import in its headers.
     return entry.row_id is None and bool(entry.headers.imported)

@@ -1,4 +1,4 @@
-"""Lets this release's Django models read the tables of an older release, without migrating them.
+"""Lets Django's models read a database whose newest migrations have not been applied yet.
 
 `rs3gw check --upgrade` uses this to examine a node before its upgrade. A table that the old
 database lacks, or that lacks columns, is shadowed in each query by a common table expression of the

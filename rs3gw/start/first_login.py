@@ -69,12 +69,14 @@ def _ensure_generated_admin() -> tuple[str, str]:
         The name and the password, or ("", "") if no admin was created.
     """
     if join_grant.exists(settings.RS3GW_DATA_DIR):
+        # The node has joined an existing region with a token.
         return "", ""
     if cluster_conf.is_enabled() and cluster_conf.cluster_config().other_seeds():
         first_credentials.begin_waiting(Credential.LOGIN)
         logger.info("once the nodes have met, `rs3gw serve` says where the region's login is")
         return "", ""
     if cluster_conf.is_enabled() and last_members.addresses():
+        # The node has no seeds, but remembers other nodes from before it lost its database.
         return "", ""
     first_credentials.record_creation(Credential.LOGIN)
     password = _create_generated_admin()
@@ -89,7 +91,8 @@ def create_awaited() -> str:
     """
     if not (password := _create_generated_admin()):
         return ""
-    # If this fails, the worker shares the admin a few seconds later.
+    # Replicate the new user, and wait for the other nodes. If this fails, the background worker
+    # replicates the user a few seconds later.
     with suppress(Rs3gwError, DatabaseError):
         for event in people_registers.publish_changes():
             write_modes.wait_for_members(event)

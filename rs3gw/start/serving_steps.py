@@ -5,7 +5,8 @@
 
 A body is the content of an object; it is stored as whole copies or as erasure-coded pieces, on
 disks or at another S3 endpoint. The protection goal says how many disks or nodes may fail. A lane
-is the queue of changes for one other node or region.
+is the queue of changes for one other node or region. The index is the database with the metadata
+of all objects.
 """
 
 import logging
@@ -54,10 +55,13 @@ def begin(way: Way, say: Callable[[str], None]) -> None:
     the lanes. A node without a cluster also creates the buckets that its settings name.
 
     Args:
+        way: The command that has started the node.
         say: Shows one line to the operator.
     """
     if way is Way.SERVE_DRIVES or settings.RS3GW_MINIO_DRIVES:
         _prepare_drives(say)
+    # The node records since when it has seen every write wait for a majority of nodes. It saw
+    # nothing while it was down, so that record starts again.
     majority_writes.begin_anew()
     joining.start()
     lanes.ensure_lanes()
@@ -71,6 +75,7 @@ def _check_body_endpoint() -> None:
     if config is None:
         return
     try:
+        # Connect to the endpoint. If it is empty, record that it need not be searched for bodies.
         s3_bodies.endpoint()
         location_fill.skip_empty_endpoint()
     except BodyStoreRefused as error:
@@ -86,7 +91,8 @@ def _prepare_drives(say: Callable[[str], None]) -> None:
 
         volume_import.take_over(say, partial(_protect_new_node, say))
     else:
-        _protect_new_node(say, None)
+        _protect_new_node(say, disks=None)
+    # `wanted_count` is the number of drives that should have a backup of the index.
     if index_copies.wanted_count() and index_copies.is_key_on_disks():
         say(
             "The node's key lies on its drives, so whoever has them can read all objects and "

@@ -87,6 +87,7 @@ def _facts(answers: Mapping[str, Answer]) -> RoomFacts:
         large_share=copy_counts.large_share(SAMPLE_BYTES_MIN) if plan.pieces else 1.0,
         full_bytes=FULL_BYTES,
         silent_nodes=silent,
+        # These members have disks, but how much room is left on them is not known.
         unreported_nodes=frozenset(
             peer.node_id
             for peer in peers
@@ -109,7 +110,7 @@ def _space_from_gossip(peer: NodeInfo) -> NodeSpace:
 
 
 def _working_disks() -> dict[str, int]:
-    """Count the working disks of each node that has announced any."""
+    """Count the working disks of each node that has announced any; a failed disk's size is < 0."""
     return {
         node.node_id: sum(size > 0 for size in node.disks)
         for node in body_holders.current_inputs().nodes
@@ -120,7 +121,11 @@ def _working_disks() -> dict[str, int]:
 @cached_while_quiet
 @prepared_for_arguments
 def _growth_by_day(today: date) -> QuerySet[UsageDay, Any]:
-    """Return the query for pairs of a recent day and the growth of all buckets on that day."""
+    """Return the query for pairs of a recent day and the growth of all buckets on that day.
+
+    The decorators run the query and cache its rows, so a caller gets a list. The rows with the
+    source `SIZES` record the sizes of buckets, and the other rows record traffic.
+    """
     days = today - timedelta(GROWTH_DAYS + 1), today
     rows = UsageDay.objects.filter(source=SIZES, day__range=days).values_list("day")
     return rows.annotate(Sum("growth_bytes"))
@@ -132,6 +137,7 @@ def _read_growth() -> float | None:
     return daily_growth(dict(_growth_by_day(now.date())), now)
 
 
+# Call this to get the result of `_read_growth`, which is cached for `GROWTH_FRESH_SECONDS`.
 growth_bytes_per_day = Expiring(_read_growth, GROWTH_FRESH_SECONDS).get
 
 

@@ -3,7 +3,9 @@
 A link is the replication from this node to another node or region. Its status starts from this
 node's own evidence, such as waiting changes and test writes (`canaries`). It is then combined with
 the region's findings: the problems that any node has detected, as the admin's overview lists them.
-For nodes of an older release, the status is derived from their gossiped link reports.
+
+A node of release 0.5.0 cannot be asked through another node. Its status is derived from its link
+report, a summary of its links that each node spreads to the others by gossip.
 """
 
 from collections.abc import Sequence
@@ -30,7 +32,7 @@ region_findings: Slot[[], Sequence[Finding]] = Slot()
 
 @dataclass(frozen=True, slots=True)
 class OlderNode:
-    """A node whose release cannot be asked through another, and the links that it has reported."""
+    """A node of release 0.5.0, and the links that it has reported by gossip."""
 
     node: str
     links: Sequence[LinkSyncStatus]
@@ -50,12 +52,15 @@ def _with_findings(link: LinkSyncStatus, findings: Sequence[Finding]) -> LinkSyn
     finding stops replication, for example because another node cannot reach that region. The
     verdict is the field `truth`.
     """
-    own = [f for f in findings if f.condition.is_about_peer and link.destination in f.values]
-    reasons = tuple(f"{one.headline}." for one in own if one.condition.stops_sync)
+    relevant = [
+        one for one in findings if one.condition.is_about_peer and link.destination in one.values
+    ]
+    reasons = tuple(f"{one.headline}." for one in relevant if one.condition.stops_sync)
     truth = link.truth
     if reasons and truth.is_in_sync and link.kind == canaries.REGION:
         truth = replace(truth, is_in_sync=False, reasons=reasons)
-    return replace(link, truth=truth, conditions=tuple(dict.fromkeys(one.id for one in own)))
+    distinct_ids = tuple(dict.fromkeys(one.id for one in relevant))
+    return replace(link, truth=truth, conditions=distinct_ids)
 
 
 @fallback_for(Level.V0_5_0)

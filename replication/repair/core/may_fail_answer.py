@@ -27,7 +27,21 @@ BUCKETS_NAMED_MAX = 3
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MayFail:
-    """What may fail from now on, as counted. What has failed already is not in these numbers."""
+    """What may fail from now on. What has failed already is not in these numbers.
+
+    Attributes:
+        headline: How many objects are unreadable, or else what may still fail.
+        detail: Sentences on a protection below the wanted one, and on nodes that fail together.
+        writes: Sentences on what each write mode survives.
+        unknown: Sentences on what the answer could not take into account.
+        tone: The colour in which the answer is shown.
+        disks: How many disks may fail without the loss of a stored object; None if not known yet.
+        nodes: The same for nodes.
+        nodes_without_losing_writes: Like `nodes`, but also covers writes that were just confirmed.
+        nodes_without_refusing_writes: How many nodes may stop while writes go on; None if writes
+            have stopped already.
+        is_as_wanted: Whether `disks` and `nodes` equal the wanted protection; None if not known.
+    """
 
     headline: str
     detail: str
@@ -72,7 +86,8 @@ def answer(facts: FailureFacts) -> MayFail:
     if facts.unreadable_objects:
         margin = Margin(0, 0)
     is_as_wanted = None if margin is None else margin == failure_margins.wanted(facts.plan)
-    spare_nodes = _spare_nodes(facts.durability, facts.durability)
+    own_promise: Promise = facts.durability
+    spare_nodes = _spare_nodes(own_promise, facts.durability)
     return MayFail(
         headline=_headline(facts, margin),
         detail=" ".join(_remarks(facts, is_as_wanted=is_as_wanted)),
@@ -81,7 +96,7 @@ def answer(facts: FailureFacts) -> MayFail:
         tone=_tone(facts, margin, is_as_wanted=is_as_wanted),
         disks=None if margin is None else margin.disks,
         nodes=None if margin is None else margin.nodes,
-        nodes_without_losing_writes=_losable_nodes(facts.durability, margin),
+        nodes_without_losing_writes=_losable_nodes(own_promise, margin),
         nodes_without_refusing_writes=spare_nodes if spare_nodes >= 0 else None,
         is_as_wanted=is_as_wanted,
     )
@@ -131,7 +146,9 @@ def _tone(facts: FailureFacts, margin: Margin | None, *, is_as_wanted: bool | No
     has_failures = facts.has_failures or bool(facts.silent_nodes)
     if facts.unreadable_objects or (has_failures and margin == Margin(0, 0)):
         return "bad"
-    if has_failures or (is_as_wanted is False and facts.plan.goal is not BY_FACTOR):
+    # `BY_FACTOR` is the default that applies until an operator sets a protection goal.
+    has_chosen_goal = facts.plan.goal is not BY_FACTOR
+    if has_failures or (is_as_wanted is False and has_chosen_goal):
         return "warn"
     return "ok" if is_as_wanted and margin is not None and margin.disks else "info"
 
@@ -162,7 +179,8 @@ def _unknowns(facts: FailureFacts) -> Iterator[str]:
         yield f"Files that may be lost or damaged are still being counted on {names}."
     if facts.tally.under_way or facts.tally.has_unread:
         yield "The latest writes are not counted yet."
-    yield from filter(None, [drive_sharing.unknown(facts.sharing)])
+    if about_drives := drive_sharing.unknown(facts.sharing):
+        yield about_drives
 
 
 def _spare_nodes(promise: Promise, durability: Durability) -> int:
@@ -194,11 +212,13 @@ def _promise_text(promise: Promise, durability: Durability, margin: Margin | Non
     if spare < 0:
         return "writes are refused until more nodes are up"
     more = " more" if durability.members_down else ""
+    # Zones are mentioned only while all nodes are up, and if the promise says anything about them.
     has_zones = not durability.members_down and promise.zone_without_data_loss is not None
     going_on = f"writes stop if one{more} node is down"
     if spare:
         zone = _zone_text(may_fail=promise.zone_without_refusing_writes) if has_zones else ""
         going_on = f"writes go on after the loss of {_amount(spare, 'node', more)}{zone}"
+    # The second half of the clause is about the loss of data.
     if losable is None:
         return going_on
     if not losable and promise.nodes_without_data_loss:

@@ -5,7 +5,11 @@ new node or a new protection goal can call for another scheme. `scheme_changes` 
 back until it fits on the disks, and this module explains that to the operator.
 
 `PlanInputs` has all that a placement plan is computed from. In this module, `now` and `plan` are
-the present inputs and their plan, and `then` is the plan after the change.
+the present inputs and their plan, and `then` is the plan after the change. A plan survives the loss
+of `copies - 1` disks, or of `node_copies - 1` nodes.
+
+A node gets data only after the region has *admitted* it, that is, has found room for the change
+that the node causes. Until then the node is one of the `waiting_nodes`.
 """
 
 from collections.abc import Mapping
@@ -51,10 +55,12 @@ def held_back(now: PlanInputs | None = None, rooms: NewRooms = None) -> str:
         + (f", and none go to {waiting}." if waiting else "."),
     ]
     if then.node_copies > plan.node_copies:
-        sentences.append(_offer_fewer_nodes(now, rooms))
+        if offer := _offer_present_protection(now, rooms):
+            sentences.append(offer)
+        # Without the present inputs, `lack_of_room` demands no spare room for new objects.
         if not plan_room.lack_of_room(best, rooms=rooms):
             sentences.append(f"To begin with less room for new objects, run {_command_for(then)}.")
-    return " ".join(filter(None, sentences))
+    return " ".join(sentences)
 
 
 def _aim(plan: PiecePlan, then: PiecePlan) -> str:
@@ -66,7 +72,7 @@ def _aim(plan: PiecePlan, then: PiecePlan) -> str:
     return f"{plan_texts.form(then)} on {', '.join(one.node_id for one in then.machines)}"
 
 
-def _offer_fewer_nodes(now: PlanInputs, rooms: NewRooms) -> str:
+def _offer_present_protection(now: PlanInputs, rooms: NewRooms) -> str:
     """Return a sentence with the command that uses all nodes at the present protection.
 
     Return "" if some node would have to wait for room even then.
@@ -74,7 +80,8 @@ def _offer_fewer_nodes(now: PlanInputs, rooms: NewRooms) -> str:
     plan = now.piece_plan()
     goal = replace(plan.goal, disks=plan.copies - 1, nodes=plan.node_copies - 1)
     option = replace(now, goal=goal)
-    if (scheme_changes.first_that_fits(option, rooms) or option).waiting_nodes:
+    outcome = scheme_changes.first_that_fits(option, rooms) or option
+    if outcome.waiting_nodes:
         return ""
     return f"To use all nodes at the present protection, run {_command_for(plan)}."
 
@@ -98,6 +105,7 @@ def for_join(node_id: str, labels: Mapping[str, str]) -> str:
     now = body_holders.current_inputs()
     if any(node.node_id == node_id for node in now.nodes) or not _has_scheme(now):
         return ""
+    # The label has the size of each disk, negated if the disk has failed.
     disks = tuple(map(abs, disk_labels.parse(labels.get(LABEL_DISKS, ""))))
     node = NodeView(
         node_id=node_id,
@@ -125,7 +133,9 @@ def for_any_join() -> str:
     now = body_holders.current_inputs()
     if not _has_scheme(now) or not (names := admissions.storing(now.nodes)):
         return ""
+    # `names` has the nodes that store objects, the largest first.
     largest = next(node for node in now.nodes if node.node_id == names[0])
+    # The imagined node has a placeholder as its name. Its disks all work, so no size is negated.
     twin = NodeView(node_id="+", size_bytes=largest.size_bytes, disks=(*map(abs, largest.disks),))
     then = scheme_changes.wanted(_with_node(now, twin)).piece_plan()
     change = plan_texts.change(now.piece_plan(), then)

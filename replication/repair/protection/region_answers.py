@@ -20,8 +20,8 @@ from rs3gw.bodies.core.piece_plans import PiecePlan
 from rs3gw.common.slots import Slot
 from rs3gw.storage.core.disk_states import DiskState
 
-# Returns how much room the region has left. The function that is connected to this slot asks the
-# other nodes for their space, and waits briefly for their answers.
+# Returns how much room the region has left. A `Slot` is a callback that `rs3gw.wiring` connects.
+# This one asks the other nodes for their space, and waits briefly for their answers.
 room_left: Slot[[], RoomLeft] = Slot()
 
 
@@ -59,6 +59,7 @@ def may_fail(protection: CountedProtection | None = None) -> MayFail:
         has_failures=has_failed_disks or bool(protection.degraded_objects),
         unreadable_objects=protection.unreadable_objects or 0,
         is_exact=protection.is_exact,
+        # The nodes that count towards majorities, but cannot be sent requests now.
         silent_nodes=frozenset(
             node.node_id for node in cluster.peers() if node.is_counted and not node.is_routable
         ),

@@ -38,6 +38,7 @@ NOTES_PER_RECORD = 900
 NOTES_PER_DELETE = 5000
 # The label that tells the journal's triggers from other triggers on the same tables.
 _PURPOSE = "journal"
+# In the table of notes, `source` names the changed row's model, and `row_key` is its primary key.
 _LAST = "SELECT MAX(id) FROM storage_journalnote WHERE id > 0 AND id <= %s"
 _AFTER = "SELECT id, source, row_key FROM storage_journalnote WHERE id >= %s ORDER BY id LIMIT %s"
 # For PostgreSQL: replaces the committed notes with negative IDs by notes with the next positions.
@@ -80,7 +81,8 @@ def install_triggers(*, is_serving: bool) -> None:
     # Use one transaction for SQLite, because each commit that changes the schema makes every
     # connection read the schema again.
     with transaction.atomic() if connection.vendor == "sqlite" else nullcontext():
-        triggers.install(_triggers(), lambda: None, is_serving=is_serving)
+        # Nothing else has to be done when a missing trigger is created.
+        triggers.install(_triggers(), on_missing=lambda: None, is_serving=is_serving)
 
 
 def has_triggers() -> bool:
@@ -138,6 +140,7 @@ def last_position(highest: int = 2**63 - 1) -> int:
 
 def has_backlog(position: int) -> bool:
     """Return whether more notes wait after this position than fit into one record."""
+    # In PostgreSQL, the notes with negative IDs are waiting too: they have no position yet.
     waiting = JournalNote.objects.filter(pk__gt=position), JournalNote.objects.filter(pk__lt=0)
     return any(notes.order_by("pk")[NOTES_PER_RECORD:].exists() for notes in waiting)
 
@@ -180,6 +183,7 @@ def _read_after(reader: Any, position: int) -> Batch | None:
             return None
         notes = found[: NOTES_PER_RECORD + 1]
         batch = Batch(notes[-1][0], _changes(reader, notes[1:]), is_all=len(notes) == len(found))
+    # Make SQLite's commits durable before the journal gets their rows.
     if batch.last > position and reader.vendor == "sqlite":
         reader.wal_sync.sync_all()
     return batch
@@ -205,14 +209,15 @@ def _changes(reader: Any, notes: Sequence[database.Row]) -> Changes:
     """Read the rows that these notes name, and the small bodies that those rows refer to."""
     keys = defaultdict[str, set[Any]](set)
     for _, table, key in notes:
+        # A placeholder from `set_positions` names no table.
         if table:
             keys[table].add(_query_of(table).key_type(key))
     bodies, changes = keys.pop(SMALL_BODIES, set()), Changes()
     for table, row_keys in keys.items():
         changes[table] = TableChanges(list(row_keys), _rows(reader, table, row_keys))
         if table in body_references.TABLES:
-            # Add the body of each changed row even if the body has not changed, because the backup
-            # lacks the bodies that no row referred to at its time.
+            # Add the body of each changed row even if the body has not changed. The journal is
+            # replayed on top of a backup, which lacks the bodies that no row referred to then.
             hash_column = _query_of(table).columns.index("sha256")
             bodies.update(row[hash_column] for row in changes[table].rows if row[hash_column])
     if bodies:

@@ -39,9 +39,11 @@ def is_due(disk: Disk, copy: Copy, *, is_sufficient: bool) -> bool:
         return False
     if _journal_bytes(disk) > JOURNAL_BYTES_MAX:
         return True
-    # The marks differ if the index has changed since the backup.
-    return copy.mark != index_changes.mark() and (
-        # The writes have ended, and the disk has not spun down yet.
+    # A mark is a fingerprint of the index. Equal marks mean that nothing has changed.
+    if copy.mark == index_changes.mark():
+        return False
+    return (
+        # The node has become quiet. That is a good moment, because the disk still spins.
         _seconds_since(index_changes.newest_at()) >= PAUSE_SECONDS
         or age_seconds >= BUSY_SECONDS
         or unused_bodies.is_nearly_full(disk_folder(disk))
@@ -63,5 +65,7 @@ def _seconds_since(moment: float) -> float:
 def _journal_bytes(disk: Disk) -> int:
     """Return how many bytes of journal were written since the disk's last backup began."""
     state = journal_state.shared()
+    # A holder is a disk that has the journal. Its `cut_bytes` is the value that `written_bytes` had
+    # when the backup began.
     holder = state.holders().get(disk.id)
     return state.written_bytes - holder.cut_bytes if holder else 0

@@ -11,6 +11,12 @@ and this module writes the results into these tables:
   this node must take next, such as a fetch, a move or a drop. An item may belong to a *job*, such
   as the refill of a replaced disk, which shows the progress to the operator.
 - `BodyReport` has the changes of this node's own files, which the other members read.
+
+A `Verdict` has a body's new count and its next step. Its `Decision` has the facts behind that step:
+`body` is what this node knows about the body, `present` the files that exist, and `wanted` the
+files that should exist. A *fetch* gives this node a file that it lacks, a *drop* removes a spare
+file, and a *delete* removes a body that nothing uses. A step is *requested* if an error or a job
+has asked for it, and not the census itself.
 """
 
 import secrets
@@ -119,6 +125,7 @@ def look_at(
         requested: A step that the job asks for, such as a check or a move.
         disk: The disk whose files the requested step concerns.
     """
+    # If several names belong to one body, the sorting lets the highest job ID win.
     jobs = {pieces.hash_of(name): job for name, job in sorted(jobs.items(), key=itemgetter(1))}
     verdicts = Verdicts(view, requested, disk)
     for names in body_queue.batches(list(jobs)):
@@ -137,14 +144,18 @@ class _Changes:
     def __init__(self, view: View) -> None:
         self._view, self._region = view, view.region
         self._now, self._now_ms = clock.utcnow(), clock.now_ms()
-        # An item is deleted before its successor is inserted.
+        # For each SQL statement, the rows of parameters to run it with. The statements run in the
+        # order of these keys, and an item must be deleted before its successor is inserted.
         self._rows: dict[str, list[tuple[Any, ...]]] = defaultdict(list, {_DELETE_ITEM: []})
         # The sizes of the needed bodies that join, and that leave, each group of nodes.
         self._joining: dict[str, list[int]] = defaultdict(list)
         self._leaving: dict[str, list[int]] = defaultdict(list)
+        # For each job, the number and the size of the bodies that it has finished.
         self._done: dict[int, Load] = defaultdict(Load)
+        # This node's changed files by the body's hash, and whether it has lost a needed file.
         self._report: dict[str, holdings.Report] = {}
         self._reports_loss = False
+        # For each body whose count is removed, the time at which its object was deleted.
         self._deleted_ms: dict[str, int] = {}
 
     def count(self, body: Body, verdict: Verdict) -> None:
@@ -177,8 +188,11 @@ class _Changes:
         A job that no longer has work for the body gets the body counted as done.
         """
         decision, step, item = verdict.decision, verdict.step, body.facts.item
+        # The mark of a drop is obsolete once this node has no file of the body that counts.
         if body.facts.is_marked and not decision.present.here:
             self._rows[UNMARK].append(pieces.name_range(body.sha256))
+
+        # Find the job of the next step, and count the body as done for its former jobs.
         job = self._job(body, decision, step, for_job)
         is_queued = step not in STEPS_WITHOUT_WORK and (step is not Step.WAIT or job != NO_JOB)
         former_jobs = {for_job, item.job if item else NO_JOB}
@@ -187,15 +201,19 @@ class _Changes:
             self._done[ended] = self._done[ended].plus(Load(1, body.size_bytes))
         if not item and not is_queued:
             return
+
+        # Work out the item's fields. Items with fewer `copies` are carried out first.
         disk = _disk_for(decision, step) if step.value in body_queue.DISK_KINDS else ""
         is_requested = step is decision.body.requested
         copies = min(body_queue.COPIES_MAX, decision.present.live_copies)
         if is_requested and step in (Step.FETCH, Step.CHECK):
             # Known damage comes before everything else.
             copies = 0
+
+        # Update the item if its step stays the same, and otherwise replace it.
         if item and is_queued and item.kind == step:
-            fields = item.disk if step is Step.FETCH else disk, job, copies
-            self._update_item(body, decision, fields)
+            new_disk = item.disk if step is Step.FETCH else disk
+            self._update_item(body, decision, (new_disk, job, copies))
             return
         if item:
             self._delete_item(body, decision, step)
@@ -208,9 +226,11 @@ class _Changes:
     def _job(self, body: Body, decision: Decision, step: Step, for_job: int) -> int:
         """Return the ID of the job that a body's next step belongs to, or `NO_JOB`.
 
-        A delete or a check keeps its job only if it was queued already. A send belongs to the drain
-        of this node. A move, and any other step, belongs to the open job that empties or refills
-        the disk concerned, or else to `for_job`, or else to the job of the body's previous item.
+        A delete or a check keeps its job only if it was queued already. A send belongs to the
+        drain, the job that copies this node's bodies to other nodes before it leaves. A move
+        belongs to the open job that empties the disk concerned, and any other step to the job that
+        refills that disk. Without such a job, the step belongs to `for_job`, or else to the job of
+        the body's previous item.
         """
         item = body.facts.item
         before = item.job if item else NO_JOB
@@ -225,6 +245,7 @@ class _Changes:
         is_requested_fetch = step is Step.FETCH and decision.body.requested is Step.FETCH
         if is_requested_fetch and decision.body.place is Place.NOWHERE:
             return before
+        # `view.jobs` has the ID of each open job by its kind and its disk.
         if step is Step.SEND:
             return self._view.jobs.get((JobKind.DRAIN, ""), before)
         kind = JobKind.UNLOAD if step is Step.MOVE else JobKind.REFILL
@@ -249,9 +270,10 @@ class _Changes:
         if fields != (item.disk, item.job, item.live_copies):
             self._rows[_UPDATE_ITEM].append((*fields, *_as_read(item)))
         count = body.facts.last_count
-        has_other_files = count and not decision.body.held.items() <= count.held.items()
+        has_other_files = count is not None and not decision.body.held.items() <= count.held.items()
         if has_other_files or (item.damaged_files and decision.body.use is Use.UNUSED):
             self._rows[_RETRY_ITEM].append((self._now, item.id))
+        # The rest concerns the fetches that `_delay_seconds` may have delayed.
         if item.kind != Step.FETCH or item.disk or decision.wanted.is_plain:
             return
         waits = decision.wanted.is_stopgap or decision.is_left_to_another
@@ -277,6 +299,7 @@ class _Changes:
     def save(self) -> None:
         """Write all collected changes in one transaction; do nothing if there are none."""
         for nodes in sorted(self._joining.keys() | self._leaving.keys()):
+            # The four totals of the joining bodies, minus those of the leaving bodies.
             change = map(sub, _totals(self._joining[nodes]), _totals(self._leaving[nodes]))
             self._rows[_ADD_TO_GROUP].append((nodes, *change))
             self._rows[_DELETE_GROUP].append((nodes,))
@@ -291,6 +314,9 @@ class _Changes:
         for job, load in self._done.items():
             body_queue.add_to_job(job, "done", load.bodies, load.size_bytes)
         if self._report:
+            # A position counts all changes that were ever reported. `loss_position` is that of the
+            # last report of a loss. The random token lets a reader notice that a restored database
+            # has used a position again.
             position, _, loss_position = member_tables.newest_report()
             position += len(self._report)
             BodyReport.objects.create(
@@ -299,6 +325,7 @@ class _Changes:
                 sizes=self._report,
                 loss_position=position if self._reports_loss else loss_position,
             )
+            # `given_up` has the members that failed long ago.
             has_readers = len(self._region.members) > 1 or self._view.plan.given_up
             kept = REPORTED_CHANGES_MAX if has_readers else 0
             database.execute(_TRIM_REPORTS, (position - kept,))
@@ -346,10 +373,16 @@ def _delay_seconds(body: Body, decision: Decision, step: Step, job: int) -> floa
     if step is Step.DELETE:
         return min(HEAD_START_SECONDS, settings.RS3GW_BLOB_GRACE_SECONDS)
     if step is Step.FETCH and decision.wanted.is_stopgap:
+        # A stopgap is an extra copy that is needed only until other nodes have their files.
         return float(settings.RS3GW_REBUILD_AFTER_SECONDS)
     if decision.is_left_to_another and not body.facts.is_marked:
-        is_read_back = step is Step.DROP and checked_codes.among([body.sha256])
-        return 0.0 if is_read_back else OTHERS_TURN_SECONDS
+        # A drop need not wait if the body's pieces have been verified already.
+        if step is Step.DROP and checked_codes.among([body.sha256]):
+            return 0.0
+        return OTHERS_TURN_SECONDS
+    # A fetch of a new body gives the write a head start. A plain body (one that has at most one
+    # whole copy on each node) is new if it never had all its copies and is not on this node. Any
+    # other body is new if its count is, unless its step was requested.
     is_new = not state.was_protected and state.place is Place.NOWHERE
     if not decision.wanted.is_plain and not state.requested:
         age_ms = clock.now_ms() - body.since_ms

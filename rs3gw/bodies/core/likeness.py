@@ -26,7 +26,8 @@ class Likeness:
             for member in region.members.values()
         ]
         on_own_devices = [room.rebuild_bytes for room in region.devices.values()]
-        # A smaller body passes every test of room that a decision makes.
+        # The least room on any member (per disk) and on any file system of this node. A body that
+        # is smaller than this passes every test of room that a decision makes.
         self._ample_bytes = min(on_members + on_own_devices)
 
     def of(self, size_bytes: int, holders: Sequence[str]) -> Hashable | None:
@@ -42,6 +43,7 @@ class Likeness:
         if size_bytes >= self._ample_bytes or len(holders) < self._region.factor:
             return None
         if len(holders) < self._region.copies:
-            # The holders take turns, in their order, to keep the further copies.
+            # More copies are wanted than there are holders. The holders take turns to keep the
+            # further copies, so their order matters, and the key is a tuple instead of a set.
             return tuple(holders)
         return frozenset(holders)

@@ -9,6 +9,10 @@ Each member has a *lane*: the sender that delivers this node's events to the mem
 `store_before_events` for each batch of events. Each lane sends only its own member's whole copies,
 so a slow member delays no other member. Pieces are made in one pass for all nodes, by the lane that
 comes first; this module calls that *spreading* a body.
+
+An *event* is the record of a change, such as a new version of an object. The *placement map* says
+which nodes should have each body. A `Placer` stores the files of one body, as a `Need` requires.
+The *repair queue* makes up later for any file that is not stored here.
 """
 
 import logging
@@ -80,8 +84,9 @@ def place_at_member(
         node_id,
         bodies,
         paced,
-        # Calling `must_end` renews the lane's lease. Its result is ignored, because a body that
-        # stopped at the end of the lane's turn would have to begin again.
+        # A lane works in turns of limited length, under a lease. Calling `must_end` renews that
+        # lease. Its result, whether the turn is over, is ignored, because a body that stopped at
+        # the end of the turn would have to begin again.
         on_wait=pacing.must_end,
         placed_on_arrival=placed_on_arrival,
     )
@@ -110,10 +115,14 @@ def store_before_events(
         TransferInterrupted: The lane was paused, or the process stops.
     """
     need = planners.need_without_client(is_accepted=True, copies=2)
-    need, is_complete = replace(need, reachable={*need.reachable, node_id}), True
+    need = replace(need, reachable={*need.reachable, node_id})
+    is_complete = True
     for some in stored_bodies.batches(list(dict(bodies).items())):
+        # Bodies that are to be erasure-coded are spread in the background.
         coded = [body for body in some if planners.code_for(body[1]) > 1]
         spreading = [start_spreading(body, need, paced) for body in coded if _is_here(body)]
+        # The others go to the member as whole copies: first those that can be sent without asking
+        # the member, and then the rest.
         due = _copies_due_at(node_id, [body for body in some if body not in coded])
         sent = _send_fresh_copies(node_id, [b for b in due if b not in placed_on_arrival], paced)
         copying = _start_copies(node_id, [body for body in due if body not in sent], need, paced)
@@ -154,12 +163,15 @@ def _send_fresh_copies(node_id: str, bodies: Sequence[Body], paced: Paced) -> se
     their whole batch. This shortcut is not taken if nodes keep several copies each, or if bodies
     are stored at an S3 endpoint.
     """
-    medium, plan = [b for b in bodies if b[1] <= MEDIUM_BYTES_MAX], body_holders.current_plan()
-    has_further_copies = plan.pieces and plan.pieces.copies > plan.pieces.factor
+    medium = [body for body in bodies if body[1] <= MEDIUM_BYTES_MAX]
+    plan = body_holders.current_plan()
+    has_further_copies = plan.pieces is not None and plan.pieces.copies > plan.pieces.factor
     if not medium or has_further_copies or settings.RS3GW_BODY_ENDPOINT:
         return set()
-    counted, sent = copy_counts.nodes_with([name for name, _ in medium]), set[Body]()
+    # A body is fresh if the last count of its files has found none on the member.
+    counted = copy_counts.nodes_with([name for name, _ in medium])
     fresh = [b for b in medium if node_id not in holdings.nodes_in(counted.get(b[0], frozenset()))]
+    sent = set[Body]()
     for some in _fitting_one_request(fresh):
         writes = {body: write for body in some if (write := _whole_copy(body, paced))}
         results = member_files.write_together(node_id, list(writes.values())) if writes else []
@@ -197,24 +209,28 @@ def _start_copies(
     """
     if not due:
         return []
+    # This returns the files that this node and the member have, and protects those files from
+    # garbage collection.
     found = member_files.keep_at(node_id, [name for name, _ in due])
     lacking = [b for b in due if missing_from(_share_of(node_id, b, found[b[0]]), found[b[0]])]
 
     def send_each(share: Sequence[Body]) -> bool:
         placers = {body: Placer(replace(need, is_patient=True), found[body[0]]) for body in share}
-        are_sent = [_send_copies(node_id, *one, paced) for one in placers.items()]
+        are_sent = [_send_copies(node_id, body, placer, paced) for body, placer in placers.items()]
         return all(are_sent)
 
     medium = [body for body in lacking if body[1] <= MEDIUM_BYTES_MAX]
     large = [body for body in lacking if body[1] > MEDIUM_BYTES_MAX]
-    return [
-        peer_threads.start((node_id, "COPY", kind), partial(send_each, some[first::at_once]))
-        for kind, some, at_once in (
-            ("medium", medium, MEDIUM_COPIES_AT_ONCE),
-            ("large", large, LARGE_COPIES_AT_ONCE),
-        )
-        for first in range(min(at_once, len(some)))
-    ]
+    started = []
+    for kind, some, at_once in (
+        ("medium", medium, MEDIUM_COPIES_AT_ONCE),
+        ("large", large, LARGE_COPIES_AT_ONCE),
+    ):
+        # Deal the bodies out in turn to at most `at_once` threads.
+        for first in range(min(at_once, len(some))):
+            work = partial(send_each, some[first::at_once])
+            started.append(peer_threads.start((node_id, "COPY", kind), work))
+    return started
 
 
 def _share_of(node_id: str, body: Body, held: holdings.Holdings) -> Files:
@@ -249,7 +265,7 @@ def _send_copies(node_id: str, body: Body, placer: Placer, paced: Paced) -> bool
 def start_spreading(body: Body, need: Need, paced: Paced = iter) -> Future[None]:
     """Start a thread that stores all other files of a body, made from this node's whole copy.
 
-    Whatever fails is left to the repair queue.
+    Whatever fails is left to the repair queue. By default, `paced` does not limit the bandwidth.
     """
     return peer_threads.start(("own", "SPREAD", "bodies"), partial(_spread_once, body, need, paced))
 
@@ -265,6 +281,7 @@ def _spread_once(body: Body, need: Need, paced: Paced) -> None:
     database.release_connections()
     try:
         is_ours = lock.acquire(LOCK_SECONDS + body[1] / BYTES_PER_SECOND_MIN)
+        # If the body's pieces were verified lately, they exist already.
         if is_ours and _is_here(body) and not checked_codes.among([sha256]):
             _spread(body, need, paced)
     except TransferInterrupted:

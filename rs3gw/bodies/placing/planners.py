@@ -1,10 +1,10 @@
 """Builds the `WritePlanner` for a write from what this node knows about the region now.
 
 A body is the stored bytes of an object. Its files are whole copies (`k` = 1), or pieces of an
-erasure code. `core.write_plans` is pure code that chooses the nodes for these files. This module
-gives it the placement map, the reachable members (nodes of this region) and their free space. It
-also remembers, within this process, which members were lately too slow (*overdue*) or had a full
-disk.
+erasure code. Any `k` of the pieces restore the body. `core.write_plans` is pure code that chooses
+the nodes for these files. This module gives it the placement map (a `Plan`, which says where each
+body belongs), the reachable members (nodes of this region) and their free space. It also remembers,
+within this process, which members were lately too slow (*overdue*) or had a full disk.
 """
 
 from collections.abc import Collection
@@ -108,6 +108,7 @@ def for_body(name: str, size_bytes: int, need: Need, learnt: Obstacles) -> Write
     """
     plan, own, now = body_holders.current_plan(), identity.load().node_id, clock.monotonic()
     others = [member.node_id for member in plan.members if member.node_id != own]
+    # `given_up` has the members that failed so long ago that their share is kept elsewhere.
     down = {node for node in (*others, *plan.given_up) if node not in need.reachable}
     rooms = {node: write_room.free_bytes(node) for node in others}
     free_bytes = {
@@ -128,7 +129,8 @@ def for_body(name: str, size_bytes: int, need: Need, learnt: Obstacles) -> Write
         is_accepted=need.is_accepted,
     )
     overdue = [node for node, until in _overdue_until.copy().items() if now < until]
-    if overdue and planner.can_do_without(overdue, {}):
+    if overdue and planner.can_do_without(overdue, stored={}):
+        # The planner's obstacles hold this very set, so the update changes the planner.
         down.update(overdue)
     return planner
 
@@ -156,19 +158,24 @@ def has_ample_room(planner: WritePlanner) -> bool:
     """
     plan, own, size_bytes = planner.plan, planner.own, planner.size_bytes
     holders = plan.holders(planner.name, planner.factor)
+    # This node's copy is spare if it is dropped once the holders, the nodes on which the body
+    # belongs, have their files.
     is_spare = planner.k > 1 or own not in holders
     # The copies of earlier writes that still wait here will take room on the others.
     due_bytes = _waiting_bytes(own, int(clock.monotonic())) if planner.k > 1 else 0
     rooms = {
         node: _room_beyond_margin(node, plan) - due_bytes for node in planner.obstacles.free_bytes
     }
+    # If this node has no room for a spare copy, wait for the holders, unless one of them is far
+    # away.
     if is_spare and _room_beyond_margin(own, plan) < size_bytes and all(map(is_near, holders)):
         return False
     if min(rooms.values(), default=size_bytes) >= size_bytes:
         return True
+    # Some member is short of room. Try whether the write can be planned with the reduced room.
     cautious = Obstacles(free_bytes={node: max(0, room) for node, room in rooms.items()})
     try:
-        replace(planner, obstacles=cautious).next_files({})
+        replace(planner, obstacles=cautious).next_files(stored={})
     except NoRoom:
         return False
     return True

@@ -4,6 +4,9 @@ Each node of a region (a cluster) sends its own changes to each destination, whi
 of the region (the kind `member`) or a remote region. A "link" is one node's report about one
 destination, from `GET /api/cluster/sync`. This module collects the links of all nodes, and merges
 them into one link for each destination.
+
+An `Answer` has one node's response in `answer`, or else a sentence in `unknown` that says why the
+node gave none.
 """
 
 from collections import defaultdict
@@ -33,9 +36,13 @@ def read() -> Any:
     """
     region = node_choice.region()
     is_one_node = node_choice.given_node() not in ("", node_choice.ALL)
-    is_upgraded = region.has_relay or (len(region.older) < len(region.nodes) and region.is_balanced)
-    if is_one_node or not (is_upgraded and region.has_peers):
+    # `region.older` has the nodes of releases before 0.6.0, which cannot forward requests. Behind a
+    # load balancer, the command can reach a newer node even if the one that has answered is old.
+    has_newer_node = len(region.older) < len(region.nodes)
+    can_forward = region.has_relay or (has_newer_node and region.is_balanced)
+    if is_one_node or not (can_forward and region.has_peers):
         if is_one_node:
+            # Direct the following request to the node that `--node` names.
             node_choice.choose_answering()
         return invocation.api().send("GET", PATH)
     answers = [_ask_again(one, region.older) for one in node_answers.ask(PATH)]
@@ -55,8 +62,8 @@ def _ask_again(reply: Answer, older: Sequence[str]) -> Answer:
 
     A node waits some seconds for its newest changes to arrive before it answers, which can exceed
     the timeout of the request for all nodes. `reply` is returned unchanged if the node has
-    answered, if the retry fails too, or if the region has `older` nodes, which would ignore
-    `?node=`.
+    answered, if the retry fails too, or if the region has `older` nodes (of releases before
+    0.6.0), which would ignore `?node=`.
     """
     if not reply.unknown or older:
         return reply

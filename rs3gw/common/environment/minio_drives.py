@@ -91,7 +91,7 @@ def why_unsafe(folder: str | Path) -> str:
 
 def why_any_is_unsafe(folders: Iterable[str | Path]) -> list[str]:
     """Return the reasons of `why_unsafe`, one for each folder that has one."""
-    return list(filter(None, map(why_unsafe, folders)))
+    return [reason for folder in folders if (reason := why_unsafe(folder))]
 
 
 def variable(name: str) -> str:

@@ -6,7 +6,7 @@ So the id of such a shared row is made of fields that are the same on all nodes,
 with unsafe characters written as `~` and two hex digits.
 
 An id never consists only of digits. Digits are taken for a primary key, as in the addresses of
-older releases.
+releases before 0.6.0.
 """
 
 import re
@@ -72,13 +72,16 @@ def id_of(row: Model) -> str:
     fields = ID_FIELDS.get(row._meta.label_lower)
     if fields is None:
         return str(row.pk)
-    values = [
-        str(reduce(getattr, name.split("__"), row))[: _SHORTENED_FIELDS.get(name)]
-        for name in fields
-    ]
+    values = [_field_text(row, name) for name in fields]
     # The id of a row that only this node has ends with the node's name, because another node may
     # have a different row with the same values.
     return id_from([*values, node_id] if (node_id := sole_node_of(row)) else values)
+
+
+def _field_text(row: Model, name: str) -> str:
+    """Return a field's value as it goes into an id. A name such as `a__b` follows a relation."""
+    text = str(reduce(getattr, name.split("__"), row))
+    return text[: _SHORTENED_FIELDS[name]] if name in _SHORTENED_FIELDS else text
 
 
 def id_from(values: Iterable[str]) -> str:
@@ -86,6 +89,7 @@ def id_from(values: Iterable[str]) -> str:
     text = _SEPARATOR.join(
         _TO_ESCAPE.sub(lambda found: _escaped(found[0]), value) for value in values
     )
+    # Escape the first digit of an id that would look like a primary key.
     return _escaped(text[0]) + text[1:] if text.isdigit() else text
 
 
@@ -118,6 +122,8 @@ def find(rows: QuerySet[Row], row_id: str, *, is_change: bool) -> Row | None:
         for row in rows.filter(**lookups)[:1]:
             # The ids must be equal, including the name of a row's sole node. That name may be left
             # out only if the row is just being shown.
-            is_only_shown = not is_change and len(values) == len(fields) and sole_node_of(row)
-            return row if is_only_shown or id_of(row) == id_from(values) else None
+            lacks_node_name = len(values) == len(fields)
+            if not is_change and lacks_node_name and sole_node_of(row):
+                return row
+            return row if id_of(row) == id_from(values) else None
     return None

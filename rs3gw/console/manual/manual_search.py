@@ -78,6 +78,7 @@ def _pattern_of(word: str) -> re.Pattern[str]:
     So "band" finds "bandwidth", and "upgrading" finds "upgrade".
     """
     other_forms = rf"{re.escape(_ENDING_OF_WORD.sub('', word))}(?:{_ENDINGS})?\b"
+    # The lookbehind means "not after a letter or digit". Unlike `\b`, it also matches after "_".
     return re.compile(rf"(?<![^\W_])(?:{re.escape(word)}|{other_forms})", re.IGNORECASE)
 
 

@@ -45,6 +45,8 @@ _NUMBER_WIDTHS = {0xCC: 1, 0xCD: 2, 0xCE: 4, 0xCF: 8, 0xD0: 1, 0xD1: 2, 0xD2: 4,
 _LENGTH_WIDTHS = {0xDE: 2, 0xDF: 4, 0xD9: 1, 0xDA: 2, 0xDB: 4}
 # MessagePack: the first byte of an array with a 32-bit length, and the value nil.
 _ARRAY_32, _NIL = b"\xdd", b"\xc0"
+# MessagePack: the first byte of a byte string with a 32-bit length, and of a 32-bit number.
+_BYTES_32, _NUMBER_32 = b"\xc6", b"\xce"
 
 _Id = Annotated[bytes, Meta(min_length=16, max_length=16)]
 _Size = Annotated[int, Meta(ge=0, le=2**50)]
@@ -168,7 +170,11 @@ _decode_undecoded = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
 
 
 def _items_of_map(packed: bytes) -> list[msgspec.Raw]:
-    """Return the keys and values of a MessagePack map in turn, without decoding them."""
+    """Return the keys and values of a MessagePack map in turn, without decoding them.
+
+    The map's header is replaced by that of an array with twice as many elements. A small map has
+    its number of pairs in the low four bits of its first byte.
+    """
     width = _LENGTH_WIDTHS.get(packed[0], 0)
     pairs = int.from_bytes(packed[1 : 1 + width]) if width else packed[0] & 0x0F
     return _decode_undecoded(_ARRAY_32 + (2 * pairs).to_bytes(4) + packed[1 + width :])
@@ -209,7 +215,7 @@ def index_end(start: bytes) -> int:
     if start[:4] == _SIGNATURE and start[4:8] in _OLDER_FORMATS:
         raise OlderFormat
     length = int.from_bytes(start[9:START_BYTES])
-    if start[:9] != _SIGNATURE + _FORMAT + b"\xc6" or length > _INDEX_BYTES_MAX:
+    if start[:9] != _SIGNATURE + _FORMAT + _BYTES_32 or length > _INDEX_BYTES_MAX:
         raise BadFormat("it is no xl.meta of format 1.3")
     return START_BYTES + length + _CHECKSUM_BYTES
 
@@ -222,10 +228,12 @@ def parse_records(data: bytes) -> list[Record]:
     """
     end = index_end(data)
     index = data[START_BYTES : end - _CHECKSUM_BYTES]
-    if data[end - _CHECKSUM_BYTES : end] != b"\xce" + crt().XXHash.compute_xxhash64(index)[4:]:
+    checksum = _NUMBER_32 + crt().XXHash.compute_xxhash64(index)[4:]
+    if data[end - _CHECKSUM_BYTES : end] != checksum:
         raise BadFormat("its checksum is wrong")
     if len(index) < 3 or max(index[:2]) > _FORMAT_NUMBER_MAX:
         raise BadFormat("its versions have a newer format")
+    # The number of versions follows the two format numbers. A small number is its own first byte.
     width = _NUMBER_WIDTHS.get(index[2], 0)
     count = int.from_bytes(index[3 : 3 + width]) if width else index[2]
     if count > len(index):
@@ -255,7 +263,8 @@ def parse_version(record: Record) -> Version:
         details = _decode_details(record.details)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise BadFormat(str(error)) from None
-    stored, found = details.stored, details.stored or details.marker
+    stored = details.stored
+    found = stored or details.marker
     if found is None:
         raise OlderFormat if details.older else BadFormat("a version has an unknown kind")
     if stored and sum(size for _, size in stored.parts) != stored.stored_bytes:

@@ -8,6 +8,11 @@ from all drives of its set, and `agreed_versions` decides which versions exist.
 The catalog is an SQLite file (see `minio_catalog`). The scan writes a draft of that file, and
 renames the draft at the end. The queue of unread folders is a table in the draft, so a scan that
 was killed resumes where it was. The parameter `say` receives lines for the log.
+
+Besides the versions, the catalog has "remarks" on what is left out: foreign files, and "leftovers",
+which are versions that remain on some drives although they were deleted or never completed. In a
+`DriveSet`, a missing drive has the path "". A "healing" drive is a replacement that MinIO had not
+finished filling. A drive's "traces" are file times that change whenever MinIO runs.
 """
 
 import math
@@ -47,9 +52,9 @@ FOLDERS_PER_PROCESS_MIN = 50
 PROCESSES = 4
 # The time between two lines about progress in the log.
 PROGRESS_SECONDS = 5.0
-# Headers of this length cannot be too long for S3, so the scan need not decode them.
+# HTTP headers up to this length cannot be too long for S3, so the scan need not decode them.
 _SHORT_HEADERS_BYTES = METADATA_BYTES_MAX // 4
-# The metadata file of MinIO's older releases, which cannot be read here.
+# The metadata file that MinIO used before `xl.meta`. It cannot be read here.
 _OLDER_FILE = "xl.json"
 # The beginnings of file names that are MinIO's own, and so are not reported as foreign files:
 # shards, and the backup of `xl.meta` with which MinIO would have undone a failed write.
@@ -119,13 +124,14 @@ def read_folders(folders: Sequence[tuple[DriveSet, str]]) -> list[list[Folder]]:
     Each folder is given as its set and its path relative to a drive. For a drive that is missing or
     hangs, `Folder.records` is None, because the records are not known.
     """
+    unknown = partial(Folder, records=None)
     reads = [
-        (drive, partial(read_folder, f"{drive}/{path}") if drive else partial(Folder, None))
+        (drive, partial(read_folder, f"{drive}/{path}") if drive else unknown)
         for drives, path in folders
         for drive in drives
     ]
     answers = iter(drive_reads.read_all(reads))
-    return [[next(answers) or Folder(None) for _ in drives] for drives, _ in folders]
+    return [[next(answers) or unknown() for _ in drives] for drives, _ in folders]
 
 
 def _read_metadata(path: str, found: Folder) -> None:
@@ -149,7 +155,8 @@ def write_catalog(volume: Volume, before: traces.Traces, say: Callable[[str], No
     """
     with closing(_open_draft(volume, before)) as database:
         [(count,)] = database.execute("SELECT COUNT(*) FROM versions")
-        say(f"listing MinIO's objects{f', from version {count:,} on' if count else ''}")
+        resumed_at = f", from version {count:,} on" if count else ""
+        say(f"listing MinIO's objects{resumed_at}")
         count = _read_queued_folders(database, volume, say)
     _publish_draft()
     say(f"listed all {count:,} versions")
@@ -214,6 +221,7 @@ def _read_queued_folders(
             say(f"listed {count:,} versions; now in the bucket {last_bucket}")
             said_at = clock.monotonic()
     state.format = minio_catalog.FORMAT
+    # Record the missing drives if they may have objects of which the other drives show nothing.
     state.hiding_drives = sorted(volume.absent) if volume.may_hide_objects else []
     with database:
         minio_catalog.write_state(database, state)
@@ -245,6 +253,7 @@ def _open_draft(volume: Volume, before: traces.Traces) -> sqlite3.Connection:
     database.executescript(minio_catalog.SCHEMA)
     buckets = sorted({name for drives in volume.sets for name in _buckets_of(volume, drives)})
     with database:
+        # Queue the top folder of each bucket on each set. The queue is read from its end.
         first = [(n, name, b"") for name in reversed(buckets) for n in range(len(volume.sets))]
         database.executemany(_ADD_FOLDER, first)
         state = minio_catalog.State(traces=dict(before), scanned_ms=clock.now_ms(), buckets=buckets)
@@ -255,7 +264,7 @@ def _open_draft(volume: Volume, before: traces.Traces) -> sqlite3.Connection:
 
 def _buckets_of(volume: Volume, drives: DriveSet) -> list[str]:
     """Return the names of the buckets on the drives of one erasure set."""
-    present = list(filter(None, drives))
+    present = [drive for drive in drives if drive]
     answers = drive_reads.read_all([(one, partial(_folders_and_links, one)) for one in present])
     folders = {drive: set(names) for drive, names in zip(present, answers, strict=True) if names}
 
@@ -303,11 +312,13 @@ def _rows_of(volume: Volume, folders: Sequence[Unread]) -> _Rows:
         agreement, obstacle = _agree(copies, volume.healing_places(volume.sets[drive_set]))
         key, prefix = xl_meta.key_of(name), f"{name}/" if name else ""
         place = bucket, _as_text(key)
+        # The versions of the key that this folder stands for.
         rows.versions += (place + row for row in _versions(volume, bucket, key, agreement))
         if obstacle:
             rows.versions.append(place + _unreadable(0, obstacle))
         if children := {child for copy in copies for child in copy.folders}:
-            stored = filter(None, (held.version.stored for held in agreement.versions))
+            # Queue the subfolders, except those that hold the shards of a version.
+            stored = [held.version.stored for held in agreement.versions if held.version.stored]
             children -= {xl_meta.id_text(one.data_dir) for one in stored}
             paths = (os.fsencode(prefix + child) for child in sorted(children, reverse=True))
             rows.folders += ((drive_set, bucket, path) for path in paths)
@@ -347,12 +358,14 @@ def _facts(volume: Volume, bucket: str, key: str, version: Version) -> Row:
         return True, "", 0, ""
     opened = stored_objects.open_object(bucket, key, version, volume.master_key)
     if len(version.stored.raw_headers) > _SHORT_HEADERS_BYTES:
+        # The result is not needed: the call raises `Unreadable` if the headers are not allowed.
         opened.describe()
     return False, opened.listed.tag, opened.listed.size_bytes, ""
 
 
 def _unreadable(modified_ns: int, obstacle: Obstacle) -> Row:
     """Return the row of a version that cannot be read. It has no id, so no listing shows it."""
+    # The columns: version_id, modified_ns, place, is_delete, tag, size_bytes, obstacle.
     return "", modified_ns, 0, False, "", 0, obstacle.name
 
 
@@ -364,7 +377,7 @@ def _agree(copies: Sequence[Folder], healing: Sequence[int]) -> tuple[Agreement,
     except xl_meta.BadFormat as error:
         return Agreement(), _obstacle_of(error)
     if agreed_versions.is_unknown(records, healing) and not agreement.versions:
-        return agreement, next(filter(None, (copy.obstacle for copy in copies)), None)
+        return agreement, next((copy.obstacle for copy in copies if copy.obstacle), None)
     return agreement, None
 
 

@@ -47,6 +47,7 @@ def import_buckets(
         target_names: The name here of each notification target that the buckets refer to.
         rules: The restrictions of access at MinIO, which can make a public bucket arrive private.
     """
+    # The settings files of each exported bucket, and the size of each bucket that MinIO still has.
     exported, listed = contents.buckets, contents.sizes
     room_bytes = _unclaimed_room_bytes()
     for name in sorted({*exported, *listed}):
@@ -95,8 +96,10 @@ def _is_job_due(spec: ImportRequest, job: CopyJob | None) -> bool:
     if job is None or job.state == JobState.CANCELLED:
         return True
     if spec.scanned_ms:
+        # Copy again if the drives were scanned anew since the job began.
         return Options.from_json(job.options).scanned_ms != spec.scanned_ms
-    # After the end of an import, another one would bring back what clients have deleted.
+    # Restart only an import that is still open and waits for the operator, and so has advice for
+    # the operator. After the end of an import, another would bring back what clients have deleted.
     return bool(import_jobs.operator_advice(job))
 
 
@@ -107,6 +110,7 @@ def _earlier_job(spec: ImportRequest, name: str) -> CopyJob | None:
         Skipped: An import from another source is still open.
     """
     job = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=name).first()
+    # MinIO is registered as a remote region. An exact import keeps version ids and dates.
     if job is None or (job.region == spec.region and job.options.get("is_exact")):
         return job
     if job.is_open:
@@ -154,6 +158,7 @@ def _import_setting(  # noqa: PLR0913  (the import, the setting, and what it ref
         if not document:
             item.result = Result.SKIPPED
         elif bucket and registers.settings_of(bucket).last_write_hlc(setting):
+            # The setting has the timestamp of a write, so it was set or deleted here before.
             item.result = Result.EXISTS
         elif setting == "policy" and (why := restriction_of_anonymous(rules.restrictions, name)):
             # The other notes describe a policy that is in force.
@@ -165,12 +170,13 @@ def _import_setting(  # noqa: PLR0913  (the import, the setting, and what it ref
         elif bucket and not report.is_dry_run:
             handler = handlers.get_handler(setting)
             if spec.scanned_ms and isinstance(handler, notification_setting.Handler):
-                # In a compose file, the receivers start after the store.
+                # Do not test the notification targets. A takeover runs while the node starts, and
+                # under Docker Compose the targets may start only after the node.
                 handler.write_untested(bucket, document, author=spec.author)
             else:
                 handler.write(bucket, document, author=spec.author)
     if item.result == Result.SKIPPED and not item.notes:
-        # MinIO also exports settings that are empty.
+        # MinIO also exports settings that are empty. The report need not mention those.
         report.items.pop()
     elif item.result == Result.SKIPPED and handlers.get_handler(setting).setting.protects_objects:
         raise Skipped(f"Its objects are not copied without its {label}.")
@@ -184,7 +190,8 @@ def _start_import_job(spec: ImportRequest, name: str, earlier: CopyJob | None) -
         options = replace(
             options,
             is_from_drives=True,
-            # Somebody may have started MinIO after deleting some of its files.
+            # Keep the copies of versions that are gone from the drives, because somebody may have
+            # deleted some of MinIO's files and then started MinIO again.
             deletes=Deletes.KEEP.value,
             scanned_ms=spec.scanned_ms,
             verifies_all=earlier is None or Options.from_json(earlier.options).verifies_all,

@@ -50,6 +50,7 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
         BadExport, ControlError: The import is not possible; nothing was changed.
         Rs3gwError: The region refuses writes now; a second run continues.
     """
+    # First check everything that can refuse the import.
     buckets = exports.read_buckets(spec.bucket_export)
     iam = exports.read_iam(spec.iam_export) if spec.iam_export else exports.Iam()
     if spec.access_key in iam.keys:
@@ -75,12 +76,14 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
             f"The region {spec.name} has another address or key. Check what you entered, change "
             "the region, or choose another name."
         )
-    # The client library is large: only nodes that import load it.
+    # Imported here because its client library is large, and most nodes never need it.
     from rs3gw.importing.minio.running_minio import RunningMinio
 
     minio = RunningMinio(spec, endpoints[0])
     listed, config = minio.bucket_names(), minio.config()
     _check_account(spec, listed)
+
+    # Then register MinIO as a region, and import its contents.
     report = Report(is_dry_run)
     if region is None and not is_dry_run:
         region_writes.save_s3_region(
@@ -135,7 +138,7 @@ def import_contents(
         files["notification.xml"] for files in settings_of_buckets if "notification.xml" in files
     )
     import_targets(spec, report, names, config or ServerConfig.parse(""))
-    # Keys come last, so that no client finds a bucket without its objects.
+    # Users and access keys come last, so that no client finds a bucket without its objects.
     import_buckets(spec, report, contents, names, rules)
     IdentityImport(spec, report, contents.iam, rules).run()
 
@@ -196,6 +199,7 @@ def _permission_notes(config: ServerConfig | None) -> list[str]:
 def _check_account(spec: ImportRequest, listed: set[str]) -> None:
     """Refuse an account with other buckets, because MinIO's policies for `*` would cover them."""
     account = users.find_user(spec.name)
+    # If this MinIO was imported before, the account's buckets may be from that import.
     is_repeated = spec.name in minio_connections()
     owned = [] if is_repeated else selectors.list_buckets(spec.name)
     has_others = any(one.name not in listed or not selectors.is_bucket_empty(one) for one in owned)

@@ -6,7 +6,7 @@ object versions in the "catalog". MinIO's "traces" are file times that change wh
 of the objects fits beside MinIO's files.
 
 "Parity" is the number of drives that may fail. MinIO groups its drives into erasure sets, and the
-sets into pools.
+sets into pools; in a set, a missing drive has the path "". The "index" is this node's database.
 """
 
 import shutil
@@ -36,6 +36,7 @@ from rs3gw.storage.disks import disk_reserve, shared_space
 Say = Callable[[str], None]
 # The variable with which the operator chooses how many drives may fail.
 CHOSEN_PARITY = "RS3GW_INIT_PROTECTION_DISKS"
+# The reason to refuse a takeover on a node of a cluster. "Them" means MinIO's drives.
 NOT_ALONE = "Other nodes cannot read them. Set RS3GW_CLUSTER_ENABLED=false until all is copied."
 
 
@@ -100,6 +101,8 @@ def look(say: Say) -> Survey:
         raise MinioRuns("it has just written to them")
     state = minio_catalog.state()
     assert state is not None
+    # Leave out the empty buckets whose names are invalid here. `check_new_bucket_name` returns the
+    # problem with a name, if there is one.
     wanted = [
         name for name in state.buckets if _has_objects(name) or not check_new_bucket_name(name)
     ]
@@ -131,6 +134,7 @@ def _require_all_sets(volume: Volume, stored: StoredSettings) -> None:
     advice = "Name all of them, as MinIO's command did. Drives of several machines cannot be read."
     if count > named:
         raise VolumeUnusable(f"MinIO had {count} drives, and the command names {named}. {advice}")
+    # MinIO's parity is not known yet, but it is at most half of a set.
     _require_enough_drives(volume, max(map(len, volume.sets), default=0) // 2)
     if len(pools := stored.pools()) > volume.pools:
         raise VolumeUnusable(f"MinIO had the drives {' and '.join(pools)}. {advice}")
@@ -215,6 +219,8 @@ def parity_that_fits(survey: Survey) -> int:
         )
     is_chosen = env.is_set(CHOSEN_PARITY)
     wanted = settings.RS3GW_INIT_PROTECTION_DISKS if is_chosen else survey.state.parity
+    # Try the parities from the highest to the lowest. A parity that the operator has chosen is not
+    # lowered for lack of room, and any other is not lowered to 0.
     most = min(wanted, len(drives.total_bytes) - 1, PARITY_MAX)
     least = most if is_chosen else min(1, most)
     for parity in range(most, least - 1, -1):
@@ -256,8 +262,9 @@ def parity_notes(survey: Survey, parity: int) -> Iterator[str]:
 def _measure_drives() -> drive_room.Drives:
     """Return the size and the usable room of the node's drives; folders on one drive count once."""
     data_dir = str(settings.RS3GW_DATA_DIR)
+    # Drives that hang are left out.
     folders = silent_drives.leave_out(settings.RS3GW_BODY_DIRS or [data_dir])
-    disks = list(filter(None, map(_disk_at, folders)))
+    disks = [disk for folder in folders if (disk := _disk_at(folder))]
     if not disks:
         raise Refused(f"The node cannot use the folder {OWN_FOLDER} on any drive.")
     groups, index_device = by_drive(disks), shared_space.space_at(data_dir).device

@@ -8,6 +8,9 @@ original. Finally it records which files remain.
 A worker runs the job in time slices called "turns". The job is a `HealingJob`, whose counters are
 reused: `done_bodies` and `dropped_bodies` count the removed versions, `dropped_bytes` the freed
 room, and `damaged_bodies` the keys whose files could not be deleted.
+
+The "check" is another job (see `recheck`). It compares the copies with the checksums that MinIO
+recorded, and fetches wrong or missing copies again.
 """
 
 import json
@@ -37,10 +40,10 @@ from rs3gw.importing.takeover.key_removal import KeyRemoval
 
 # Why the job runs, as the list of jobs shows it.
 REASON = "their objects are verified and protected here"
-# The phases of the job. While the job waits for protection, its cursor is a mark of
-# `goal_progress`. While the job removes files, the cursor is the bucket and the last finished key,
-# as JSON.
-_WAITING_FOR_PROTECTION, _REMOVING, _NAMING = range(3)
+# The phases of the job. While the job waits for protection, its cursor is the opaque `mark` that
+# `goal_progress` has last returned. While the job removes files, the cursor is the bucket and the
+# last finished key, as JSON. The last phase records the files that remain.
+_WAITING_FOR_PROTECTION, _REMOVING, _NAMING_WHAT_IS_LEFT = range(3)
 
 
 def start(author: str) -> HealingJob:
@@ -62,9 +65,10 @@ def work(turn: Turn[HealingJob]) -> None:
     looked_at = job.worked_at or job.started_at
     while turn.should_continue():
         since, looked_at = looked_at, clock.utcnow()
-        if job.phase != _NAMING and _has_check_run(since):
+        if job.phase != _NAMING_WHAT_IS_LEFT and _has_check_run(since):
             # The copies that the check has fetched again need their protection too.
             job.phase, job.cursor, job.damaged_bodies = _WAITING_FOR_PROTECTION, "", 0
+        # This sets `job.last_error`, to "" if nothing stands in the way.
         turn.set_error(removal_plan.why_not_now())
         if job.last_error:
             return
@@ -108,12 +112,13 @@ def _remove_next_keys(turn: Turn[HealingJob], threads: JobThreads) -> None:
     job = turn.job
     name, after = json.loads(job.cursor)
     imports = {one.bucket: one for one in takeover_status.jobs()}
+    # Each element of `keys` is the list of one key's versions.
     keys = minio_catalog.keys_from(name, minio_catalog.position_after(after), KEYS_PER_STEP)
     if name not in imports or not keys:
         if later := [one for one in imports if one > name]:
             job.cursor = json.dumps([min(later), ""])
         else:
-            job.phase = _NAMING
+            job.phase = _NAMING_WHAT_IS_LEFT
         return
     removal = KeyRemoval(name, takeover_status.bucket_of(imports[name]), keys)
     if not removal.verify_copies(threads):

@@ -10,6 +10,11 @@ drive may contain the files of a node that was once started before the drives we
 
 A wrong choice of the data directory loses nothing, because the start afterwards compares the chosen
 database with the backups on the drives.
+
+A `Folder` describes what was found in one folder. If the folder is a node's data directory, `node`
+has that node's name. If a node has claimed the folder as a disk, `disk_of` has the name. `name` is
+the first of the two that is not None, and "" stands for a name that cannot be read. A "trace" is a
+file of any object store in a folder that no node has claimed.
 """
 
 from collections import defaultdict
@@ -94,6 +99,8 @@ def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> L
 
     # Second vote, among the winners of the first: the name of the node.
     winners, tie_of_names = _majority(voters, lambda drive: _voting_name(folder_of(drive)))
+    # A stranger has lost the first vote and has a node at its top, or bears the name of another
+    # node than the winner.
     own_names = {None, "", *(folder_of(drive).name for drive in winners)}
     strangers = [
         drive
@@ -107,9 +114,10 @@ def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> L
         tie = next(
             ((drive.top.path, voters[0].top.path) for drive in strangers if drive.top.device), ()
         )
-    usable = [
-        drive for drive in drives if drive not in strangers and not drive.top.is_unknown
-    ] or drives
+
+    # Choose the data directory among the remaining drives, or among all if none remains.
+    remaining = [drive for drive in drives if drive not in strangers and not drive.top.is_unknown]
+    usable = remaining or drives
     index = _choose_index([folder_of(drive) for drive in usable], failed, may_recover=may_recover)
     # A new node beside MinIO prefers a drive with MinIO's files, because a folder without them may
     # be the empty mount point of an unmounted drive.
@@ -130,7 +138,9 @@ def _is_beside_minio(drive: Drive, *, prefers_top: bool) -> bool | None:
     """Return a drive's vote: True for the hidden folder, False for the top, None to abstain."""
     if drive.top.name is not None and (prefers_top or drive.hidden.name is None):
         return False
-    return True if drive.top.has_minio or drive.hidden.reach is Reach.PRESENT else None
+    if drive.top.has_minio or drive.hidden.reach is Reach.PRESENT:
+        return True
+    return None
 
 
 def _voting_name(folder: Folder) -> str | None:
@@ -139,8 +149,9 @@ def _voting_name(folder: Folder) -> str | None:
     A disk of a cluster's member abstains, because a member may have been given the disks of a dead
     member, which still bear the old name.
     """
-    is_disk_of_member = folder.cluster_id and folder.node is None
-    return None if is_disk_of_member else folder.name or None
+    if folder.cluster_id and folder.node is None:
+        return None
+    return folder.name or None
 
 
 def _majority(
@@ -174,10 +185,12 @@ def _choose_index(folders: Sequence[Folder], failed: str, *, may_recover: bool) 
     Returns None if no folder has an index and none can recover one.
     """
     folders = [folder for folder in folders if folder.path != failed]
-    working = [folder for folder in folders if folder.disk_of is not None and folder.is_writable]
-    if not (may_recover and working and any(folder.has_backup for folder in folders)):
-        working = [folder for folder in folders if folder.node is not None]
-    return max(working, key=_rank, default=None)
+    disks = [folder for folder in folders if folder.disk_of is not None and folder.is_writable]
+    if may_recover and disks and any(folder.has_backup for folder in folders):
+        # Any writable disk will do, because the index can be restored there.
+        return max(disks, key=_rank)
+    data_dirs = [folder for folder in folders if folder.node is not None]
+    return max(data_dirs, key=_rank, default=None)
 
 
 def _rank(folder: Folder) -> tuple[float, ...]:

@@ -121,11 +121,10 @@ def _identify(whole: Path) -> Drive:
         # Namespaces are parts of one drive. In a cloud, they are unrelated volumes.
         name = (whole / "device").resolve().name
     # Some USB enclosures give all their drives one serial.
-    is_serial_unique = serial and "/usb" not in str(whole)
+    is_serial_unique = bool(serial) and "/usb" not in str(whole)
+    key = f"{name} {serial}" if is_serial_unique else f"{name} {_read(BOOT_ID)} {number or inode}"
     return Drive(
-        key=f"{name} {serial}"
-        if is_serial_unique
-        else f"{name} {_read(BOOT_ID)} {number or inode}",
+        key=key,
         device=f"/dev/{whole.name}",
         model=model,
         serial=serial,

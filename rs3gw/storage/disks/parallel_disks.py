@@ -51,6 +51,7 @@ def run(
     results: dict[Key, T | OSError] = {}
     for key, (folder, work) in jobs.items():
         try:
+            # `IF_FEW` waits for the full timeout, unless several other requests are waiting too.
             wait = Wait.BRIEFLY if has_other_disk else Wait.IF_FEW
             results[key] = folder.run(work, size_bytes=size_bytes, wait=wait)
         except OSError as error:
@@ -64,14 +65,18 @@ def _run_in_threads(
     """Run each job in a thread of its disk, wait for the results, and report the late disks."""
     finished: queue.SimpleQueue[tuple[Key, T | Exception]] = queue.SimpleQueue()
     folders, began_at = {key: folder for key, (folder, _) in jobs.items()}, clock.monotonic()
-    results: dict[Key, T | OSError] = dict.fromkeys(_far_behind(folders, may_lose), DiskTimeout())
 
+    # Start the jobs, except those on disks that are stuck.
+    results: dict[Key, T | OSError] = dict.fromkeys(_far_behind(folders, may_lose), DiskTimeout())
     for key in [key for key in jobs if key not in results]:
         try:
             report = partial(_run_and_report, key, jobs[key][1], finished)
             threads_of(folders[key].id).submit(report, expected_seconds)
         except DiskTimeout as error:
             results[key] = error
+
+    # Collect the results. Wait for the full disk timeout while the late jobs are needed, and only
+    # briefly once the caller can do without them all.
     while late := [folders[key] for key in jobs if key not in results]:
         lost = len(late) + sum(isinstance(one, OSError) for one in results.values())
         seconds = expected_seconds + settings.RS3GW_DISK_TIMEOUT_SECONDS
@@ -86,7 +91,10 @@ def _run_in_threads(
             raise result
         results[key] = result
         if (waited_seconds := clock.monotonic() - began_at) >= disk_priority.WAIT_SECONDS_MIN:
+            # A client has had to wait, so make background work step back from this disk.
             disk_priority.note_wait(folders[key].id, waited_seconds)
+
+    # Abandon the jobs that still have no result.
     results = {key: results.get(key, DiskTimeout()) for key in jobs}
     for key in (key for key in jobs if isinstance(results[key], DiskTimeout)):
         _report_late(folders[key])

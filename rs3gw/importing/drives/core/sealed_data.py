@@ -70,18 +70,20 @@ class MasterKey:
         path = posixpath.normpath(f"{bucket}/{key}")
         kind = "kms" if f"{PREFIX}kms-sealed-key" in internal else "s3"
         try:
-            # A copy with SSE-S3 keeps the context of its source, which was not used for its key.
+            # The context is the associated data with which the data key was sealed. A stored
+            # context counts only for SSE-KMS: a copy with SSE-S3 keeps the context of its source,
+            # although its own key was sealed without that context.
             packed = internal.get(f"{PREFIX}context", b"") if kind == "kms" else b""
             context = json.loads(base64.b64decode(packed) or "{}")
             sealed_by_master, iv, sealed = (
                 base64.b64decode(internal[PREFIX + name])
                 for name in ("s3-kms-sealed-key", "iv", f"{kind}-sealed-key")
             )
-            outer = self._unseal(sealed_by_master, {bucket: path} | (context or {}))
+            data_key = self._unseal(sealed_by_master, {bucket: path} | (context or {}))
         except _SHAPE_ERRORS:
             raise ValueError("its keys have an unknown format") from None
         purpose = iv + f"SSE-{kind.upper()}".encode() + _SEAL_METHOD + path.encode()
-        return open_packet(_derive(outer, purpose), sealed, 0)
+        return open_packet(_derive(data_key, purpose), sealed, number=0)
 
     def open_file(self, data: bytes, folder: str, name: str) -> bytes:
         """Decrypt a file of MinIO's configuration or users.

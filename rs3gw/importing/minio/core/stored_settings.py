@@ -6,6 +6,9 @@ formats. After this conversion, the same import code serves both cases.
 
 `volume_settings` reads and decrypts the files; the functions here only parse bytes. For malformed
 input, each may raise one of `exports.SHAPE_ERRORS`. Silo is a fork of MinIO.
+
+What the import does not understand might have limited somebody's access. It therefore yields a
+`Restriction`: a reason to import the access keys concerned turned off.
 """
 
 import base64
@@ -66,7 +69,8 @@ DEFAULT_PARITY_MAX = 4
 def bucket_files(data: bytes) -> dict[str, bytes]:
     """Return the files that an export would have for a bucket's `.metadata.bin`.
 
-    An unknown field with a value becomes an empty file with the name of the field.
+    An unknown field with a value becomes an empty file with the name of the field, so that the
+    import reports it as unknown.
     """
     if not data.startswith(_BUCKET_HEADER):
         raise ValueError("it has a newer format than rs3gw knows")
@@ -80,7 +84,7 @@ def bucket_files(data: bytes) -> dict[str, bytes]:
             known_settings.look_up(known_settings.BUCKET_FIELDS, name) is Treatment.UNKNOWN
         ):
             files[name] = b""
-    return _WITH_LOCK | files if fields.get("LockEnabled") else files
+    return (_WITH_LOCK | files) if fields.get("LockEnabled") else files
 
 
 def pools_in_use(data: bytes) -> list[str]:
