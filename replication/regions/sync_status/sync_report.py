@@ -32,7 +32,7 @@ region_findings: Slot[[], Sequence[Finding]] = Slot()
 
 @dataclass(frozen=True, slots=True)
 class OlderNode:
-    """A node of release 0.5.0, and the links that it has reported by gossip."""
+    """A node whose release cannot be asked through another, and the links that it has reported."""
 
     node: str
     links: Sequence[LinkSyncStatus]

@@ -27,7 +27,7 @@ BUCKETS_NAMED_MAX = 3
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MayFail:
-    """What may fail from now on. What has failed already is not in these numbers.
+    """What may fail from now on, as counted. What has failed already is not in these numbers.
 
     Attributes:
         headline: How many objects are unreadable, or else what may still fail.
