@@ -107,7 +107,7 @@ class Option:
             raise TypeError(f"An option of a rule cannot have the default {self.default!r}.")
         if self.minimum and self.maximum is None:
             raise ValueError("An option of a rule that has a minimum also needs a maximum.")
-        if self.maximum is not None and not self.minimum <= self.default <= self.maximum:
+        if self.maximum is not None and self.default not in range(self.minimum, self.maximum + 1):
             raise ValueError(
                 f"The default {self.default} of an option of a rule is outside the option's "
                 "limits, so no rule could be created without the option."

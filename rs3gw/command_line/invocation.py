@@ -5,8 +5,8 @@ calls that node's API inside its own process, without a login. `api` hides the d
 of the running command lives in the dictionary of click's root context, which `options` returns.
 
 The format of the output depends on the `Reader`. A person at a terminal gets readable text. Scripts
-get the formats of earlier releases, in which some local commands were Django management commands
-with their own output.
+get the formats that released versions have printed. Some local commands used to be Django
+management commands with their own output.
 """
 
 import json
@@ -102,7 +102,7 @@ def _url_of_environment() -> str | None:
 
 
 def is_management_line() -> bool:
-    """Return whether this command line ran a Django management command in earlier releases.
+    """Return whether this command line used to run a Django management command.
 
     Such a command line keeps that management command's output format and exit status.
     """

@@ -225,8 +225,8 @@ def _read_history() -> History:
 def _read_database(evidence: Evidence) -> Database:
     """Return whose the database is, its release, and whether the drives have a newer index."""
     state = newer_index.database_state()
-    # The two enums have members of the same names. The tables count as those of an older release
-    # until it is known that no migration is pending.
+    # The two enums have members of the same names. The tables count as outdated until it is known
+    # that no migration is pending.
     database = replace(evidence.database, contents=Contents[state.name], tables=Tables.OLDER)
     if state is newer_index.Database.DAMAGED:
         database = replace(database, tables=Tables.CURRENT)

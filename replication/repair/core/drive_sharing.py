@@ -31,7 +31,7 @@ class Sharing:
         machine_groups: Nodes that run on the same machine.
         file_systems: By node and then by file system, all nodes that use that file system.
         shared_disk_count: How many separate disks the nodes in `drive_groups` have together.
-        assumed: Nodes whose older release does not announce its drives, so that they are guessed.
+        assumed: Nodes of release 0.5.0, which announce no drives, so that these are guessed.
     """
 
     drive_groups: tuple[Nodes, ...] = ()

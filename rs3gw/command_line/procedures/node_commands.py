@@ -2,7 +2,7 @@
 
 Each command sends requests to the REST API through `invocation`. Most of them concern a single node
 of the region (the cluster), which `node_choice` chooses. Their text differs by `Reader`, because
-scripts on a node and scripts with `--url` rely on the formats of earlier releases. The docstring of
+scripts on a node and scripts with `--url` rely on the formats of release 0.5.0. The docstring of
 a function with `@procedure` is the command's help text.
 """
 
