@@ -40,6 +40,7 @@ def listening() -> Listening:
     The first call may resolve the advertised host name, which can be slow.
     """
     advertised = Address.parse(settings.RS3GW_CLUSTER_ADVERTISE_ADDR)
+    # If the operator has set no bind address, this setting defaults to a loopback address.
     bound = Address.parse(settings.RS3GW_CLUSTER_BIND_ADDR)
     if settings.RS3GW_HAS_BIND_ADDR:
         return Listening(advertised=advertised, bound=bound, is_bind_set=True)
@@ -58,22 +59,25 @@ def why_unreachable() -> str:
     """
     if not settings.RS3GW_CLUSTER_ENABLED:
         return CLOSED
-    found = listening()
-    if is_wildcard(found.advertised.host):
+    addresses = listening()
+    if is_wildcard(addresses.advertised.host):
         return (
-            f"This node advertises {found.advertised}, which names no machine. Set "
+            f"This node advertises {addresses.advertised}, which names no machine. Set "
             "RS3GW_CLUSTER_ADVERTISE_ADDR to the address at which others reach it, and restart."
         )
-    problem = found.loopback_problem() or found.port_problem()
+    # Either the port listens only on loopback, or its number is not the advertised one. Both are
+    # harmless if a proxy or tunnel forwards the advertised address.
+    problem = addresses.loopback_problem() or addresses.port_problem()
     if not problem:
         return ""
-    # If the node itself listens at the advertised name and port, a test connection would succeed
-    # without any proxy, and so prove nothing. This happens on Debian; see `_own_hosts`.
-    if any(address.port == found.advertised.port for address in found.added):
-        return f"{problem} {found.advice()}"
-    if _is_forwarded(found.advertised):
+    # `added` has the addresses of this machine that the advertised name resolves to. On Debian that
+    # is a loopback address, where a test connection would succeed without any proxy.
+    would_reach_itself = any(added.port == addresses.advertised.port for added in addresses.added)
+    if would_reach_itself:
+        return f"{problem} {addresses.advice()}"
+    if _is_forwarded(addresses.advertised):
         return ""
-    return f"{problem} Nothing answers at {found.advertised}. {found.advice()}"
+    return f"{problem} Nothing answers at {addresses.advertised}. {addresses.advice()}"
 
 
 def _is_forwarded(advertised: Address) -> bool:
@@ -92,10 +96,12 @@ def _is_forwarded(advertised: Address) -> bool:
 def known_listening() -> Listening | None:
     """Return the result of `listening`, or None if that would need a slow name resolution."""
     advertised = Address.parse(settings.RS3GW_CLUSTER_ADVERTISE_ADDR)
-    is_resolved = _own_hosts.cache_info().currsize > 0 or _is_ip_address(advertised.host)
-    return listening() if settings.RS3GW_HAS_BIND_ADDR or is_resolved else None
+    is_cached = _own_hosts.cache_info().currsize > 0
+    is_quick = settings.RS3GW_HAS_BIND_ADDR or is_cached or _is_ip_address(advertised.host)
+    return listening() if is_quick else None
 
 
+# `resettable` registers the cache, so that it is cleared when the process's state is reset.
 @process_state.resettable
 @lru_cache(maxsize=1)
 def _own_hosts(advertised_host: str, seeds: tuple[str, ...]) -> tuple[str, ...]:
@@ -105,9 +111,10 @@ def _own_hosts(advertised_host: str, seeds: tuple[str, ...]) -> tuple[str, ...]:
         seeds: The `host:port` addresses of the nodes that this node contacts to join its region.
     """
     resolved = _resolve(advertised_host)
-    if resolved and all(map(is_loopback, resolved)) and not is_loopback(advertised_host):
+    resolves_only_to_loopback = bool(resolved) and all(map(is_loopback, resolved))
+    if resolves_only_to_loopback and not is_loopback(advertised_host):
         # Debian maps a machine's own name to 127.0.1.1. Other machines get its real address for
-        # that name, which is most likely the one from which this machine calls them.
+        # that name. That is most likely the address from which this machine calls the seed nodes.
         resolved += _source_hosts(seeds)
     return tuple(host for host in dict.fromkeys(resolved) if _is_own(host))
 
@@ -125,10 +132,10 @@ def _resolve(host: str) -> list[str]:
     if _is_ip_address(host):
         return [host]
     try:
-        found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
+        answers = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError):
         return []
-    return [str(address[0]) for *_, address in found]
+    return [str(ip_address) for *_, (ip_address, *_) in answers]
 
 
 def _family_of(host: str) -> socket.AddressFamily:
@@ -142,6 +149,7 @@ def _is_own(host: str) -> bool:
             probe.bind((host, 0))
     except OSError:
         return False
+    # A wildcard such as 0.0.0.0 can be bound too, but is no address of this machine.
     return not is_wildcard(host)
 
 
@@ -154,4 +162,5 @@ def _source_hosts(seeds: tuple[str, ...]) -> Iterator[str]:
         for host in _resolve(seed.host):
             with suppress(OSError), socket.socket(_family_of(host), socket.SOCK_DGRAM) as probe:
                 probe.connect((host, seed.port))
-                yield probe.getsockname()[0]
+                source_host, *_ = probe.getsockname()
+                yield source_host

@@ -7,10 +7,14 @@ then. So before this node deletes a body that nothing refers to, it asks the oth
 
 The pieces of an erasure-coded body are of use only together, so all of them stay while any member
 or its backup needs the body. A running backup *holds* the files that it needs, which keeps them
-from being deleted. `absent_writers` does the same job as this module for members that are down.
+from being deleted. The module `absent_writers` does this module's job for members that are down.
 
 The table `RegionBody` has one row for each body. Its column `had_object` says whether an object on
-this node has ever referred to the body.
+this node has ever referred to the body, and `is_needed` whether an object or an upload does so now.
+`nodes` lists who stores the body: a node's ID stands for a whole copy, and a word with a "/" for a
+piece or for a further copy on the same node.
+
+A *file name* is the body's hash for a whole copy, and the hash with a suffix for a piece.
 """
 
 from collections.abc import Collection, Sequence
@@ -42,12 +46,13 @@ REFERENCED_BODIES = Endpoint(
 _DELETED = (
     "SELECT sha256 FROM replication_regionbody WHERE had_object AND NOT is_needed AND sha256 IN"
 )
+# These querysets select hashes. They are lazy, and each use narrows them and queries anew.
 _NEVER_USED = RegionBody.objects.filter(had_object=False).values_list("pk", flat=True)
-# The members are asked about bodies that never had an object, and about bodies with pieces or
-# further copies, which the column `nodes` writes with a "/".
-_ASKED_ABOUT = _NEVER_USED | RegionBody.objects.filter(nodes__contains="/").values_list(
+_WITH_PIECES_OR_FURTHER_COPIES = RegionBody.objects.filter(nodes__contains="/").values_list(
     "pk", flat=True
 )
+# The bodies that are deleted only after the members have been asked.
+_ASKED_ABOUT = _NEVER_USED | _WITH_PIECES_OR_FURTHER_COPIES
 
 
 class BackupNeeds(NamedTuple):
@@ -64,7 +69,8 @@ class BackupNeeds(NamedTuple):
 def among(names: Collection[str]) -> set[str]:
     """Return the hashes of those unused bodies that a running member needs, or may need.
 
-    If any member does not answer, all bodies that it was asked about count as needed.
+    `names` are the hashes of bodies that nothing on this node refers to. The members are asked only
+    about those in `_ASKED_ABOUT`. If any member does not answer, all of those count as needed.
     """
     peers = body_requests.reachable_peers()
     if not peers:
@@ -79,24 +85,33 @@ def among(names: Collection[str]) -> set[str]:
 def needed_by_backups(hashes: Sequence[str]) -> BackupNeeds:
     """Return the unused bodies whose pieces the backup of a running member may need.
 
-    Call this after `among`, because a backup may begin as long as the member has the object. A body
-    with a file on a nearly full disk is not kept for the backups of others.
+    Call this after `among` has shown that no member has the object. Until then, a member could
+    still begin a backup that needs the body. A body with a file on a nearly full disk is not kept
+    for the backups of others.
     """
-    # Only a region whose operator has set a protection goal has a plan for pieces.
-    peers = body_requests.reachable_peers() if body_holders.current_plan().pieces else []
+    # A region uses erasure coding only if its operator has set a protection goal.
+    piece_plan = body_holders.current_plan().pieces
+    peers = body_requests.reachable_peers() if piece_plan else []
     if not peers:
         return BackupNeeds(set(), is_certain=True)
-    full = {one.id for one in working_folders() if unused_bodies.is_nearly_full(one)}
-    # The members are asked about one piece of each body. `files` maps file names to disk IDs.
-    asked = []
-    for sha256, files in body_locations.file_names(hashes).items():
-        piece = next(filter(pieces.is_coded, files), "")
-        # If this node's own backup holds the body, the delete is tried again when that hold ends.
-        if piece and full.isdisjoint(files.values()) and not backup_holds.is_held(sha256):
-            asked.append(piece)
-    claimed = _claimed_by(peers, asked) if asked else set()
-    names = asked if claimed is None else claimed
-    return BackupNeeds(set(map(pieces.hash_of, names)), is_certain=claimed is not None)
+    asked_pieces = _pieces_to_ask_about(hashes)
+    claimed = _claimed_by(peers, asked_pieces) if asked_pieces else set()
+    needed_pieces = asked_pieces if claimed is None else claimed
+    return BackupNeeds(set(map(pieces.hash_of, needed_pieces)), is_certain=claimed is not None)
+
+
+def _pieces_to_ask_about(hashes: Sequence[str]) -> list[str]:
+    """Return the file name of one piece of each body that could be kept for others' backups."""
+    full_disk_ids = {disk.id for disk in working_folders() if unused_bodies.is_nearly_full(disk)}
+    piece_names = []
+    for sha256, disk_id_by_file in body_locations.file_names(hashes).items():
+        piece_name = next(filter(pieces.is_coded, disk_id_by_file), "")
+        has_room = full_disk_ids.isdisjoint(disk_id_by_file.values())
+        # A body that this node's own backup holds stays anyway, so there is no need to ask yet. Its
+        # delete is tried again when that hold ends.
+        if piece_name and has_room and not backup_holds.is_held(sha256):
+            piece_names.append(piece_name)
+    return piece_names
 
 
 def _claimed_by(peers: Sequence[NodeInfo], names: list[str]) -> set[str] | None:
@@ -107,9 +122,11 @@ def _claimed_by(peers: Sequence[NodeInfo], names: list[str]) -> set[str] | None:
 
 def is_any_only_here() -> bool:
     """Return whether this node has the only copy of an unused body that a member may need."""
-    unused = HealingItem.objects.filter(kind=ItemKind.DELETE).values("sha256")
-    names = list(_NEVER_USED.filter(pk__in=unused, nodes=identity.load().node_id))
-    return any(map(among, body_queue.batches(names)))
+    # An item of this kind is a queued task to delete an unused body.
+    queued_for_delete = HealingItem.objects.filter(kind=ItemKind.DELETE).values("sha256")
+    own_node_id = identity.load().node_id
+    only_here = list(_NEVER_USED.filter(pk__in=queued_for_delete, nodes=own_node_id))
+    return any(among(batch) for batch in body_queue.batches(only_here))
 
 
 def expect(names: Collection[str]) -> None:
@@ -117,7 +134,8 @@ def expect(names: Collection[str]) -> None:
 
     This resets `had_object`, so that `among` asks the members before the bodies are deleted.
     """
-    if deleted := [row[0] for row in database.fetch_where_in(_DELETED, (), list(names))]:
+    deleted = [sha256 for (sha256,) in database.fetch_where_in(_DELETED, (), list(names))]
+    if deleted:
         rows = RegionBody.objects.filter(pk__in=deleted, is_needed=False)
         commit.run(partial(rows.update, had_object=False))
 
@@ -127,12 +145,14 @@ def handle_reference_request(_: Caller, names: list[str]) -> list[str]:
     """Return those of the names that this node needs.
 
     A plain hash asks whether the index refers to the body. The name of a piece asks whether a
-    backup needs that piece.
+    backup needs that piece. Invalid names, and those beyond the size of a batch, are ignored.
     """
     names = list(filter(pieces.is_file_name, names[: body_queue.BATCH_ROWS]))
     # A backup first pauses all deletes, then records the files that it holds, and then ends the
-    # pause. So the pause must be read before the holds.
-    is_paused = not all(map(is_hash, names)) and collector_lock.is_paused()
+    # pause. So the pause must be read before the holds. During a pause, the backup may yet hold
+    # any piece, so all of them count as needed.
+    asks_about_pieces = not all(map(is_hash, names))
+    is_paused = asks_about_pieces and collector_lock.is_paused()
 
     def is_needed(name: str) -> bool:
         if is_hash(name):

@@ -2,6 +2,9 @@
 
 Django's own development server would serve neither the S3 API nor the port for other nodes.
 `translate` runs before the settings are read, and passes the address on in an environment variable.
+
+The node is created if it does not exist (`--init`), and runs without its worker, the process for
+background jobs (`--no-worker`).
 """
 
 import argparse
@@ -16,27 +19,34 @@ DJANGOS_PORT = 8000
 
 
 def translate(words: Sequence[str]) -> list[str]:
-    """Return `serve` for `runserver`, and set its address; any other command stays as it is."""
+    """Return the `serve` command line for a `runserver` one; return any other one unchanged.
+
+    `words` are the arguments after the program's name. Options that `runserver` does not know are
+    passed on to `serve`. This sets RS3GW_BIND_ADDR in the environment, unless that is configured
+    already and the command line names no address or port. An invalid address ends the process.
+    """
     if list(words[:1]) != ["runserver"]:
         return list(words)
     parser = _parser()
-    options, others = parser.parse_known_args(words[1:])
-    found = re.fullmatch(r"(?:(.+):)?([0-9]+)", options.addrport or str(DJANGOS_PORT))
-    if found is None:
+    options, unknown_options = parser.parse_known_args(words[1:])
+    address_match = re.fullmatch(r"(?:(.+):)?([0-9]+)", options.addrport or str(DJANGOS_PORT))
+    if address_match is None:
         parser.error(f"{options.addrport} is neither a port nor ADDRESS:PORT")
+    # `names_in_use` has the variables that the environment or the file of settings sets.
     if options.addrport or "RS3GW_BIND_ADDR" not in env_file.names_in_use():
+        host, port = address_match.groups()
         # As in Django, the address 0 means all addresses.
-        host, port = found.groups()
         if host == "0":
             host = "0.0.0.0"  # noqa: S104
         elif not host:
             host = "[::1]" if options.ipv6 else "127.0.0.1"
         os.environ["RS3GW_BIND_ADDR"] = f"{host}:{port}"
     reloading = [] if options.noreload else ["--reload"]
-    return ["serve", "--init", "--no-worker", *reloading, *others]
+    return ["serve", "--init", "--no-worker", *reloading, *unknown_options]
 
 
 def _parser() -> argparse.ArgumentParser:
+    """Return a parser that accepts the options of Django's `runserver`."""
     parser = argparse.ArgumentParser(
         prog="manage.py runserver",
         description="Run the node without its worker, and restart it when its code changes.",

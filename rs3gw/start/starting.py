@@ -5,8 +5,11 @@ evidence). `core.verdict` decides from those whether to create, upgrade, recover
 to wait, or to refuse (the verdict). This module then locks the folders, and `carrying_out` does
 what was decided. The steps are repeated if one of them has changed the facts.
 
-A `Way` is the command that asks for the start, such as `serve` or `migrate`. A disk marker is the
-file by which a node claims a drive.
+A `Way` is the command that asks for the start, such as `serve` or `migrate`; `way.serves` says
+whether it opens the node's ports. A node's *folders* are its data directory and its *drives*, the
+further folders for the contents of objects. A disk marker is the file by which a node claims a
+drive. A folder's `holder` describes the process that has locked it, and is "" if none has. To
+*recover* is to rebuild the database from its backup on the drives.
 """
 
 import logging
@@ -78,7 +81,8 @@ def start(way: Way, say: Say = logger.info, run: Runner = _run_here) -> Started:
             "drive of its folder. This shows the state of all its stores:\n  rs3gw check"
         ) from error
     finally:
-        if not way.serves and way is not Way.RESTORE:
+        keeps_locks = way.serves or way is Way.RESTORE
+        if not keeps_locks:
             folder_locks.release_all()
 
 
@@ -96,10 +100,11 @@ def _start(way: Way, say: Say, run: Runner) -> Started:
         if isinstance(outcome, Started):
             return outcome
         if outcome is carrying_out.Next.RESTART:
+            # This replaces the process, and never returns.
             installation.restart_process()
         if verdict.action is Action.RECOVER:
-            # The automatic recovery has failed, as the drives may lack changes. Go on as `serve
-            # --init`, which never recovers by itself, so that a person decides.
+            # A successful recovery restarts the process, so this one has failed. Go on as
+            # `serve --init`, which never recovers by itself, so that a person decides.
             way = Way.CREATE_AND_SERVE
     raise StartRefused(
         "The folders of this node cannot all be locked. Another process may keep starting on them, "
@@ -115,22 +120,28 @@ def _wait_for_verdict(way: Way, say: Say, run: Runner) -> tuple[Evidence, Verdic
     Raises:
         StartRefused: The verdict is a refusal, or the wait has timed out.
     """
-    began, waited_for, must_restart = clock.monotonic(), "", False
+    began_at = clock.monotonic()
+    wait_reason = ""  # The reason that the operator was last told; "" before any wait.
+    must_restart = False
     while True:
         evidence = gathering.read_files(way)
         # Do not open the database of a running node. A second server waits for the locks, whatever
         # the database contains.
-        if not (way.serves and any(folder.holder for folder in evidence.own_folders)):
-            evidence = run(partial(_add_database, evidence, is_quiet=bool(waited_for)))
+        is_second_server = way.serves and any(folder.holder for folder in evidence.own_folders)
+        if not is_second_server:
+            evidence = run(partial(_add_database, evidence, is_quiet=bool(wait_reason)))
         verdict = decide(evidence)
-        if verdict.action is not Action.WAIT or clock.monotonic() - began > verdict.wait_seconds:
+        if verdict.action is not Action.WAIT:
             break
-        if verdict.reason != waited_for:
-            waited_for = verdict.reason
+        if clock.monotonic() - began_at > verdict.wait_seconds:
+            break
+        if verdict.reason != wait_reason:
+            wait_reason = verdict.reason
             minutes = verdict.wait_seconds / 60
-            say(f"The start waits, for {minutes:.0f} minutes at most. {waited_for}")
+            say(f"The start waits, for {minutes:.0f} minutes at most. {wait_reason}")
         # During the wait, another process may move the database to another drive, or generate the
-        # secret key. Only a restart reads such changes into the settings.
+        # secret key. Only a restart reads such changes into the settings. A server always
+        # restarts, and another command only if it has no secret key yet.
         must_restart = way.serves or not evidence.settings.has_key
         # Let the next round try the drives that did not answer, and connect to the database anew.
         silent_drives.forget()
@@ -159,25 +170,33 @@ def _add_database(evidence: Evidence, *, is_quiet: bool) -> Evidence:
 
 
 def _take_folders(evidence: Evidence) -> bool:
-    """Lock the node's folders if this start needs that; return False if another process has any."""
+    """Lock the node's folders if needed; return False if another process has just locked one."""
     way, data_dir = evidence.way, evidence.data_dir
-    if not (way.serves or way in {Way.INITIALISE, Way.RESTORE}) or data_dir.holder:
+    needs_locks = way.serves or way in {Way.INITIALISE, Way.RESTORE}
+    if not needs_locks:
+        return True
+    if data_dir.holder:
+        # The verdict was made knowing of this holder, and lets the command run beside it.
         return True
     is_restore = way is Way.RESTORE
     if not is_restore:
         carrying_out.make_data_directory()
-    # A drive without a disk marker gets no lock file if a known disk belongs there, because the
-    # folder is then an empty mount point. Nor does it get one before a restore. The first of
-    # `own_folders` is the data directory.
-    drives = []
-    for folder in evidence.own_folders[1:]:
-        has_marker = folder.disk_of is not None
-        must_stay_untouched = not has_marker and (folder.is_expected or is_restore)
-        if folder.reach is Reach.PRESENT and not must_stay_untouched:
-            drives.append(folder.path)
-    return folder_locks.take(
-        "" if is_restore and evidence.is_new else data_dir.path,
-        drives,
-        f"serving at {settings.RS3GW_BIND_ADDR}" if way.serves else f"running `rs3gw {way}`",
-        gathering.drive_seconds_max(),
-    )
+    # A restore does not lock a data directory that has no node yet; "" stands for none.
+    data_dir_path = "" if is_restore and evidence.is_new else data_dir.path
+    drive_paths = _drives_to_lock(evidence, is_restore=is_restore)
+    purpose = f"serving at {settings.RS3GW_BIND_ADDR}" if way.serves else f"running `rs3gw {way}`"
+    return folder_locks.take(data_dir_path, drive_paths, purpose, gathering.drive_seconds_max())
+
+
+def _drives_to_lock(evidence: Evidence, *, is_restore: bool) -> list[str]:
+    """Return the paths of the node's drives in which a lock file may be created."""
+    _data_dir, *drives = evidence.own_folders
+    paths = []
+    for drive in drives:
+        has_marker = drive.disk_of is not None
+        # If the node expects one of its drives here and finds no marker, the folder is an empty
+        # mount point, which gets no lock file. A restore locks no folder without a marker at all.
+        must_stay_untouched = not has_marker and (drive.is_expected or is_restore)
+        if drive.reach is Reach.PRESENT and not must_stay_untouched:
+            paths.append(drive.path)
+    return paths

@@ -8,7 +8,9 @@ applied) and islands (ranges of applied numbers above the frontier).
 Call every function here inside the transaction that applies the events. The statements are raw SQL
 because they run for every batch.
 
-A writer is "remote" if it belongs to another region, that is, to another cluster.
+A writer is "remote" if it belongs to another region, that is, to another cluster. A region may
+send only some of a writer's events, so gaps can remain for good. The column `settled` has the
+sequence number up to which the region has sent everything that it is going to send.
 """
 
 import json
@@ -23,7 +25,9 @@ from rs3gw.common import clock, database
 # Locks writers until the transaction ends. Unlike a row lock, an advisory lock also works for a
 # writer that has no row yet.
 _LOCK = "SELECT pg_advisory_xact_lock(actor) FROM unnest(%s::bigint[]) AS actor"
-_LOAD = "SELECT actor, frontier, islands FROM replication_appliedactor WHERE actor IN ({marks})"
+_LOAD = (
+    "SELECT actor, frontier, islands FROM replication_appliedactor WHERE actor IN ({placeholders})"
+)
 # Inserts a writer's row, or updates it. A writer that was once marked as remote stays remote.
 _SAVE = (
     "INSERT INTO replication_appliedactor AS known (actor, frontier, islands, is_remote, region, "
@@ -48,15 +52,18 @@ def lock_and_load(actors: Collection[int]) -> dict[int, AppliedRanges]:
     """
     if not actors:
         return {}
+    # The locks are taken in sorted order, so that two concurrent batches cannot deadlock.
     ordered = sorted(actors)
     # SQLite needs no lock, because it runs only one writing transaction at a time.
     if database.thread_connection().vendor == "postgresql":
         database.execute(_LOCK, (ordered,))
-    statement = _LOAD.format(marks=", ".join(["%s"] * len(ordered)))
+    statement = _LOAD.format(placeholders=", ".join(["%s"] * len(ordered)))
+    # `AppliedRanges` is immutable, so all writers can share the empty one.
     ranges = dict.fromkeys(ordered, AppliedRanges())
-    for actor, frontier, islands in database.fetch_all(statement, ordered):
-        found = () if islands == "[]" else tuple(map(tuple, json.loads(islands)))
-        ranges[actor] = AppliedRanges(frontier, found)
+    for actor, frontier, islands_json in database.fetch_all(statement, ordered):
+        # Most writers have no islands, and then nothing needs parsing.
+        islands = () if islands_json == "[]" else tuple(map(tuple, json.loads(islands_json)))
+        ranges[actor] = AppliedRanges(frontier, islands)
     return ranges
 
 
@@ -74,33 +81,41 @@ def save(
     Args:
         ranges: The result of `lock_and_load`.
         new: The sequence numbers that were applied just now, by writer.
-        regions: The name of each writer's region.
-        settled: For writers of other regions, the number up to which nothing is left to send.
+        regions: The name of the region of each writer in `ranges`. A writer that is left out counts
+            as local.
+        settled: For remote writers, the number up to which nothing is left to send. It may name
+            writers that are not in `ranges`; such a writer is updated only if it has a row.
     """
     frontiers = {actor: before.frontier for actor, before in ranges.items()}
     # The rows are written in sorted order, so that two concurrent batches cannot deadlock.
     for actor in sorted({*ranges, *settled}):
         is_remote = actor in regions and regions[actor] != settings.RS3GW_REGION
-        seqs = new.get(actor, set())
-        if seqs or is_remote:
-            applied = ranges[actor].add_all(seqs)
+        new_numbers = new.get(actor, set())
+        if new_numbers or is_remote:
+            applied = ranges[actor].add_all(new_numbers)
             frontiers[actor] = applied.frontier
-            values = (
-                actor,
-                applied.frontier,
-                json.dumps(applied.islands) if applied.islands else "[]",
-                is_remote,
-                regions[actor] if is_remote else "",
-                len(seqs),
-                clock.utcnow() if seqs else None,
+            islands_json = json.dumps(applied.islands) if applied.islands else "[]"
+            region = regions[actor] if is_remote else ""
+            # With None, the row keeps the time that it has.
+            applied_at = clock.utcnow() if new_numbers else None
+            database.execute(
+                _SAVE,
+                (
+                    actor,
+                    applied.frontier,
+                    islands_json,
+                    is_remote,
+                    region,
+                    len(new_numbers),
+                    applied_at,
+                ),
             )
-            database.execute(_SAVE, values)
         if actor in settled:
             database.execute(_RAISE_SETTLED, (settled[actor], actor, settled[actor]))
     return frontiers
 
 
 def close_gap(actor: int, low: int, high: int) -> None:
-    """Mark a writer's events from `low` to `high` as applied, although they will never arrive."""
+    """Mark a writer's events from `low` through `high` as applied, as they will never arrive."""
     ranges = lock_and_load([actor])[actor].add_through(low, high)
     AppliedActor.objects.update_or_create(actor=actor, defaults=ranges.to_json())

@@ -3,7 +3,11 @@
 A *disk* is a folder in which a node stores objects, and a *drive* is the hardware beneath it. Each
 node reports its disks' problems to the other nodes as `DiskProblem`s. `step_for` turns such a
 report into a `DiskStep`, which the admin, the command line and the REST API all show. This module
-is pure.
+does no I/O.
+
+A *region* is a cluster of nodes. To *pull* a drive is to take it out of its machine. A disk is
+*given up* when the operator runs `rs3gw disks replace`; a job then *rebuilds* its files from the
+copies on other disks.
 """
 
 import shlex
@@ -13,6 +17,7 @@ from typing import NotRequired, TypedDict
 
 from rs3gw.storage.core.disk_states import DiskState, DiskUse
 
+# The reason that is shown while a node scans a disk, whose files do not yet count as copies.
 BEING_READ = "The node reads which files the disk has. They count again when that is done."
 # The states of a failed disk from which the node still tries to copy files, although those files no
 # longer count as copies.
@@ -23,12 +28,17 @@ class DiskProblem(TypedDict):
     """A node's report on a problem of one of its disks.
 
     Attributes:
-        kind: The disk's state, "replaced" for a disk that was given up, or the name of another
-            kind of problem.
+        kind: A value of `DiskState`, or `DiskUse.REPLACED` for a disk that was given up, or the
+            name of another problem, such as two disks on one drive.
+        has_failed: False if the report is only a warning.
         problem: The problem, as a sentence.
         objects_at_risk: How many objects have one copy fewer because of this disk.
-        seconds_left: The estimated time until the job that rebuilds the disk's files ends.
+        seconds_left: The estimated time until the job that rebuilds the disk's files ends; None
+            without an estimate.
         job_problem: What holds that job up; "" if nothing does.
+        id: The disk's ID.
+        drive: A description of the drive, by which the operator can find it.
+        job_percent: The progress of the rebuild, if that is known.
         is_being_read: Whether the node is still scanning the disk to learn which files it has.
         may_fail: Whether SMART expects the drive to fail.
         also_on_drive: What else is stored on the same drive.
@@ -57,8 +67,10 @@ class DiskStep:
     """The next step for one disk of the region.
 
     Attributes:
+        drive: A description of the drive; "" if the node has not reported one.
         reason: Why the step is needed.
-        command: The command that the operator runs after following the `instructions`.
+        command: The command that the operator runs after following the `instructions`; "" if the
+            step has none.
         percent: The progress of the job that rebuilds the disk's files, if that is known.
         seconds_left: The estimated time until that job ends.
         obstacle: What holds that job up; "" if nothing does.
@@ -85,33 +97,38 @@ def step_for(
     Args:
         has_unreadable: Whether some objects of the region cannot be read. The failed disk may then
             have their only copies, so the advice is to save it.
-        can_be_named: Whether the node's release understands the option `--node` of the command.
+        can_be_named: Whether the suggested command may name the node with `--node`, which a node
+            understands from 0.6.0 on.
     """
-    name = f"{disk['path']} of {node_id}"
+    disk_label = f"{disk['path']} of {node_id}"
+    # Each case below returns a copy of this step, in which some fields are changed.
     step = DiskStep(
         node_id=node_id,
         disk_id=disk.get("id", ""),
         path=disk["path"],
         drive=disk.get("drive", ""),
-        title=f"Replace the disk {name}",
+        title=f"Replace the disk {disk_label}",
         reason=disk["problem"],
         percent=disk.get("job_percent"),
         seconds_left=disk["seconds_left"],
         obstacle=disk["job_problem"],
     )
-    may_be_needed = has_unreadable and disk["objects_at_risk"] > 0
+    may_have_only_copies = has_unreadable and disk["objects_at_risk"] > 0
     if disk.get("is_being_read"):
-        return replace(step, title=f"Wait until the disk {name} has been read", reason=BEING_READ)
+        return replace(
+            step, title=f"Wait until the disk {disk_label} has been read", reason=BEING_READ
+        )
     if disk["kind"] == DiskUse.REPLACED:
-        return _after_replacing(step, name, may_be_needed=may_be_needed)
+        return _after_replacing(step, disk_label, may_have_only_copies=may_have_only_copies)
+    # A node refuses a folder that holds another disk than the one that it expects there.
     if disk["kind"] == DiskState.REFUSED or disk.get("was_never_used"):
-        return replace(step, title=f"Check what is mounted at {name}")
+        return replace(step, title=f"Check what is mounted at {disk_label}")
     node_flag = f" --node {shlex.quote(node_id)}" if can_be_named else ""
     return replace(
         step,
-        title=f"Try to save the disk {name}" if may_be_needed else step.title,
+        title=f"Try to save the disk {disk_label}" if may_have_only_copies else step.title,
         instructions=[
-            _before_pulling(disk, may_be_needed=may_be_needed),
+            _before_pulling(disk, may_have_only_copies=may_have_only_copies),
             _which_drive(step, disk.get("also_on_drive", ())),
             f"Mount a new disk at {step.path}, and let the node's user write there.",
             "Tell the node to use the new disk. It then rebuilds what it can.",
@@ -120,11 +137,11 @@ def step_for(
     )
 
 
-def _after_replacing(step: DiskStep, name: str, *, may_be_needed: bool) -> DiskStep:
+def _after_replacing(step: DiskStep, disk_label: str, *, may_have_only_copies: bool) -> DiskStep:
     """Return the advice for a disk that was already replaced, while its files are being rebuilt."""
-    title = f"{'Check' if step.obstacle else 'Wait for'} the rebuild of {name}"
+    title = f"{'Check' if step.obstacle else 'Wait for'} the rebuild of {disk_label}"
     reason = "The old drive was given up. Pull no other drive until its files are rebuilt."
-    if may_be_needed:
+    if may_have_only_copies:
         reason += (
             " Keep it: if it works again, mount it at another folder and add it. Otherwise write "
             "the objects that cannot be rebuilt again, or delete them."
@@ -132,9 +149,9 @@ def _after_replacing(step: DiskStep, name: str, *, may_be_needed: bool) -> DiskS
     return replace(step, title=title, reason=reason)
 
 
-def _before_pulling(disk: DiskProblem, *, may_be_needed: bool) -> str:
+def _before_pulling(disk: DiskProblem, *, may_have_only_copies: bool) -> str:
     """Return the first instruction: what to try before the drive is taken out."""
-    if not may_be_needed:
+    if not may_have_only_copies:
         return "If the disk is only unplugged or not mounted, mount it again. That is all it needs."
     if disk["kind"] in PARTLY_READABLE:
         return "Some objects need this disk. Leave it in until the node has copied what it can."

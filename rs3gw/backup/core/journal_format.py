@@ -1,8 +1,9 @@
 """Encodes and decodes the records of the journal, and finds the records that follow each other.
 
-A node without enough peers backs its database up to its object disks. The journal is an append-only
-log, on the same disks, of the rows that have changed since that backup. Each change has a position,
-a number that only grows. A record has the rows that changed between two positions.
+A node without enough peers (other nodes of its cluster) backs its database up to the disks that
+store its objects. The journal is an append-only log, on the same disks, of the rows that have
+changed since that backup. Each change has a position, a number that only grows. A record has the
+rows that changed between two positions.
 
 A record is usable only after a record or a backup that ends exactly where the record begins.
 Therefore records from several files and disks can be mixed to fill each other's gaps.
@@ -28,9 +29,11 @@ MAGIC = b"\xa7rj1"
 NONCE_BYTES = 12
 # The size of a disk block. Each append is padded with zeros to whole blocks.
 BLOCK_BYTES = 4096
-# The header: the magic, the four fields of `Span`, and the size of nonce and encrypted rows.
+# The header: the magic, the four fields of `Span`, and the size of the payload (nonce and rows).
 _HEADER = struct.Struct("<4sqqq?I")
 _CHECKSUM = struct.Struct("<I")
+# The size of the authentication tag that AES-GCM appends to what it encrypts.
+_TAG_BYTES = 16
 
 
 class TableChanges(msgspec.Struct, array_like=True):
@@ -67,7 +70,11 @@ class Span:
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """The location of an intact record in a file, and the positions that it covers."""
+    """The location of an intact record in a file, and the positions that it covers.
+
+    Attributes:
+        size_bytes: The size of the whole record, including its header and its CRC.
+    """
 
     span: Span
     file: str
@@ -76,64 +83,79 @@ class Record:
 
 
 def seal(span: Span, changes: Changes, key: bytes, nonce: bytes) -> bytes:
-    """Encrypt the changes, and return the bytes of a complete record."""
+    """Encrypt the changes, and return the bytes of a complete record.
+
+    The nonce must be `NONCE_BYTES` long, and must never be used again with the same key.
+    """
     plain = msgspec.msgpack.encode(changes)
-    # AES-GCM appends an authentication tag of 16 bytes.
-    size_bytes = len(nonce) + len(plain) + 16
+    payload_bytes = len(nonce) + len(plain) + _TAG_BYTES
     header = _HEADER.pack(
-        MAGIC, span.after, span.last, span.written_ms, span.is_consistent, size_bytes
+        MAGIC, span.after, span.last, span.written_ms, span.is_consistent, payload_bytes
     )
-    record = b"".join((header, nonce, AESGCM(key).encrypt(nonce, plain, header)))
+    # The header stays readable, but is authenticated together with the rows.
+    encrypted = AESGCM(key).encrypt(nonce, plain, header)
+    record = b"".join((header, nonce, encrypted))
     return record + _CHECKSUM.pack(zlib.crc32(record))
 
 
 def padded(records: bytes) -> bytes:
-    """Pad records with zeros to whole blocks, so that a torn later append cannot damage them."""
+    """Pad records with zeros to whole blocks.
+
+    The next append then begins in a new block. If a crash leaves that append half written ("torn"),
+    these records stay intact.
+    """
     return records + bytes(-len(records) % BLOCK_BYTES)
 
 
 def unseal(record: Record, stored: bytes, key: bytes) -> Changes:
     """Decrypt `stored`, the bytes of a record; raise `DamagedFile` for a wrong key or bytes."""
-    header, sealed = stored[: _HEADER.size], stored[_HEADER.size : -_CHECKSUM.size]
+    header, payload = stored[: _HEADER.size], stored[_HEADER.size : -_CHECKSUM.size]
+    nonce, encrypted = payload[:NONCE_BYTES], payload[NONCE_BYTES:]
     try:
-        plain = AESGCM(key).decrypt(sealed[:NONCE_BYTES], sealed[NONCE_BYTES:], header)
+        plain = AESGCM(key).decrypt(nonce, encrypted, header)
     except (InvalidTag, ValueError):
         raise DamagedFile(record.file) from None
     return msgspec.msgpack.decode(plain, type=Changes)
 
 
 def scan(file: str, data: bytes) -> tuple[list[Record], bool]:
-    """Return the intact records in a file's `data`, and whether there is damage between them.
+    """Return the intact records in a file's `data`, and whether damage precedes any of them.
+
+    `file` only labels the records; nothing is read from it.
 
     Bytes after the last intact record do not count as damage, because a crash may have torn an
     append there.
     """
-    records, end = list[Record](), 0
-    is_damaged, offset = False, data.find(MAGIC)
+    records: list[Record] = []
+    is_damaged = False
+    intact_end = 0  # Where the last intact record ends.
+    offset = data.find(MAGIC)
     while offset >= 0:
         if record := _record_at(file, memoryview(data), offset):
             records.append(record)
             # Only padding may lie between two records: less than a block, and all zeros.
-            gap_bytes = offset - end
-            if gap_bytes >= BLOCK_BYTES or data.count(0, end, offset) != gap_bytes:
+            gap_bytes = offset - intact_end
+            is_padding = gap_bytes < BLOCK_BYTES and data.count(0, intact_end, offset) == gap_bytes
+            if not is_padding:
                 is_damaged = True
-            end = offset + record.size_bytes
-        offset = data.find(MAGIC, max(end, offset + 1))
+            intact_end = offset + record.size_bytes
+        # Search on behind an intact record, or from the next byte after a damaged one.
+        offset = data.find(MAGIC, max(intact_end, offset + 1))
     return records, is_damaged
 
 
 def _record_at(file: str, data: memoryview, offset: int) -> Record | None:
     """Return the record that begins at `offset`; None if it is cut off or its CRC is wrong."""
     try:
-        _, after, last, written_ms, is_consistent, size_bytes = _HEADER.unpack_from(data, offset)
-        end = offset + _HEADER.size + size_bytes
-        [checksum] = _CHECKSUM.unpack_from(data, end)
+        _, after, last, written_ms, is_consistent, payload_bytes = _HEADER.unpack_from(data, offset)
+        payload_end = offset + _HEADER.size + payload_bytes
+        [checksum] = _CHECKSUM.unpack_from(data, payload_end)
     except struct.error:
         return None
-    if checksum != zlib.crc32(data[offset:end]):
+    if checksum != zlib.crc32(data[offset:payload_end]):
         return None
     span = Span(after, last, written_ms, is_consistent)
-    return Record(span, file, offset, end + _CHECKSUM.size - offset)
+    return Record(span, file, offset, size_bytes=payload_end + _CHECKSUM.size - offset)
 
 
 class Chains:
@@ -147,6 +169,7 @@ class Chains:
         self._start = start
         # For each reachable position, one record that ends there.
         self._leading_to: dict[int, Record] = {}
+        # In this order, every record comes after those that it can follow, so one pass is enough.
         for record in sorted(records, key=lambda record: record.span.after):
             if self.reaches(record.span.after):
                 self._leading_to.setdefault(record.span.last, record)
@@ -164,6 +187,7 @@ class Chains:
         """Return the chain of records that leads to a reachable position, the oldest first."""
         records = []
         while position != self._start:
-            records.append(self._leading_to[position])
-            position = records[-1].span.after
+            record = self._leading_to[position]
+            records.append(record)
+            position = record.span.after
         return records[::-1]

@@ -1,9 +1,11 @@
 """Writes a planned set of files to their nodes in parallel, in one pass over the body.
 
-A body is the stored bytes of an object. Its files are whole copies, or pieces of an erasure code of
-which any `k` restore it. A `FileStream` takes the body in *segments* of about 2 MiB, encodes each
-segment once, and sends every node its *share*: the files planned for that node. This node's share
-is written directly, and the others go over the network.
+A body is the stored bytes of an object. Its files are whole copies, or pieces of an erasure code.
+`k` is the number of files that are needed to restore the body, so it is 1 for whole copies.
+
+A `FileStream` takes the body in *segments* of about 2 MiB, encodes each segment once, and sends
+every node its *share*: the files planned for that node. This node's share is written directly, and
+the others go over the network.
 
 A node that fails drops out of the stream. So does a node that is *overdue*, that is, far behind the
 others, if the write can do without it. The stream itself does not replace such a node. Its caller,
@@ -57,7 +59,7 @@ class Share:
     """The files that one node is to store, and how far the node has got.
 
     Attributes:
-        terms: How the node is to choose its disks.
+        terms: The node's instructions: how to choose its disks, and how many files it may lose.
         asked: The files that the node was asked to store.
         pieces: The files that have taken every segment so far and are still being written. It is
             empty once the node has finished or has dropped out.
@@ -82,6 +84,7 @@ class Share:
         """Update the share with the node's answer to a segment."""
         self.pieces = [piece for piece in self.pieces if piece in result.files]
         self.temporary = {piece: result.files[piece] for piece in self.pieces}
+        # The new answer replaces the last one, so it takes over what that one has reported.
         result.full_disks += self.result.full_disks
         result.error = result.error or self.result.error
         self.result = result
@@ -94,12 +97,14 @@ class FileStream:
     `send_all` does all of that for a body that can be read from an iterator.
 
     Args:
-        files: The files to write on each node. All have the same `k`.
-        terms: For each node, how it is to choose its disks. All terms have the same `name`.
+        files: The files to write, by node ID. All have the same `k`.
+        terms: The instructions for each node. All have the same `name`, a text that stands for the
+            body and from which a node chooses its disks.
         expected_bytes: The size of the body; 0 if it is not known.
-        is_named: Whether the `name` in the terms is the body's real hash.
-        may_give_up: Returns whether the write can do without the given nodes. Pass None to wait
-            for all nodes, even on a slow or interrupted connection.
+        is_named: Whether the body's hash is known in advance, and is the `name` in the terms.
+        may_give_up: Returns whether the write can do without the given nodes. Pass None if no
+            client waits: each wait may then last `PATIENT_SECONDS_MAX`, even on a slow or
+            interrupted connection.
     """
 
     def __init__(
@@ -116,11 +121,13 @@ class FileStream:
         ]
         for share in self.shares:
             share.patience_seconds = OVERDUE_SECONDS
-        name = self.shares[0].terms.name if is_named else secrets.token_hex(8)
+        # The checksums in the pieces are seeded with the body's hash, or else with a unique text.
+        checksum_seed = self.shares[0].terms.name if is_named else secrets.token_hex(8)
         all_pieces = {piece for pieces in files.values() for piece in pieces}
         # The cutter turns each segment of the body into the bytes for each file.
-        self._cutter = Cutter(all_pieces, name, expected_bytes)
-        self._own, self._may_give_up = identity.load().node_id, may_give_up
+        self._cutter = Cutter(all_pieces, checksum_seed, expected_bytes)
+        self._own_node_id = identity.load().node_id
+        self._may_give_up = may_give_up
         self.k = self._cutter.k
         # Whether the wait after the previous segment was long. More segments in flight would then
         # only queue up.
@@ -131,10 +138,13 @@ class FileStream:
 
     def file_count(self, without: Collection[str] = ()) -> int:
         """Return how many files are still being written, not counting those on nodes `without`."""
-        return sum(len(one.pieces) for one in self.shares if one.node_id not in without)
+        return sum(len(share.pieces) for share in self.shares if share.node_id not in without)
 
     def send_all(self, chunks: Iterable[bytes], sha256: str) -> None:
-        """Send a whole body, and finish the stream. If reading fails, nothing is stored."""
+        """Send a whole body, and finish the stream. If reading fails, nothing is stored.
+
+        If all nodes have dropped out, it returns without reading the rest.
+        """
         # The gatherer groups the chunks into segments.
         gatherer = Gatherer()
         try:
@@ -156,18 +166,20 @@ class FileStream:
         segment = self._cutter.cut(chunks)
         self._write(segment)
         began_at = clock.monotonic()
-        allowed = _none_unanswered if segment.offset == 0 else self._under_way_max
-        self._wait(allowed, segment.size_bytes)
+        unanswered_max = _none_unanswered if segment.offset == 0 else self._under_way_max
+        self._wait(unanswered_max, segment.size_bytes)
         self._was_last_wait_long = clock.monotonic() - began_at > OVERDUE_SECONDS
 
     def finish(self, chunks: Sequence[Block], sha256: str) -> None:
         """Send the last segment, and wait until the nodes have their files in place."""
         segment = self._cutter.cut(chunks, sha256)
+        # The last segment moves the files into place, so all earlier ones must be answered first.
         self._wait(_none_unanswered, segment.size_bytes)
         self.ended_at = clock.monotonic()
         self._write(segment)
         # The nodes now sync their files, so they also get time for earlier bytes not yet synced.
-        self._wait(_none_unanswered, segment.size_bytes + min(segment.offset, UNSYNCED_BYTES_MAX))
+        unsynced_bytes = min(segment.offset, UNSYNCED_BYTES_MAX)
+        self._wait(_none_unanswered, segment.size_bytes + unsynced_bytes)
 
     def abort(self) -> None:
         """Stop writing, and have all nodes delete their temporary files."""
@@ -178,44 +190,34 @@ class FileStream:
         """Start sending a segment to the other nodes, and meanwhile write this node's share."""
         own_share = own_request = None
         for share in (share for share in self.shares if share.pieces):
-            data = {piece: segment.data[piece] for piece in share.pieces}
-            # `may_lose` is how many files the node may give up because their disks are slow. The
-            # files that it has lost already count against that number.
-            terms = share.terms
-            if lost := len(share.asked) - len(share.pieces):
-                terms = replace(terms, may_lose=terms.may_lose - lost)
-            request = SegmentWrite(
-                Segment(segment.offset, segment.size_bytes, data, segment.ending),
-                share.temporary,
-                terms,
-                disk_priority.is_background.get(),
-            )
-            if share.node_id == self._own:
+            request = _request_for(share, segment)
+            if share.node_id == self._own_node_id:
                 own_share, own_request = share, request
             else:
                 is_patient = self._may_give_up is None
-                sent = member_files.start_write(share.node_id, request, is_patient=is_patient)
-                share.under_way.append(sent)
+                answer = member_files.start_write(share.node_id, request, is_patient=is_patient)
+                share.under_way.append(answer)
         if own_share and own_request:
             began_at = clock.monotonic()
             own_share.take(own_files.write(own_request))
             self._extend_patience(self.shares, clock.monotonic() - began_at)
 
-    def _wait(self, allowed: Callable[[str], int], size_bytes: int) -> None:
+    def _wait(self, unanswered_max: Callable[[str], int], size_bytes: int) -> None:
         """Wait until no node has too many unanswered segments; drop the nodes that take too long.
 
         Args:
-            allowed: Returns how many segments of a node may stay unanswered.
+            unanswered_max: Returns how many segments of a node may stay unanswered.
             size_bytes: How many bytes each file has to write, which extends the nodes' time.
         """
         for share in self.shares:
             share.patience_seconds += size_bytes * len(share.pieces) / OVERDUE_BYTES_PER_SECOND
         seconds_max = seconds_max_for(size_bytes) if self._may_give_up else PATIENT_SECONDS_MAX
-        late = self._behind(allowed)
+        late = self._behind(unanswered_max)
         while late:
             # Return this thread's database connection to the pool for the time of the wait.
             database.release_connections()
-            began_at, patience = clock.monotonic(), min(one.patience_seconds for one in late)
+            began_at = clock.monotonic()
+            patience = min(share.patience_seconds for share in late)
             has_answer = _wait_for_any(late, min(patience, seconds_max))
             if not has_answer and not self._can_do_without(late):
                 # The patience is used up, but the write needs these nodes: wait until the timeout.
@@ -227,7 +229,8 @@ class FileStream:
                 return
             waited_seconds = clock.monotonic() - began_at
             waited_for = late
-            late = self._behind(allowed)
+            late = self._behind(unanswered_max)
+            # A node that has answered now needed this long too, so those still late get more time.
             self._extend_patience(late, waited_seconds)
             if not late and len(self.shares) > 1:
                 # These nodes were the last to answer, so the wait is taken from their patience.
@@ -246,24 +249,30 @@ class FileStream:
         needs_more = not self._was_last_wait_long and not member_files.is_near(node_id)
         return (SEGMENTS_UNDER_WAY_IF_FAR if needs_more else SEGMENTS_UNDER_WAY) - 1
 
-    def _behind(self, allowed: Callable[[str], int]) -> list[Share]:
+    def _behind(self, unanswered_max: Callable[[str], int]) -> list[Share]:
         """Process new answers, and return the shares with too many unanswered segments."""
         for share in self.shares:
             while share.under_way and share.under_way[0].done():
-                before = share.temporary
+                temporary_before = share.temporary
                 share.take(share.under_way.popleft().result())
-                if not share.pieces and not share.result.holding:
-                    # The node has lost all its files, and has not finished (`holding` is empty).
+                # `holding` lists the node's finished files, and is empty until the last segment.
+                has_lost_all_files = not share.pieces and not share.result.holding
+                if has_lost_all_files:
                     # Restore the temporary names, so that `_drop` can have those files deleted.
-                    share.temporary = before
+                    share.temporary = temporary_before
                     self._drop(share)
-        return [s for s in self.shares if s.under_way and len(s.under_way) > allowed(s.node_id)]
+        return [
+            share
+            for share in self.shares
+            if share.under_way and len(share.under_way) > unanswered_max(share.node_id)
+        ]
 
     @staticmethod
     def _extend_patience(shares: Iterable[Share], seconds: float) -> None:
         """Give these shares more time, because another node has just needed `seconds` as well.
 
-        Under load all nodes are slow, and none of them should be dropped for that.
+        Under load all nodes are slow, and none of them should be dropped for that. So a node may
+        take `BEHIND_FACTOR` times that long in addition.
         """
         for share in shares:
             share.patience_seconds += BEHIND_FACTOR * seconds
@@ -273,7 +282,7 @@ class FileStream:
         files = list((share.temporary or {}).values())
         share.pieces, share.temporary = [], {}
         share.under_way.clear()
-        if files and share.node_id == self._own:
+        if files and share.node_id == self._own_node_id:
             segment_writes.discard(files)
         elif files:
             member_files.discard(share.node_id, files)
@@ -287,6 +296,22 @@ def overdue_seconds(size_bytes: int) -> float:
 def seconds_max_for(size_bytes: int) -> float:
     """Return how long a write waits for a node that it cannot do without, for this many bytes."""
     return float(settings.RS3GW_WRITE_TIMEOUT_SECONDS + size_bytes / BYTES_PER_SECOND_MIN)
+
+
+def _request_for(share: Share, segment: Segment) -> SegmentWrite:
+    """Return the request that has a node write its part of a segment."""
+    data = {piece: segment.data[piece] for piece in share.pieces}
+    # `may_lose` is how many files the node may give up because their disks are slow. The files that
+    # it has lost already count against that number.
+    terms = share.terms
+    if lost_count := len(share.asked) - len(share.pieces):
+        terms = replace(terms, may_lose=terms.may_lose - lost_count)
+    return SegmentWrite(
+        Segment(segment.offset, segment.size_bytes, data, segment.ending),
+        share.temporary,
+        terms,
+        disk_priority.is_background.get(),
+    )
 
 
 def _none_unanswered(_node_id: str) -> int:

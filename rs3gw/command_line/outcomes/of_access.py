@@ -11,10 +11,13 @@ example, the outcome of `groups delete` prints:
     Deleted the group editors.
     Next: see the others with `rs3gw groups`.
 
-The helper `details(facts, names)` formats the named facts as further lines, and `format_cell`
-formats a single value for the terminal.
+An outcome's `details` are further lines below the sentence, and its `warnings` follow those. They
+have no placeholders. The helper `details(facts, names)` makes such lines from the named facts, and
+leaves out the empty ones. `format_cell` formats a single value for the terminal.
 
-A "target" receives the notifications of buckets, and a "channel" receives alerts.
+An "account" owns buckets and has users. A "target" receives the notifications of buckets. An alert
+"rule" watches for one problem, and a "channel" (a webhook or mail addresses) receives its alerts. A
+"region" is a cluster of nodes.
 """
 
 from collections.abc import Callable
@@ -23,17 +26,18 @@ from rs3gw.command_line.for_people import details
 from rs3gw.command_line.outcomes.outcome import Facts, Outcome, Outcomes
 from rs3gw.command_line.printing import format_cell
 
-# Next steps that several commands share.
+# Next steps that several commands share. `_STORE_SECRET` has no full stop, as one use continues it.
 _STORE_SECRET = "store the secret key, which is shown only now"  # noqa: S105
 _EXPLAIN = "check a request with `rs3gw explain ACTION --user USER --bucket BUCKET`."
-_SHOW_KEY = "see it with `rs3gw encryption-keys show {account} {name}`."
-_ENABLE_KEY = "to use it again, run `rs3gw encryption-keys enable {account} {name}`."
+_SHOW_ENCRYPTION_KEY = "see it with `rs3gw encryption-keys show {account} {name}`."
+_ENABLE_ENCRYPTION_KEY = "to use it again, run `rs3gw encryption-keys enable {account} {name}`."
 _LIST_CHANNELS = "see who is notified with `rs3gw alerts channels`."
 _FOLLOW_TARGET = "follow the deliveries with `rs3gw targets show {name}`."
 
 
 def _new_user(user: Facts) -> Outcome:
-    """Return the outcome of `users create`, with the new key. An account is its own first user."""
+    """Return the outcome of `users create`, which shows the new user's access key."""
+    # An account is stored as a user whose ID is the account's ID.
     is_account = user["account_id"] == user["user_id"]
     who = "the account {user_id}" if is_account else "the user {user_id} of {account_id}"
     return Outcome(
@@ -43,21 +47,26 @@ def _new_user(user: Facts) -> Outcome:
     )
 
 
-def _new_key(sentence: str, next_step: str) -> Callable[[Facts], Outcome]:
+def _showing_access_key(sentence: str, next_step: str) -> Callable[[Facts], Outcome]:
     """Return a function that builds the outcome for a new access key, and shows its secret."""
-    return lambda key: Outcome(
-        sentence,
-        next_step,
-        details=list(details(key, ("access_key_id", "secret_key"))),
-        warnings=key.get("policy_warnings", ()),
-    )
+
+    def outcome(key: Facts) -> Outcome:
+        return Outcome(
+            sentence,
+            next_step,
+            details=list(details(key, ("access_key_id", "secret_key"))),
+            warnings=key.get("policy_warnings", ()),
+        )
+
+    return outcome
 
 
-def _policy_holder(sentence: str) -> Callable[[Facts], Outcome]:
+def _naming_policy_holder(sentence: str) -> Callable[[Facts], Outcome]:
     """Return a function whose outcome ends `sentence` with the user or group that was given."""
 
-    def outcome(given: Facts) -> Outcome:
-        holder = "the user {user}" if given["user"] else "the group {group}"
+    def outcome(facts: Facts) -> Outcome:
+        holder = "the user {user}" if facts["user"] else "the group {group}"
+        # The f-string leaves the placeholders in both texts as they are, to be filled in later.
         return Outcome(f"{sentence} {holder}.", _EXPLAIN)
 
     return outcome
@@ -73,9 +82,12 @@ def _saved_group(group: Facts) -> Outcome:
     return Outcome("Saved the group {name}.", "add a user with `rs3gw groups add {name} USER`.")
 
 
-def _ended_sessions(given: Facts) -> Outcome:
-    """Return the outcome of `sessions end`, for one temporary credential or for all of a user."""
-    which = "the session {access_key_id}" if given["access_key_id"] else "the sessions of {user}"
+def _ended_sessions(facts: Facts) -> Outcome:
+    """Return the outcome of `sessions end`, for one session or for all sessions of a user.
+
+    A session is a temporary access key.
+    """
+    which = "the session {access_key_id}" if facts["access_key_id"] else "the sessions of {user}"
     return Outcome(f"Ended {which}.", "see the others with `rs3gw sessions`.")
 
 
@@ -102,7 +114,8 @@ def _new_channel(channel: Facts) -> Outcome:
     """Return the outcome of `alerts add`.
 
     The signing secret is shown only for a channel in the format `json`. A warning names each region
-    whose alerts may still have no recipient.
+    whose alerts may still have no recipient. The fact `place` is the webhook's host or the mail
+    addresses, and `answer` is what a webhook has replied to the test message.
     """
     lines = []
     if channel["secret"] and channel.get("format", "json") == "json":
@@ -121,10 +134,35 @@ def _new_channel(channel: Facts) -> Outcome:
     )
 
 
+def _saved_policy(policy: Facts) -> Outcome:
+    """Return the outcome of `policies put`, with the node's warnings about the policy."""
+    return Outcome(
+        "Saved the policy {name}.",
+        "attach it with `rs3gw policies attach {name} --user USER`.",
+        warnings=policy.get("warnings", ()),
+    )
+
+
+def _changed_encryption_key(key: Facts) -> Outcome:
+    """Return the outcome of `encryption-keys change`, which names the key's aliases."""
+    if key["aliases"]:
+        return Outcome("The key {name} has the aliases {aliases}.", _SHOW_ENCRYPTION_KEY)
+    return Outcome("The key {name} has no aliases.", _SHOW_ENCRYPTION_KEY)
+
+
+def _tested_channel(test: Facts) -> Outcome:
+    """Return the outcome of `alerts test`, with the webhook's reply if there is one."""
+    return Outcome(
+        "The channel accepted a test.",
+        "check that the message has arrived there.",
+        details=[format_cell(test["answer"])] if test.get("answer") else [],
+    )
+
+
 OUTCOMES: Outcomes = {
     "users create": _new_user,
-    "keys create": _new_key("Created an access key for {owner}.", f"{_STORE_SECRET}."),
-    "keys replace": _new_key(
+    "keys create": _showing_access_key("Created an access key for {owner}.", f"{_STORE_SECRET}."),
+    "keys replace": _showing_access_key(
         "Created a new access key for {owner}; the old one ends after the overlap.",
         f"{_STORE_SECRET}, and give it to the clients.",
     ),
@@ -136,16 +174,12 @@ OUTCOMES: Outcomes = {
         "The key {access_key_id} of {owner} is turned on.", "see its last use with `rs3gw keys`."
     ),
     "keys delete": Outcome("Deleted the key {access_key_id}.", "see the others with `rs3gw keys`."),
-    "policies put": lambda policy: Outcome(
-        "Saved the policy {name}.",
-        "attach it with `rs3gw policies attach {name} --user USER`.",
-        warnings=policy.get("warnings", ()),
-    ),
+    "policies put": _saved_policy,
     "policies delete": Outcome(
         "Deleted the policy {name}.", "see the others with `rs3gw policies`."
     ),
-    "policies attach": _policy_holder("Attached the policy {name} to"),
-    "policies detach": _policy_holder("Detached the policy {name} from"),
+    "policies attach": _naming_policy_holder("Attached the policy {name} to"),
+    "policies detach": _naming_policy_holder("Detached the policy {name} from"),
     "groups put": _saved_group,
     "groups delete": Outcome("Deleted the group {name}.", "see the others with `rs3gw groups`."),
     "groups add": Outcome("{user} is a member of the group {name}.", _EXPLAIN),
@@ -156,16 +190,14 @@ OUTCOMES: Outcomes = {
         "Created the encryption key {name} of {account}, as {arn}.",
         "try it on each node with `rs3gw encryption-keys test`.",
     ),
-    "encryption-keys change": lambda key: Outcome(
-        "The key {name} has the aliases {aliases}."
-        if key["aliases"]
-        else "The key {name} has no aliases.",
-        _SHOW_KEY,
-    ),
+    "encryption-keys change": _changed_encryption_key,
     "encryption-keys disable": Outcome(
-        "The key {name} of {account} is disabled, so its objects cannot be read.", _ENABLE_KEY
+        "The key {name} of {account} is disabled, so its objects cannot be read.",
+        _ENABLE_ENCRYPTION_KEY,
     ),
-    "encryption-keys enable": Outcome("The key {name} of {account} is enabled.", _SHOW_KEY),
+    "encryption-keys enable": Outcome(
+        "The key {name} of {account} is enabled.", _SHOW_ENCRYPTION_KEY
+    ),
     "encryption-keys rotate": Outcome(
         "New objects use version {versions} of the key {name}, and a job wraps the older ones.",
         "follow the job with `rs3gw jobs`.",
@@ -175,7 +207,7 @@ OUTCOMES: Outcomes = {
         "to cancel that, run `rs3gw encryption-keys keep {account} {name}`.",
     ),
     "encryption-keys keep": Outcome(
-        "The key {name} of {account} is kept, and stays disabled.", _ENABLE_KEY
+        "The key {name} of {account} is kept, and stays disabled.", _ENABLE_ENCRYPTION_KEY
     ),
     "encryption-keys test": Outcome(
         "Each enabled key works on each node that is up.",
@@ -199,9 +231,5 @@ OUTCOMES: Outcomes = {
     "alerts enable": Outcome(
         "The channel {name} is turned on.", "test it with `rs3gw alerts test {name}`."
     ),
-    "alerts test": lambda test: Outcome(
-        "The channel accepted a test.",
-        "check that the message has arrived there.",
-        details=[format_cell(test["answer"])] if test.get("answer") else [],
-    ),
+    "alerts test": _tested_channel,
 }

@@ -1,14 +1,16 @@
 """Reports the things that wait for a person's decision, each with a button to the page for it.
 
 A finding is one occurrence of a problem that is declared in `declared`; the overview page, the REST
-API, the metrics and the alerts all show the findings. The positional arguments of `finding` are its
-headline, its detail and its buttons.
+API, the metrics and the alerts all show the findings. The first argument of `finding` is the
+headline. The declared advice is appended to its `detail`, and `value` is the number for metrics.
 
-A held delete has come from another region, and is not applied until a person approves it. A
-conflict is two writes of one key, of which neither knew the other.
+A held delete has come from another region (cluster), and is not applied until a person approves it.
+A quarantined object is set aside, and looks deleted until a person decides about it. A conflict is
+two writes of one object key, of which neither knew the other.
 
 `format_waiting_count` gives the subject and verb of a headline, such as "3 objects wait".
-`changelist_button` links to the admin's list of a table, with an optional filter.
+`changelist_button` links to the admin's list of a table, with an optional filter. Both kinds of
+button take their label first.
 """
 
 from collections.abc import Iterator
@@ -34,20 +36,23 @@ def decision_findings() -> Iterator[Finding]:
     if count := failures.quarantined_count():
         yield declared.QUARANTINED.finding(
             f"{format_waiting_count(count, 'object')} in quarantine for your decision",
-            "This node still had them after it was down for a long time, and no other node has a "
-            "record of them.",
-            [changelist_button("Decide", "replication_quarantinedversion")],
+            detail="This node still had them after it was down for a long time, and no other node "
+            "has a record of them.",
+            buttons=[changelist_button("Decide", "replication_quarantinedversion")],
             value=count,
         )
-    if (conflicts := failures.open_conflicts()).oldest_at is not None:
+    conflicts = failures.open_conflicts()
+    # `oldest_at` is when the oldest open conflict was detected, and None if there is no conflict.
+    if conflicts.oldest_at is not None:
         age_seconds = max(0.0, (clock.utcnow() - conflicts.oldest_at).total_seconds())
         yield declared.OPEN_CONFLICTS.finding(
             f"{format_waiting_count(conflicts.count, 'conflict')} for your decision",
-            "Meanwhile every node serves the same version. The oldest is "
+            detail="Meanwhile every node serves the same version. The oldest is "
             f"{format_duration(age_seconds)} old.",
-            [changelist_button("Decide", "storage_conflictrecord", "?state__exact=open")],
+            buttons=[changelist_button("Decide", "storage_conflictrecord", "?state__exact=open")],
             value=conflicts.count,
         )
+    # These nodes have asked to join the cluster with a token.
     if count := join_tokens.waiting_count():
         headline = f"{format_waiting_count(count, 'new node')} for approval"
         yield declared.NODES_AWAIT_APPROVAL.finding(

@@ -2,7 +2,11 @@
 
 MinIO may have refused some access keys and public buckets by means that rs3gw does not have, such
 as an authorization plugin. After an import they could work again, so the page lists them in a
-table, the *review*. Its three buttons call the functions of `key_decisions`.
+table, the *review*. Its three buttons each decide about all undecided rows at once:
+
+- "turn-off" turns off the doubtful keys that work here, and makes the doubtful buckets private.
+- "turn-on" turns on the keys that were imported turned off, unless MinIO is known to refuse them.
+- "keep" leaves all keys and buckets as they are, and ends the warnings about them.
 """
 
 from typing import Any
@@ -27,21 +31,24 @@ _DECISIONS = {
 def page_context(request: HttpRequest) -> dict[str, Any]:
     """Return the template context of `minio/_keys.html`, the table of keys to decide about.
 
-    Only admins get the review, because the review names access keys.
+    Only admins get the review, because the review names access keys. Others get None.
     """
     return {"key_review": key_decisions.current() if request.user.has_perm(ADMIN_ONLY) else None}
 
 
+# `page` serves the view at this path below the admin, with the URL name `admin:minio_keys`.
 @page("move-from-minio/keys/", "minio_keys")
 @require_POST
 def decide(request: HttpRequest) -> HttpResponse:
     """Carry out the decision whose button an admin has pressed: turn off, turn on, or keep."""
     if not request.user.has_perm(ADMIN_ONLY):
         raise PermissionDenied
-    if (chosen := _DECISIONS.get(request.POST.get("decision", ""))) is None:
+    decision = request.POST.get("decision", "")
+    if decision not in _DECISIONS:
         return HttpResponseBadRequest("Press one of the buttons on the page Move from MinIO.")
-    carry_out, done = chosen
+    carry_out, success_message = _DECISIONS[decision]
+    # An `Rs3gwError` ends the block, and its message is shown on the next page.
     with errors_as_messages(request):
         carry_out(author=request.user.get_username())
-        show_result(request, done, [])
-    return redirect_back(request, "admin:minio")
+        show_result(request, success_message, warnings=[])
+    return redirect_back(request, otherwise="admin:minio")

@@ -2,12 +2,13 @@
 
 A takeover has copied the objects on the drives of a stopped MinIO into this region ("here"), and
 has given each version a `TakenVersion` record. The removal job (`file_removal`) creates a
-`KeyRemoval` for each batch, and calls `verify_copies` and then `remove`. On each drive, a key is a
-folder with the metadata file `xl.meta` and the data files of all its versions.
+`KeyRemoval` for each batch, and calls `verify_copies` and then `remove`. A *key* is the name of an
+object. On each drive, it is a folder with the metadata file `xl.meta` and the data files of all its
+versions.
 
 The files of a key are deleted only if each of its versions has a record in a settled state:
-verified, repaired or replaced. Each copy that is still stored here is read and verified once more,
-directly before its original is deleted.
+verified, repaired, or replaced (deleted or overwritten here by a client). Each copy that is still
+stored here is read and verified once more, directly before its original is deleted.
 
 An *entry* is a version as this region stores it. A copy is *wrong* if its bytes are known to differ
 from the original, and *unverified* if nothing proves them right.
@@ -40,7 +41,7 @@ from rs3gw.storage.models import Bucket
 # The number of files that one call deletes. Each call must end within the disk timeout, which may
 # be too short for an object with 10,000 parts.
 FILES_PER_CALL = 100
-# The versions of one key on MinIO's drives.
+# The versions of one key on MinIO's drives; never empty. A version's `tag` is its entity tag.
 Key = Sequence[ListedVersion]
 
 
@@ -65,32 +66,38 @@ class KeyRemoval:
     """
 
     def __init__(self, name: str, bucket: Bucket | None, keys: Sequence[Key]) -> None:
-        names = [versions[0].key for versions in keys]
-        self._name, self._bucket = name, bucket
+        key_names = [_key_name(versions) for versions in keys]
+        self._bucket_name, self._bucket = name, bucket
         # The volume is the set of MinIO's drives. It is "whole" if none is missing or healing.
         self._volume = open_drives.volume()
-        self._records = taken_versions.of_keys(name, names)
+        # The takeover's records, by key and version id.
+        self._records = taken_versions.of_keys(name, key_names)
         # The entries in this region, by key and then by version id.
-        self._here = copy_audit.versions_here(bucket, names)
-        self._keys = self._settled(keys)
+        self._entries_here = copy_audit.versions_here(bucket, key_names)
+        self._settled_keys = self._select_settled(keys)
         self._files = self._find_files()
 
-    def _settled(self, keys: Sequence[Key]) -> list[Key]:
+    def _select_settled(self, keys: Sequence[Key]) -> list[Key]:
         """Return the keys for which the node no longer needs MinIO's files."""
-        etags = {one.tag for versions in keys for one in versions}
+        etags = {version.tag for versions in keys for version in versions}
         # A client may have copied an imported object whose bytes were wrong. Such a copy has the
         # same entity tag, and can be repaired only from MinIO's files.
         wrong = taken_versions.in_state(TakenState.WRONG).filter(etag__in=etags)
         needed_etags = set(wrong.values_list("etag", flat=True))
         # A quarantined version is set aside until a person decides about it. It looks deleted,
         # although no client has deleted it, so its original must stay.
-        quarantined = QuarantinedVersion.objects.filter(bucket=self._name, key__in=self._here)
+        quarantined = QuarantinedVersion.objects.filter(
+            bucket=self._bucket_name, key__in=self._entries_here
+        )
         needed_keys = set(quarantined.values_list("key", flat=True))
         return [
             versions
             for versions in keys
-            if versions[0].key not in needed_keys
-            and all(self._is_settled(one) and one.tag not in needed_etags for one in versions)
+            if _key_name(versions) not in needed_keys
+            and all(
+                self._is_settled(version) and version.tag not in needed_etags
+                for version in versions
+            )
         ]
 
     def _is_settled(self, version: ListedVersion) -> bool:
@@ -102,44 +109,56 @@ class KeyRemoval:
         record = taken_versions.record_of(self._records, version)
         if record is None:
             return False
-        entry = self._here[version.key].get(version.version_id)
-        is_here = entry is not None and (
+        entry = self._entries_here[version.key].get(version.version_id)
+        # An entry that no import has written, and that is not marked as having wrong bytes, is a
+        # client's own write.
+        is_copy_still_here = entry is not None and (
             is_imported(entry) or WRONG_BYTES in entry.headers.imported
         )
-        if not is_here and record.state in (TakenState.WRONG, TakenState.UNVERIFIED):
+        if not is_copy_still_here and record.state in (TakenState.WRONG, TakenState.UNVERIFIED):
             record.state = TakenState.REPLACED
         return record.state in SETTLED_STATES
 
     def _find_files(self) -> dict[str, dict[str, list[str]]]:
-        """Return the paths that may be removed, by key and by drive."""
+        """Return the paths that may be removed, by key and by drive.
+
+        A drive is left out if it has nothing of the key that may be removed.
+        """
         drives, is_whole = tuple(self._volume.drives), self._volume.is_whole
-        folders = [f"{self._name}/{xl_meta.folder_of(versions[0].key)}" for versions in self._keys]
-        # For each key's folder, read the `xl.meta` that each drive has of it.
+        folders = [
+            f"{self._bucket_name}/{xl_meta.folder_of(_key_name(versions))}"
+            for versions in self._settled_keys
+        ]
+        # For each key's folder, read the `xl.meta` that each drive has of it. Its `records` are
+        # MinIO's descriptions of the versions, or None if the drive is missing or hangs.
         metas_of_keys = scan.read_folders([(drives, folder) for folder in folders])
-        found: dict[str, dict[str, list[str]]] = {}
-        for versions, folder, metas in zip(self._keys, folders, metas_of_keys, strict=True):
+        paths_by_key: dict[str, dict[str, list[str]]] = {}
+        for versions, folder, metas in zip(self._settled_keys, folders, metas_of_keys, strict=True):
             paths_by_drive = {}
             for drive, meta in zip(drives, metas, strict=True):
                 files = removable_files(meta.records or (), versions, are_drives_whole=is_whole)
                 if files:
                     paths_by_drive[drive] = [f"{folder}/{file}" for file in files]
-            found[versions[0].key] = paths_by_drive
-        return found
+            paths_by_key[_key_name(versions)] = paths_by_drive
+        return paths_by_key
 
     def verify_copies(self, threads: JobThreads) -> bool:
         """Read the stored copies of the keys to remove, and return whether all are verified.
 
         A copy that fails is recorded as unverified, so that MinIO's files of its key are kept.
+        Only versions that have files to delete and an imported copy here are read.
         """
         originals, copies = [], []
-        for versions in self._keys:
+        for versions in self._settled_keys:
             for version in versions:
                 if not self._bucket or not self._files[version.key] or version.is_delete:
                     continue
-                entry = self._here[version.key].get(version.version_id)
+                entry = self._entries_here[version.key].get(version.version_id)
                 if entry and is_imported(entry):
                     originals.append(version)
-                    copies.append(StoredCopy(self._bucket, entry, [(self._name, version)]))
+                    original = (self._bucket_name, version)
+                    copies.append(StoredCopy(self._bucket, entry, originals=[original]))
+        # Through `transfer`, the job can interrupt the reads. `run` keeps the order of `copies`.
         verify = partial(stored_copies.is_verified, transfer=threads.transfer)
         results = threads.parallel.run(verify, copies, lambda copy: copy.entry.size_bytes)
         failed = [
@@ -157,19 +176,21 @@ class KeyRemoval:
 
         Call this only after `verify_copies` has returned True.
         """
-        result, removed = Result(), list[TakenVersion]()
-        for versions in self._keys:
-            files = self._files[versions[0].key]
-            deletions = [_delete(drive, paths) for drive, paths in files.items()]
-            result.freed_bytes += sum(one.freed_bytes for one in deletions)
-            if not all(one.is_complete for one in deletions):
+        result = Result()
+        removed: list[TakenVersion] = []
+        for versions in self._settled_keys:
+            paths_by_drive = self._files[_key_name(versions)]
+            deletions = [_delete(drive, paths) for drive, paths in paths_by_drive.items()]
+            result.freed_bytes += sum(deletion.freed_bytes for deletion in deletions)
+            if not all(deletion.is_complete for deletion in deletions):
                 result.failed_keys += 1
                 continue
-            if files:
+            if paths_by_drive:
                 result.versions += versions
             # A missing drive still has its files. The records then stay unmarked, so that the plan
             # of a later removal counts these versions.
-            if not self._volume.absent:
+            is_drive_missing = bool(self._volume.absent)
+            if not is_drive_missing:
                 removed += map(self._record_of, versions)
         changed = [record for record in removed if not record.is_removed]
         for record in changed:
@@ -179,6 +200,11 @@ class KeyRemoval:
 
     def _record_of(self, version: ListedVersion) -> TakenVersion:
         return self._records[version.key, version.version_id]
+
+
+def _key_name(versions: Key) -> str:
+    """Return the name of the key that these versions belong to."""
+    return versions[0].key
 
 
 def _delete(drive: str, paths: Sequence[str]) -> file_deletion.Deletion:

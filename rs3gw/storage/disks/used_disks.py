@@ -4,6 +4,9 @@ A disk is a folder with a *marker*: a small file that names the disk's ID, its n
 The files of objects are in a subfolder that is named after the disk's ID. `disk_changes` calls
 `take` when an operator adds a folder that has a marker.
 
+A *region* is a cluster, and a node's name is its ID. The *index* is the node's database of objects.
+A node without other nodes keeps a backup of its index on its disks.
+
 The disk of another node gets a new ID. If that node comes back, it does not recognise the disk, so
 two nodes never delete files from the same folder.
 """
@@ -23,8 +26,8 @@ from rs3gw.storage.disks import blind_periods, body_references, disk_list, disk_
 from rs3gw.storage.disks.body_folders import DIRECTORIES, PREFIXES, disk_folder
 from rs3gw.storage.errors import DiskError
 
-# How many files of a disk are compared with the index (the database of objects), if its marker
-# names no cluster. If the index knows none of them, the disk counts as that of another region.
+# How many files of a disk are compared with the index, if its marker names no cluster. If the
+# index knows none of them, the disk counts as that of another region.
 SAMPLE_FILES = 5000
 
 
@@ -64,29 +67,33 @@ def take(path: str, marker: Marker) -> Disk:
     # A disk's stamp shows whether the disk is newer or older than the index. The operator has added
     # this disk on purpose, so a difference must not raise an alarm.
     disk_stamps.accept(disk)
+    # `is_indexed` stays False until the disk's files have been scanned.
     return replace(disk, use=DiskUse.IN_USE, is_indexed=False, taken_ms=clock.now_ms())
 
 
 def _why_not_taken(path: str, marker: Marker) -> str:
     """Return why this node must not take the disk, as a message for the operator; "" if it may."""
-    own_id, name = identity.load().node_id, marker.node_id
-    paths = {disk.id: disk.path for disk in disk_list.all_disks() if disk.path}
-    if marker.disk_id in paths:
-        return why_refused(marker, paths, own_id)
-    if name == own_id:
+    own_node_id, owner_name = identity.load().node_id, marker.node_id
+    path_by_disk_id = {disk.id: disk.path for disk in disk_list.all_disks() if disk.path}
+    if marker.disk_id in path_by_disk_id:
+        # The node has this disk already, so the folder is that disk again, or a copy of it.
+        return why_refused(marker, path_by_disk_id, own_node_id)
+    if owner_name == own_node_id:
+        if disk_stamps.has_other_members():
+            return ""
         # Without other nodes, this former disk may have the only backup of a newer index.
-        return "" if disk_stamps.has_other_members() else why_for_recovery(path)
-    owner = owner_named(name)
+        return why_for_recovery(path)
+    owner = owner_named(owner_name)
     if owner is Owner.UNKNOWN or not is_from_this_region(path, marker):
         return (
-            f"It belongs to the node {name} of another region or installation, as far as this "
-            "node can tell. It may have the only copies of objects, and was left as it is. Give "
-            "it back to that node, or mount another disk here."
+            f"It belongs to the node {owner_name} of another region or installation, as far as "
+            "this node can tell. It may have the only copies of objects, and was left as it is. "
+            "Give it back to that node, or mount another disk here."
         )
     if owner is Owner.RUNNING:
         return (
-            f"It belongs to the node {name}, which has not failed. Put it back there. If {name} "
-            "has just died, try again when `rs3gw nodes` shows it as failed."
+            f"It belongs to the node {owner_name}, which has not failed. Put it back there. "
+            f"If {owner_name} has just died, try again when `rs3gw nodes` shows it as failed."
         )
     return ""
 
@@ -103,38 +110,48 @@ def is_from_this_region(path: str, marker: Marker) -> bool:
     if marker.cluster_id:
         return marker.cluster_id == disk_probes.cluster_id()
     # Up to 0.4.0 a marker named no cluster, so only the files can tell.
-    folder, unknown_count = disk_folder(Disk(id=marker.disk_id, path=path)), 0
+    folder = disk_folder(Disk(id=marker.disk_id, path=path))
+    unknown_count = 0
     # Files are named by the hash of their object's bytes, and sorted into subfolders by the hash's
-    # first two digits. One hash that the index knows is proof enough.
+    # first two digits (`PREFIXES`). Whole copies and pieces of objects have separate `DIRECTORIES`.
+    # One hash that the index knows is proof enough.
     for prefix, directory in product(PREFIXES, DIRECTORIES):
         names = list(filter(pieces.is_file_name, folder.list_names(f"{directory}/{prefix}")))
-        if names and not body_references.with_prefix(prefix).isdisjoint(map(pieces.hash_of, names)):
+        if not names:
+            continue
+        hashes_in_index = body_references.with_prefix(prefix)
+        if any(pieces.hash_of(name) in hashes_in_index for name in names):
             return True
         unknown_count += len(names)
         if unknown_count >= SAMPLE_FILES:
             break
-    return not unknown_count
+    is_empty = unknown_count == 0
+    return is_empty
 
 
 def _make_own(path: str, marker: Marker) -> Disk:
     """Return the disk for a marked folder. Another node's disk gets a new ID and a new marker."""
-    own_id = identity.load().node_id
-    is_own = marker.node_id == own_id
+    own_node_id = identity.load().node_id
+    is_own = marker.node_id == own_node_id
     disk = Disk(id=marker.disk_id, path=path) if is_own else disk_probes.new_disk(path)
-    run = disk_folder(disk).run
+    # A call on the disk may hang.
+    run_with_timeout = disk_folder(disk).run
     # Changing the ID takes two steps: store the new marker, and then rename the subfolder. An
-    # earlier attempt may have crashed between them, so finish its rename first. `run` calls a
-    # function with a time limit, because the disk may hang.
-    run(partial(_rename_folder, path, marker))
+    # earlier attempt may have crashed between them, so finish its rename first.
+    run_with_timeout(partial(_rename_folder, path, marker))
     if not is_own:
-        renamed = Marker(own_id, disk.id, disk_probes.cluster_id(), former_id=marker.disk_id)
-        run(partial(disk_probes.store_marker, path, renamed))
-        run(partial(_rename_folder, path, renamed))
+        new_marker = Marker(
+            own_node_id, disk.id, disk_probes.cluster_id(), former_id=marker.disk_id
+        )
+        run_with_timeout(partial(disk_probes.store_marker, path, new_marker))
+        run_with_timeout(partial(_rename_folder, path, new_marker))
     return disk
 
 
 def _rename_folder(path: str, marker: Marker) -> None:
     """Rename the subfolder of a disk from its former ID to the ID in its marker, if needed."""
+    # `former_id` is "" if the disk has never changed its ID. Both IDs were read from the disk and
+    # become parts of paths, so they must not contain "/" or "..".
     if marker.former_id.isalnum() and marker.disk_id.isalnum():
         former = Path(disk_folder(Disk(id=marker.former_id, path=path)).root)
         if former.is_dir():

@@ -2,12 +2,16 @@
 
 The input is a version as `xl_meta` has parsed it from MinIO's metadata file. It has the HTTP
 headers that the client sent, and MinIO's "internal" attributes, which tell whether the bytes are
-encrypted, compressed or moved to another store. `open_object` decrypts the object's key if there is
-one. The result gives the size, entity tag, headers, tags and lock that an import stores. The bytes
-themselves are read by `version_reads`.
+encrypted, compressed or moved to another store. `open_object` decrypts the encryption key if there
+is one. The result gives the size, entity tag, headers, tags and lock that an import stores. The
+bytes themselves are read by `version_reads`.
 
-`PREFIX` begins the names of the internal attributes that concern encryption. MinIO calls an
-encrypted key *sealed*.
+An object's *key* is its name in the bucket, whereas its `object_key` encrypts its bytes. MinIO
+stores the latter *sealed*, that is, encrypted with another key: MinIO's master key (SSE-S3), a key
+that the client names (SSE-KMS), or a key that the client sends with each request (SSE-C). `PREFIX`
+begins the names of the internal attributes that concern encryption.
+
+The *entity tag* is S3's ETag, and is unrelated to an object's *tags*, which are its labels.
 """
 
 from dataclasses import dataclass, field
@@ -41,7 +45,8 @@ _HEADERS = {
     "expires": "expires",
     "website_redirect": "x-amz-website-redirect-location",
 }
-_METADATA, _LOCK = "x-amz-meta-", "x-amz-object-lock-"
+_METADATA_PREFIX = "x-amz-meta-"
+_LOCK_PREFIX = "x-amz-object-lock-"
 # The length of an MD5 in hexadecimal digits.
 _MD5_CHARS = 32
 
@@ -73,7 +78,7 @@ class OpenedObject:
 
     Attributes:
         key: The object's name in its bucket.
-        stored: How the version is laid out in parts and shards.
+        stored: The same as `version.stored`, but never None. It has the parts and headers.
         object_key: The decrypted encryption key, or b"" if the object is not encrypted.
     """
 
@@ -85,7 +90,7 @@ class OpenedObject:
     @cached_property
     def part_sizes(self) -> list[int]:
         """The size of each part as clients see it, without the overhead of encryption."""
-        sizes = [size for _, size in self.stored.parts]
+        sizes = [size for _number, size in self.stored.parts]
         return list(map(sealed_data.plain_bytes, sizes)) if self.object_key else sizes
 
     @cached_property
@@ -112,9 +117,13 @@ class OpenedObject:
     def checksum(self) -> RecordedChecksum | None:
         """The additional checksum that the client sent, or None if it cannot verify the bytes."""
         # An encrypted object's checksum is encrypted too, and the cipher verifies its bytes anyway.
+        # MinIO's attribute is called "crc" whatever the algorithm is.
         packed = b"" if self.object_key else self.version.internal.get("crc", b"")
-        found = recorded_checksums.parse(packed)
-        return found if found and found.part_count in (0, len(self.part_sizes)) else None
+        recorded = recorded_checksums.parse(packed)
+        if recorded is None:
+            return None
+        # A part count of 0 means a checksum of the whole object, and not of its parts' checksums.
+        return recorded if recorded.part_count in (0, len(self.part_sizes)) else None
 
     def part_key(self, number: int) -> bytes:
         """Return the encryption key of one part. Only multipart uploads have a key per part."""
@@ -123,23 +132,32 @@ class OpenedObject:
 
     def describe(self) -> SourceObject:
         """Return the object's headers, tags, lock and encryption, or raise `Unreadable`."""
-        found = self._headers
-        own = {n.removeprefix(_METADATA): v for n, v in found.items() if n.startswith(_METADATA)}
-        # `IDENTITY_NAME` is a name of user metadata that rs3gw reserves for itself.
-        metadata = clean_metadata(own, IDENTITY_NAME)
+        minio_headers = self._headers
+        user_metadata = {
+            name.removeprefix(_METADATA_PREFIX): text
+            for name, text in minio_headers.items()
+            if name.startswith(_METADATA_PREFIX)
+        }
+        # This drops the entry `IDENTITY_NAME`, which rs3gw reserves for itself. The result is None
+        # if the rest is too large to store.
+        metadata = clean_metadata(user_metadata, IDENTITY_NAME)
         if metadata is None:
             raise Unreadable(Obstacle.NOT_ALLOWED)
-        texts: dict[str, Any] = {
-            ours: decode_header_value(found.get(theirs)) for ours, theirs in _HEADERS.items()
+        standard_headers: dict[str, Any] = {
+            ours: decode_header_value(minio_headers.get(theirs))
+            for ours, theirs in _HEADERS.items()
         }
         headers = ObjectHeaders(
-            content_type=decode_header_value(found.get("content-type")) or DEFAULT_CONTENT_TYPE,
+            content_type=decode_header_value(minio_headers.get("content-type"))
+            or DEFAULT_CONTENT_TYPE,
             metadata=metadata,
-            tags=dict(parse_qsl(found.get("x-amz-tagging", ""), keep_blank_values=True)),
+            tags=dict(parse_qsl(minio_headers.get("x-amz-tagging", ""), keep_blank_values=True)),
+            # The mark is the original's entity tag and version ID, by which its copy is recognised.
             imported=self.listed.mark,
-            **texts,
+            **standard_headers,
         )
         key_name = self.version.internal.get(f"{PREFIX}s3-kms-key-id", b"").decode(errors="replace")
+        is_multipart = part_count_of(self.listed.tag) > 0
         return SourceObject(
             listed=self.listed,
             headers=headers,
@@ -148,11 +166,12 @@ class OpenedObject:
             is_encrypted=bool(self.object_key),
             key_name=key_name if self._has_named_key else None,
             lock=self._lock(),
-            part_sizes=self.part_sizes if part_count_of(self.listed.tag) else (),
+            part_sizes=self.part_sizes if is_multipart else (),
         )
 
     @cached_property
     def _headers(self) -> dict[str, str]:
+        """The headers that MinIO has stored, with their names in lower case."""
         try:
             return {name.lower(): text for name, text in self.stored.headers().items()}
         except BadFormat:
@@ -170,7 +189,9 @@ class OpenedObject:
         the decrypted tag, and with SSE-KMS the last digits of the encrypted tag.
         """
         etag = self._headers.get("etag", "")
-        if not self.object_key or "-" in etag or len(etag) <= _MD5_CHARS:
+        is_multipart = "-" in etag
+        is_etag_encrypted = bool(self.object_key) and not is_multipart and len(etag) > _MD5_CHARS
+        if not is_etag_encrypted:
             return etag
         if self._has_named_key:
             return etag[-_MD5_CHARS:]
@@ -182,21 +203,22 @@ class OpenedObject:
     def _lock(self) -> dict[str, str]:
         """Return the retention and the legal hold, in the form of `ObjectHeaders.lock`."""
         mode, until, hold = (
-            self._headers.get(_LOCK + name, "").upper()
+            self._headers.get(_LOCK_PREFIX + name, "").upper()
             for name in ("mode", "retain-until-date", "legal-hold")
         )
-        lock = {"hold": hold} if hold in ("ON", "OFF") else {}
-        if mode not in ("GOVERNANCE", "COMPLIANCE") or not until:
-            return lock
+        legal_hold = {"hold": hold} if hold in ("ON", "OFF") else {}
+        has_retention = mode in ("GOVERNANCE", "COMPLIANCE") and until != ""
+        if not has_retention:
+            return legal_hold
         try:
             text = datetime.fromisoformat(until).astimezone(UTC).isoformat(timespec="milliseconds")
         except (ValueError, OverflowError):
             raise Unreadable(Obstacle.DAMAGED) from None
-        return {"mode": mode, "until": text.replace("+00:00", "Z"), **lock}
+        return {"mode": mode, "until": text.replace("+00:00", "Z"), **legal_hold}
 
 
 def open_object(bucket: str, key: str, version: Version, master: MasterKey | None) -> OpenedObject:
-    """Prepare a version for reading, and decrypt its key if it is encrypted.
+    """Prepare a version for reading, and decrypt its encryption key if it has one.
 
     The version must not be a delete marker. `master` is MinIO's master key, if the node has it.
 
@@ -205,6 +227,7 @@ def open_object(bucket: str, key: str, version: Version, master: MasterKey | Non
     """
     assert version.stored is not None
     internal, object_key = version.internal, b""
+    # A lifecycle rule has moved the bytes to another store, which MinIO calls a remote tier.
     if internal.get("transition-status") == b"complete":
         raise Unreadable(Obstacle.IN_TIER)
     if "compression" in internal:
