@@ -1,8 +1,8 @@
 """Serves the admin addresses `/admin/node/NAME/...` by forwarding each request to the node NAME.
 
 Some admin pages show things that belong to one node, such as its disks. Behind a load balancer any
-node of the region may receive the request, so the address of such a page names its node, and
-`cluster.relay` carries the request there.
+node of the region (the cluster) may receive the request, so the address of such a page names its
+node, and `cluster.relay` carries the request there.
 """
 
 from http import HTTPStatus
@@ -33,16 +33,18 @@ def page_at_node(request: HttpRequest, node_id: str, rest: str) -> HttpResponse:
         return relay.forward(request, node_id)
     except Rs3gwError as error:
         # A request without a `Referer` header counts as coming from this same page.
-        is_from_other_page = request.path not in request.headers.get("Referer", request.path)
-        is_button = request.method == "POST" and is_from_other_page
-        if is_button and isinstance(error, relay.NodeUnavailable):
+        referring_url = request.headers.get("Referer", request.path)
+        is_button_on_other_page = request.method == "POST" and request.path not in referring_url
+        if is_button_on_other_page and isinstance(error, relay.NodeUnavailable):
+            # Queue the error as a Django message, which the next page displays.
             sending.show_problem(request, error.message)
             return pages.redirect_back(request)
-        status = status_of(error)
-        is_missing = status == HTTPStatus.NOT_FOUND
+        http_status = status_of(error)
+        is_unknown_node = http_status == HTTPStatus.NOT_FOUND
+        title = "This node does not exist" if is_unknown_node else f"{node_id} is unavailable"
         context = {
             **admin.site.each_context(request),
-            "title": "This node does not exist" if is_missing else f"{node_id} is unavailable",
+            "title": title,
             "advice": error.message,
         }
-        return render(request, "console/error.html", context, status=status)
+        return render(request, "console/error.html", context, status=http_status)

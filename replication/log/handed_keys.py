@@ -1,5 +1,9 @@
 """Shares with the whole region the encryption keys that a node used before it had a cluster secret.
 
+A region is a cluster of nodes, and the cluster secret is the secret that they all have. Each node
+also has a secret key of its own. A `KeySet` has the keys derived from one such secret key, by the
+purpose that each serves.
+
 A node without a cluster secret seals (encrypts) shared secrets and the data keys of objects with
 keys that it derives from its own secret key. The sealed values lie in settings, events, index rows
 and backups, and a node that joins later must be able to open them. None of these values is
@@ -49,7 +53,8 @@ def of_region() -> Sequence[KeySet]:
 def _read_sets(cluster_secret: str) -> list[KeySet]:
     """Decrypt all registers and return their sets of keys, skipping any that cannot be opened.
 
-    This node's own secret keys are tried too, because a former cluster secret may be among them.
+    This node's own secret key and its former values (`node_secrets`) are tried too, because a
+    former cluster secret may be among them.
     """
     secrets_to_try = [cluster_secret, *secretbox.node_secrets()]
     key_sets = []
@@ -60,6 +65,7 @@ def _read_sets(cluster_secret: str) -> list[KeySet]:
     return key_sets
 
 
+# `_read_sets` with a cache, whose key is the cluster secret.
 _cached_sets = cache.cached(_read_sets)
 
 
@@ -69,17 +75,20 @@ def missing_registers() -> Mapping[str, HandedValue]:
     There is one for each set of keys that this node knows and that has no register under the
     current cluster secret. Without a cluster secret the result is empty.
     """
-    secret = settings.RS3GW_CLUSTER_SECRET
-    if not secret:
+    cluster_secret = settings.RS3GW_CLUSTER_SECRET
+    if not cluster_secret:
         return {}
-    # This node knows the keys derived from its own secret keys, and those handed over earlier.
-    known = [*map(secretbox.shared_keys_of, secretbox.node_secrets()), *of_region()]
-    handed = KEYS.read_all()
-    return {
-        name: HandedValue(sealed=secretbox.seal_with(secret, _encode(keys), purpose=PURPOSE))
-        for keys in known
-        if (name := _name_of(keys)) not in handed
-    }
+    own_sets = [secretbox.shared_keys_of(secret_key) for secret_key in secretbox.node_secrets()]
+    # A set that was already handed over lacks a register too if the cluster secret has changed.
+    known_sets = [*own_sets, *of_region()]
+    existing_registers = KEYS.read_all()
+    missing = {}
+    for keys in known_sets:
+        register_name = _name_of(keys)
+        if register_name not in existing_registers:
+            sealed = secretbox.seal_with(cluster_secret, _encode(keys), purpose=PURPOSE)
+            missing[register_name] = HandedValue(sealed=sealed)
+    return missing
 
 
 def _name_of(keys: KeySet) -> str:
@@ -87,8 +96,10 @@ def _name_of(keys: KeySet) -> str:
 
     The name depends on the cluster secret, so the keys are handed over again after a new secret.
     """
-    purpose = f"{PURPOSE}/{_encode(keys).decode()}"
-    return secretbox.derive_key(settings.RS3GW_CLUSTER_SECRET, purpose).hex()[:NAME_CHARS]
+    # `derive_key` serves as the keyed hash here; the text to hash is passed as its purpose.
+    text_to_hash = f"{PURPOSE}/{_encode(keys).decode()}"
+    keyed_hash = secretbox.derive_key(settings.RS3GW_CLUSTER_SECRET, text_to_hash)
+    return keyed_hash.hex()[:NAME_CHARS]
 
 
 def _encode(keys: KeySet) -> bytes:

@@ -4,8 +4,12 @@ Such a node is unconfirmed: it deletes and sends nothing until an operator confi
 the original. Unknown files are object files on the node's disks that its database does not know,
 usually because they were written after the restored backup.
 
-Any node may serve these pages. `with_node_values` collects a value from each node of the region for
-a page, and `needs_named_node` makes sure that a change runs on the node that it is meant for.
+Any node of the region (the cluster) may serve these pages, and two decorators deal with that:
+
+- `with_node_values(value_type, read)` has each node call `read`, and passes the results to the view
+  as `nodes`. So the decorated view is called with the request alone.
+- `needs_named_node` refuses a change unless it is meant for this node: the request's address names
+  this node, or the region has no other.
 """
 
 from dataclasses import dataclass
@@ -57,7 +61,8 @@ def _confirm(request: HttpRequest) -> HttpResponse:
         messages.success(request, f"Confirmed {node_id}. Its background work starts now.")
         return redirect("admin:index")
     # This is reached only after an error, which `errors_as_messages` has turned into a message.
-    return redirect(page_url("admin:confirmation"))
+    form_on_this_node = page_url("admin:confirmation")
+    return redirect(form_on_this_node)
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +75,9 @@ class NodeConfirmation:
 
 def _own_confirmation(request: HttpRequest) -> NodeConfirmation:
     """Return this node's part of the confirmation page."""
-    return NodeConfirmation(confirming.status(), not node_confirmation.why_not_confirmable())
+    status = confirming.status()
+    refusal_reason = node_confirmation.why_not_confirmable()
+    return NodeConfirmation(status, is_confirmable=not refusal_reason)
 
 
 @with_node_values(NodeConfirmation, _own_confirmation)
@@ -94,13 +101,19 @@ def unknown_files(request: HttpRequest) -> HttpResponse:
 
 @needs_named_node
 def _delete_unknown_files(request: HttpRequest) -> HttpResponse:
-    """Begin to delete this node's unknown files; the form says how many the user has seen."""
+    """Begin to delete this node's unknown files, and redirect to their page.
+
+    The form says how many files the user has seen. If the node has another number by now, nothing
+    is deleted and the user gets an error message.
+    """
     if not request.user.has_perm(CONFIRM_NODE):
         raise PermissionDenied
     with errors_as_messages(request):
-        found = unknown_report.delete(files=parse_count(request.POST.get("files", "")) or 0)
-        # In a region of several nodes, `with_own_node` adds a suffix such as " on node-1".
-        amount = found.amount() + with_own_node("on")
+        # A missing or malformed number counts as 0.
+        seen_count = parse_count(request.POST.get("files", "")) or 0
+        files_to_delete = unknown_report.delete(files=seen_count)
+        # For example "3 files (SIZE) on node-1". A region of one node omits "on node-1".
+        amount = files_to_delete.amount() + with_own_node("on")
         messages.success(request, f"The node deletes {amount} in the background.")
     return redirect("admin:unknown_files")
 

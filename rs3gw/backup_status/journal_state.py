@@ -2,7 +2,8 @@
 
 The journal is a log of changed database rows, which a node writes to several of its object disks so
 that it can recover a lost database. Each change has a position, a number that only grows. Each
-process appends to files of its own, called segments.
+process appends its changes, as records, to files of its own, called segments. A disk that gets the
+journal is called a holder.
 
 The shared state is a small file that all processes map into memory. It is never synced, because a
 node that starts rebuilds the state from the journal on its disks.
@@ -25,9 +26,10 @@ from django.conf import settings
 from rs3gw.common import data_location, process_state
 
 FILE_NAME = "journal.state"
-# The size of the file, and of the four 64-bit numbers at its start. After the numbers
-# comes a JSON object with a `Holder` for each disk that gets the journal.
-FILE_BYTES, NUMBERS_BYTES = 8192, 32
+FILE_BYTES = 8192
+# The file starts with four 64-bit numbers, which take this many bytes. After the numbers comes a
+# JSON object with a `Holder` for each disk that gets the journal.
+NUMBERS_BYTES = 32
 # The index of each of the four numbers. The last is the length of the JSON text.
 _PHASE, _POSITION, _WRITTEN_BYTES, _HOLDERS_BYTES = range(4)
 
@@ -48,7 +50,7 @@ class Holder:
         since: The disk has all records after this position.
         cut: A token that changes when a backup begins on the disk. Each process then begins a new
             segment, so that the older segments can be deleted after the backup.
-        cut_bytes: The state's `written_bytes` at that time.
+        cut_bytes: The value of `JournalState.written_bytes` when `cut` last changed.
         problem: Why the disk gets no more records; "" while it does get them.
     """
 
@@ -67,9 +69,11 @@ class JournalState:
         if os.fstat(self._file.fileno()).st_size < FILE_BYTES:
             os.posix_fallocate(self._file.fileno(), 0, FILE_BYTES)
         self._memory = memoryview(mmap.mmap(self._file.fileno(), FILE_BYTES))
+        # The start of the same memory, seen as an array of signed 64-bit integers.
         self._numbers = self._memory[:NUMBERS_BYTES].cast("q")
 
     def __del__(self) -> None:
+        # The attribute is missing if `__init__` could not open the file.
         if hasattr(self, "_file"):
             self._file.close()
 
@@ -114,10 +118,12 @@ class JournalState:
 
         A caller without the lock may get an empty result while another process changes them.
         """
-        text = self._memory[NUMBERS_BYTES:][: self._numbers[_HOLDERS_BYTES]]
+        text_length = self._numbers[_HOLDERS_BYTES]
+        text = self._memory[NUMBERS_BYTES:][:text_length]
         try:
             return msgspec.json.decode(text, type=dict[str, Holder])
         except msgspec.DecodeError:
+            # The text is half written, or the file is new and has no text yet.
             return {}
 
     def set_holders(self, holders: dict[str, Holder]) -> None:
@@ -127,20 +133,27 @@ class JournalState:
         self._numbers[_HOLDERS_BYTES] = len(text)
 
 
+# The state that this process has opened, by data directory. `resettable` returns the same dict, and
+# registers it to be cleared when the process's state is reset.
 _by_directory: dict[Path, JournalState] = process_state.resettable({})
 # A forked child opens the file again, because it would otherwise share its parent's `flock`.
 os.register_at_fork(after_in_child=_by_directory.clear)
 
 
 def shared() -> JournalState:
-    """Return the state of this node; raise `OSError` if its file cannot be made."""
+    """Return the state of this node; raise `OSError` if its file cannot be made.
+
+    The first call in a process opens the file, and resets a state that is left from an earlier run.
+    """
     directory = settings.RS3GW_DATA_DIR
-    if (state := _by_directory.get(directory)) is None:
+    state = _by_directory.get(directory)
+    if state is None:
         state = JournalState(directory / FILE_NAME)
         if state.phase != Phase.UNKNOWN and not data_location.may_be_in_use():
             # No other process runs, so the state is from an earlier run. The power may have failed
             # since, or the database may have been replaced.
             with state.locked():
                 state.reset(Phase.UNKNOWN)
+        # If another thread has opened the file meanwhile, use that thread's object.
         state = _by_directory.setdefault(directory, state)
     return state

@@ -5,12 +5,14 @@ the request's fields. `commands.py` turns each operation into a click command, w
 its arguments and `run` as its callback.
 
 Some resources, such as disks, are "node-owned": each node of the region (the cluster) has its own.
-For those, `run` first chooses one node, or collects the answers of all nodes.
+For those, `run` first chooses one node, or collects the answers of all nodes. The *answering node*
+is the one that the command connects to; it forwards (relays) requests that are for another node.
 
 The arguments of a command come from these attributes of its `Operation`, each a text with names
 separated by spaces: `needs` (required arguments), `optional` (an optional last argument), `takes`
 (options with a value), `switches` (boolean options) and `files` (options that name a file to read).
-An operation with `columns` returns a list, which is printed as a table.
+An operation with `columns` returns a list, which is printed as a table; `rows` names the field of
+the response that has this list.
 
 The module `invocation` knows the running command: its connection to the API, and whether a person
 or a script reads the output. A *view* is a function that formats a response as lines.
@@ -63,14 +65,16 @@ _WARNINGS: dict[str, terminal_views.View] = {
 def params_of(operation: Operation) -> list[click.Parameter]:
     """Return the click arguments and options of an operation's command."""
 
-    def described(kind: type[click.Option], name: str, **more: Any) -> click.Option:
-        return kind([_flag(name)], help=option_help.of(operation.command, name), **more)
+    def option(option_class: type[click.Option], name: str, **more: Any) -> click.Option:
+        return option_class([_flag(name)], help=option_help.of(operation.command, name), **more)
 
     params: list[click.Parameter] = []
-    params += map(_argument, [*operation.in_path(), *operation.needs.split()])
+    path_placeholders = operation.in_path()
+    params += map(_argument, [*path_placeholders, *operation.needs.split()])
     params += [click.Argument([field], required=False) for field in operation.optional.split()]
-    params += [described(click.Option, name, metavar="VALUE") for name in operation.options()]
-    params += [described(Switch, name, metavar="[yes|no]") for name in operation.switches.split()]
+    # `options()` has the options that are declared in `takes`.
+    params += [option(click.Option, name, metavar="VALUE") for name in operation.options()]
+    params += [option(Switch, name, metavar="[yes|no]") for name in operation.switches.split()]
     # These commands may ask a question, which `--yes` answers in advance.
     if "force" in operation.switches or operation.command in _NEW_DISK_COMMANDS:
         params.append(YES)
@@ -79,48 +83,67 @@ def params_of(operation: Operation) -> list[click.Parameter]:
     if operation.command in CHECKS:
         params.append(_CHECK)
     for name in operation.files.split():
-        params.append(described(click.Option, name, type=click.File("rb")))
+        params.append(option(click.Option, name, type=click.File("rb")))
     return params
 
 
 def run(operation: Operation, /, **params: Any) -> None:
-    """Send an operation's request with the parsed arguments `params`, and print the response."""
+    """Send an operation's request with the parsed arguments `params`, and print the response.
+
+    A bare `--force` at a terminal is confirmed first. With `--check`, an unhealthy response ends
+    the command with status 1.
+    """
     ctx = click.get_current_context()
     # Remove the underscore that `_argument` has added to some names.
     given = {name.rstrip("_"): value for name, value in params.items()}
-    is_confirmed, is_checked = given.pop("yes", False), given.pop("check", False)
+    is_confirmed = given.pop("yes", False)
+    has_check_option = given.pop("check", False)
     # `NO_VALUE` stands for a switch without a value. Only such a bare `--force` asks for
     # confirmation, so a script can avoid the question with `--force true`.
     if given.get("force") == NO_VALUE and not is_confirmed and sys.stdin.isatty():
+        # `ask` raises an error unless the user agrees.
         invocation.ask("Writes may be lost. Force it?")
     # Read the user's files before any request. On a node, a command that root has started switches
     # to the node's user for the request, and that user may not be allowed to read them.
     fields = _request_fields(operation, given)
     if operation.command == "sync":
+        # This command chooses its nodes itself, and merges their answers into one response.
         response = region_sync.read()
-    elif _choose_nodes(operation, fields):
-        _show_region(operation, fields)
-        return
-    elif operation.command in _NEW_DISK_COMMANDS:
-        response = _send_new_disk(operation, fields, is_confirmed=is_confirmed)
     else:
-        response = _send(operation, fields)
-    invocation.show(response, _piped_view(operation), terminal_views.of(operation))
+        is_for_all_nodes = _choose_nodes(operation, fields)
+        if is_for_all_nodes:
+            _show_region(operation, fields)
+            return
+        if operation.command in _NEW_DISK_COMMANDS:
+            response = _send_new_disk(operation, fields, is_confirmed=is_confirmed)
+        else:
+            response = _send(operation, fields)
+    invocation.show(response, _piped_view(operation), for_people=terminal_views.of(operation))
     _warn_scripts(operation, response)
-    if operation.command == "regions pair" and invocation.reader() is not invocation.Reader.PERSON:
+    if operation.command == "regions pair" and not _is_read_by_person():
+        # `show` tells the next step only to a person. `is_warning` sends it to standard error.
         add_rule = f"rs3gw rules create NAME BUCKET {response['name']}"
         invocation.tell([f"Next: add a rule with `{add_rule}`."], is_warning=True)
     # When a command in CHECKS is called by its former name, it behaves as if `--check` were given.
-    is_checked |= operation.command in CHECKS and invocation.command_name() != operation.command
-    if is_checked and not CHECKS[operation.command](response):
-        ctx.exit(1)
+    is_check_implied = (
+        operation.command in CHECKS and invocation.command_name() != operation.command
+    )
+    if has_check_option or is_check_implied:
+        is_healthy = CHECKS[operation.command](response)
+        if not is_healthy:
+            ctx.exit(1)
+
+
+def _is_read_by_person() -> bool:
+    """Return whether a person reads the output at a terminal, rather than a script."""
+    return invocation.reader() is invocation.Reader.PERSON
 
 
 def _choose_nodes(operation: Operation, fields: dict[str, Any]) -> bool:
     """Choose the node for a node-owned request, and return whether to ask all nodes instead.
 
-    `node_choice` remembers the chosen node for the requests that follow. `lists_region` and
-    `shows_each` also choose a node when they return False.
+    `node_choice` remembers the chosen node for the requests that follow. For a request that is not
+    node-owned, nothing is chosen and the result is False.
 
     For `rs3gw tasks` against a node of release 0.5.0, the node's name is added to `fields`.
     """
@@ -129,6 +152,7 @@ def _choose_nodes(operation: Operation, fields: dict[str, Any]) -> bool:
     if operation.command == "tasks" and _asks_older_node_for_another():
         fields["node"] = node_choice.given_node()
     elif operation.method == "GET":
+        # Both return whether to show all nodes, and choose the single node if they return False.
         return node_choice.lists_region() if operation.columns else node_answers.shows_each()
     elif operation.path.startswith("/api/disks/{id}"):
         owners.choose_for_disk(fields["id"])
@@ -144,8 +168,8 @@ def _asks_older_node_for_another() -> bool:
     A node of release 0.5.0 forwards nothing in general, but does accept `?node=` for the list of
     tasks.
     """
-    is_named = node_choice.given_node() not in ("", node_choice.ALL)
-    return is_named and not node_choice.region().has_relay
+    names_one_node = node_choice.given_node() not in ("", node_choice.ALL)
+    return names_one_node and not node_choice.region().has_relay
 
 
 def _show_region(operation: Operation, fields: dict[str, Any]) -> None:
@@ -161,12 +185,13 @@ def _show_region(operation: Operation, fields: dict[str, Any]) -> None:
         return
     answers = node_answers.all_pages(path, fields)
     response = node_answers.merged(answers, operation.rows)
-    with_node = replace(operation, columns=f"{operation.columns} node")
-    if invocation.reader() is invocation.Reader.PERSON:
-        invocation.show(response, terminal_views.of(with_node))
+    with_node_column = replace(operation, columns=f"{operation.columns} node")
+    if _is_read_by_person():
+        invocation.show(response, terminal_views.of(with_node_column))
     else:
-        invocation.show_plain(response, _piped_view(with_node))
+        invocation.show_plain(response, _piped_view(with_node_column))
     _warn_scripts(operation, response)
+    # Name the nodes that have not answered, and so are missing from the table.
     node_answers.tell_unknown(answers)
 
 
@@ -175,8 +200,8 @@ def _warn_scripts(operation: Operation, response: Any) -> None:
 
     Scripts parse the columns of these tables, so the warnings must not appear on standard output.
     """
-    is_text_for_script = invocation.reader() is not invocation.Reader.PERSON
-    if operation.command in _WARNINGS and is_text_for_script and not invocation.is_json():
+    is_read_by_script = not _is_read_by_person()
+    if operation.command in _WARNINGS and is_read_by_script and not invocation.is_json():
         invocation.warn(_WARNINGS[operation.command](response))
 
 
@@ -186,19 +211,21 @@ def _send_new_disk(operation: Operation, fields: dict[str, Any], *, is_confirmed
     If the node reports that no disk seems to be mounted at the folder, the user is asked, unless
     `--yes` was given (`is_confirmed`). The request is then repeated with `allow_shared`.
     """
-    is_person = sys.stdin.isatty() and invocation.reader() is invocation.Reader.PERSON
+    can_ask = sys.stdin.isatty() and _is_read_by_person()
     # `allow_shared: False` makes the node refuse a folder at which no disk is mounted. It is sent
     # only to the local node, because a node at another address may run a release that rejects the
     # field.
-    strict = {"allow_shared": False} if is_person and invocation.is_local() else {}
+    first_try_fields = dict(fields)
+    if can_ask and invocation.is_local():
+        first_try_fields["allow_shared"] = False
     try:
-        return _send(operation, fields | strict)
+        return _send(operation, first_try_fields)
     except RemoteError as error:
         if error.code != "DiskNotMounted":
             raise
         if not is_confirmed:
             # Keep the node's explanation, without the advice in its last line.
-            reason = error.message.rpartition("\n")[0]
+            reason, _, _advice = error.message.rpartition("\n")
             if not sys.stdin.isatty():
                 raise RemoteError(f"{reason} Add --yes to use the folder all the same.") from None
             click.echo(terminal.wrap(reason), err=True)
@@ -215,10 +242,13 @@ def _send(operation: Operation, fields: dict[str, Any]) -> Any:
     api = invocation.api(seconds=operation.seconds)
     if operation.path.startswith("/api/disks/{id}") and "/" in fields["id"]:
         fields["id"] = owners.find_disk(fields["id"])["id"]
-    path, names = _fill_path(operation, fields)
-    listing = _listing_of(operation) if names else ""
+    path, path_values = _fill_path(operation, fields)
+    resource_name = " ".join(path_values)
+    list_command = _listing_of(operation) if path_values else ""
     explaining_not_found = (
-        invocation.looking_for(" ".join(names), listed_by=listing) if listing else nullcontext()
+        invocation.looking_for(resource_name, listed_by=list_command)
+        if list_command
+        else nullcontext()
     )
     with explaining_not_found:
         if operation.columns:
@@ -233,24 +263,29 @@ def _fill_path(operation: Operation, fields: dict[str, Any]) -> tuple[str, list[
 
     These values are removed from `fields`, so that the rest can be sent as the query or the body.
     """
-    path, names = operation.path, []
+    path, values = operation.path, []
     for field in operation.in_path():
-        names.append(fields.pop(field))
-        path = path.replace(f"{{{field}}}", quote(names[-1], safe=""))
-    return path, names
+        value = fields.pop(field)
+        values.append(value)
+        path = path.replace("{" + field + "}", quote(value, safe=""))
+    return path, values
 
 
 def _listing_of(operation: Operation) -> str:
     """Return the command that lists the collection in an operation's path, or "" if none does."""
-    folder = operation.path.partition("{")[0].rstrip("/")
-    listings = (one for one in OPERATIONS if one.method == "GET" and one.path.rstrip("/") == folder)
-    return next((one.command for one in listings), "")
+    before_placeholder, _, _ = operation.path.partition("{")
+    collection_path = before_placeholder.rstrip("/")
+    for candidate in OPERATIONS:
+        if candidate.method == "GET" and candidate.path.rstrip("/") == collection_path:
+            return candidate.command
+    return ""
 
 
 def _piped_view(operation: Operation) -> invocation.Lines:
     """Return the function that formats an operation's response as text for scripts."""
     if columns := operation.columns.split():
         return lambda response: printing.table(printing.rows_in(response, operation.rows), columns)
+    # Some commands have a view of their own; the others print the fields of the response.
     return printing.BY_COMMAND.get(operation.command, printing.field_lines)
 
 
@@ -259,12 +294,15 @@ def _request_fields(operation: Operation, given: Mapping[str, Any]) -> dict[str,
 
     Options are renamed to their fields, files and standard input are read, and options that were
     not given are left out. Values such as `7d` or `yes` stay text, because the node parses them.
+    The operation's `fixed` fields are always added, and override what the user has given.
     """
-    names = operation.options()
-    if "filter" in names:
+    field_by_option = operation.options()
+    if "filter" in field_by_option:
         # `--prefix` is merged into the filter, and is not sent as a field of its own.
         given = {**given, "prefix": None, "filter": read_filter(given["filter"], given["prefix"])}
-    fields = {names.get(name, name): value for name, value in given.items() if value is not None}
+    fields = {
+        field_by_option.get(name, name): value for name, value in given.items() if value is not None
+    }
     for name in fields.keys() & operation.switches.split():
         if fields[name] == NO_VALUE:
             fields[name] = True
@@ -283,24 +321,28 @@ def _request_fields(operation: Operation, given: Mapping[str, Any]) -> dict[str,
 
 
 def read_filter(text: str | None, prefix: str | None) -> Any:
-    """Return a rule's filter from `--filter` and `--prefix`; None if neither is given."""
+    """Return a replication rule's filter from `--filter` and `--prefix`; None without either.
+
+    With both, an object must match both. Text that is not JSON is reported as a usage error.
+    """
     try:
-        given = None if text is None else read_json(text)
+        parsed_filter = None if text is None else read_json(text)
     except ValueError as error:
         raise invocation.wrong_line(f"--filter is not JSON: {error}") from None
     if not prefix:
-        return given
-    return {"prefix": prefix, "and": [given]} if given else {"prefix": prefix}
+        return parsed_filter
+    return {"prefix": prefix, "and": [parsed_filter]} if parsed_filter else {"prefix": prefix}
 
 
-def _read_policy(given: str) -> str:
+def _read_policy(argument: str) -> str:
     """Return the text of a policy that is given as JSON, as a file name, or as `-` for stdin."""
-    text = given.removeprefix(BOM)
-    name = text.removeprefix("file://")
-    if not text.strip() or "{" in text:
+    text = argument.removeprefix(BOM)
+    is_blank_or_json = not text.strip() or "{" in text
+    if is_blank_or_json:
         return text
+    file_name = text.removeprefix("file://")
     try:
-        with click.open_file(name, "rb") as file:
+        with click.open_file(file_name, "rb") as file:
             return invocation.read_file(cast("BinaryIO", file))
     except OSError as error:
         raise RemoteError(f"Give the policy as JSON or as a file: {error}") from None
@@ -312,6 +354,7 @@ def _flag(field: str) -> str:
 
 def _argument(field: str) -> click.Argument:
     """Return the positional click argument for a request's field."""
-    # An argument and an option of the same name, such as --token, would share their value.
+    # `OPTIONS` are the general options, such as --token. An argument of the same name would share
+    # its value with the option, so it gets an underscore.
     name = f"{field}_" if _flag(field) in OPTIONS else field
     return click.Argument([name], metavar=field.upper())

@@ -14,8 +14,8 @@ from django.apps import apps
 from django.db import connection
 from django.db.models import Field, Model
 
-# Matches the start of a query: the place before SELECT, or an existing WITH, which is group 1.
-_QUERY_START = re.compile(r"\s*(?:(?=SELECT\b)|(WITH(?: RECURSIVE)?\b))")
+# Matches the start of a query: the place before SELECT, or the keywords of an existing WITH.
+_QUERY_START = re.compile(r"\s*(?:(?=SELECT\b)|(?P<with_keywords>WITH(?: RECURSIVE)?\b))")
 
 
 def as_migrated() -> AbstractContextManager[None]:
@@ -23,36 +23,48 @@ def as_migrated() -> AbstractContextManager[None]:
 
     It affects only the reading queries of this thread, and writes nothing to the database.
     """
-    tables = set(connection.introspection.table_names())
-    clauses = {
-        model._meta.db_table: f'"{model._meta.db_table}" AS ({query})'
-        for model in apps.get_models(include_auto_created=True)
-        if (query := _completing_query(model, tables))
-    }
+    existing_tables = set(connection.introspection.table_names())
+    clause_by_table = {}
+    for model in apps.get_models(include_auto_created=True):
+        query = _completing_query(model, existing_tables)
+        if query:
+            table = model._meta.db_table
+            clause_by_table[table] = f'"{table}" AS ({query})'
 
     def complete(execute: Callable[..., Any], statement: str, *rest: Any) -> Any:
-        """Put a WITH clause for each incomplete table in the statement before it, and run it."""
-        needed = ", ".join(clause for table, clause in clauses.items() if table in statement)
-        if needed and (start := _QUERY_START.match(statement)):
-            head = f"{start[1]} {needed}," if start[1] else f"WITH {needed}"
-            statement = f"{head} {statement[start.end() :]}"
+        """Run a statement. If it is a query, first shadow the incomplete tables that it names."""
+        # A search for the name may find too much, but a clause that is not used does no harm.
+        clauses = ", ".join(
+            clause for table, clause in clause_by_table.items() if table in statement
+        )
+        query_start = _QUERY_START.match(statement)
+        if clauses and query_start:
+            # A query can have only one WITH, so the clauses join an existing one, at its front.
+            with_keywords = query_start["with_keywords"]
+            head = f"{with_keywords} {clauses}," if with_keywords else f"WITH {clauses}"
+            statement = f"{head} {statement[query_start.end() :]}"
         return execute(statement, *rest)
 
     return connection.execute_wrapper(complete)
 
 
-def _completing_query(model: type[Model], tables: set[str]) -> str:
+def _completing_query(model: type[Model], existing_tables: set[str]) -> str:
     """Return a SELECT that has all of a model's columns; "" if its table has them already."""
     table, fields = model._meta.db_table, model._meta.concrete_fields
-    if table not in tables:
-        return f"SELECT {', '.join(_column(field, None) for field in fields)} WHERE FALSE"
+    if table not in existing_tables:
+        # This query has the right columns, and no rows.
+        null_columns = ", ".join(_column(field, None) for field in fields)
+        return f"SELECT {null_columns} WHERE FALSE"
     # SQLite needs the schema's name here, or the WITH clause would refer to itself.
-    stored = f'main."{table}"' if connection.vendor == "sqlite" else f'"{table}"'
+    real_table = f'main."{table}"' if connection.vendor == "sqlite" else f'"{table}"'
     with connection.cursor() as cursor:
-        cursor.execute(f"SELECT * FROM {stored} LIMIT 0")  # noqa: S608
-        present = {column[0] for column in cursor.description}
-    added = [_column(field, field.get_default()) for field in fields if field.column not in present]
-    return f"SELECT *, {', '.join(added)} FROM {stored}" if added else ""  # noqa: S608
+        cursor.execute(f"SELECT * FROM {real_table} LIMIT 0")  # noqa: S608
+        existing_columns = {column_name for column_name, *_ in cursor.description}
+    missing_fields = [field for field in fields if field.column not in existing_columns]
+    if not missing_fields:
+        return ""
+    default_columns = ", ".join(_column(field, field.get_default()) for field in missing_fields)
+    return f"SELECT *, {default_columns} FROM {real_table}"  # noqa: S608
 
 
 def _column(field: "Field[Any, Any]", value: object) -> str:

@@ -6,7 +6,8 @@
 A body is the content of an object; it is stored as whole copies or as erasure-coded pieces, on
 disks or at another S3 endpoint. The protection goal says how many disks or nodes may fail. A lane
 is the queue of changes for one other node or region. The index is the database with the metadata
-of all objects.
+of all objects. A region is a cluster of nodes. "Drive" is MinIO's word for a disk, and means the
+same here. In a takeover, the node imports the data from the drives of a stopped MinIO.
 """
 
 import logging
@@ -35,6 +36,9 @@ logger = logging.getLogger(__name__)
 def prepare() -> None:
     """Check the keyring, the S3 body store and erasure coding; delete files left by a crash.
 
+    This also logs warnings about the database's configuration, and creates the lock file for the
+    deletion of unused bodies.
+
     Raises:
         SettingError: The keyring or the S3 endpoint for bodies cannot be used.
         CodeBroken: The region may have pieces, and this machine cannot compute them.
@@ -42,7 +46,7 @@ def prepare() -> None:
     database_checks.log_warnings()
     keyring.check()
     _check_body_endpoint()
-    if (goal := protection_goal.current()) and (not goal.copies_only or copy_counts.has_pieces()):
+    if _may_have_pieces():
         erasure_code.self_test()
     abandoned_files.delete_at_start()
     unused_bodies.create_lock_file()
@@ -58,15 +62,26 @@ def begin(way: Way, say: Callable[[str], None]) -> None:
         way: The command that has started the node.
         say: Shows one line to the operator.
     """
+    # `SERVE_DRIVES` is the command `rs3gw server` with several drives.
     if way is Way.SERVE_DRIVES or settings.RS3GW_MINIO_DRIVES:
         _prepare_drives(say)
-    # The node records since when it has seen every write wait for a majority of nodes. It saw
-    # nothing while it was down, so that record starts again.
+    # The node keeps a record of how long all writes have been waiting for a majority of nodes. It
+    # cannot vouch for the time in which it was down, so that period starts again now.
     majority_writes.begin_anew()
     joining.start()
     lanes.ensure_lanes()
     if not settings.RS3GW_CLUSTER_ENABLED:
         first_buckets.create_missing()
+
+
+def _may_have_pieces() -> bool:
+    """Return whether the protection goal allows pieces, or some are left from a former goal."""
+    goal = protection_goal.current()
+    if goal is None:
+        # Only a goal leads to pieces, and a goal is never deleted.
+        return False
+    allows_pieces = not goal.copies_only
+    return allows_pieces or copy_counts.has_pieces()
 
 
 def _check_body_endpoint() -> None:
@@ -89,11 +104,13 @@ def _prepare_drives(say: Callable[[str], None]) -> None:
     if settings.RS3GW_MINIO_DRIVES:
         from rs3gw.importing.minio import volume_import
 
-        volume_import.take_over(say, partial(_protect_new_node, say))
+        # The takeover calls `protect` with the number of disks that may fail, if the node is new.
+        volume_import.take_over(say, protect=partial(_protect_new_node, say))
     else:
         _protect_new_node(say, disks=None)
-    # `wanted_count` is the number of drives that should have a backup of the index.
-    if index_copies.wanted_count() and index_copies.is_key_on_disks():
+    backup_drive_count = index_copies.wanted_count()
+    # A node may copy its secret key to the drives that have a backup of its index.
+    if backup_drive_count > 0 and index_copies.is_key_on_disks():
         say(
             "The node's key lies on its drives, so whoever has them can read all objects and "
             "secrets. To keep it elsewhere, see docs/guide/recover-from-disks.md."
@@ -103,11 +120,19 @@ def _prepare_drives(say: Callable[[str], None]) -> None:
 def _protect_new_node(say: Callable[[str], None], disks: int | None) -> None:
     """Give a node without buckets its first protection goal, and back its index up to its drives.
 
+    Nothing happens if the node has a goal, buckets or other nodes, or if its drives cannot meet the
+    goal.
+
     Args:
         disks: In a takeover, how many disks may fail; None to choose by the number of drives.
     """
-    if first_goal.record_for_new_drives(disks):
+    new_goal = first_goal.record_for_new_drives(disks)
+    if new_goal:
         from rs3gw.backup.on_disks import copy_upkeep
 
-        copy_upkeep.take_turn(index_copies.wanted_count())
-        say(f"protected: {region_answers.expected_text()}")
+        backup_drive_count = index_copies.wanted_count()
+        # Make the backups of the index now, on that many drives.
+        copy_upkeep.take_turn(backup_drive_count)
+        # For example "2 disks may fail".
+        protection_text = region_answers.expected_text()
+        say(f"protected: {protection_text}")

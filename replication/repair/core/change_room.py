@@ -5,7 +5,8 @@ without a loss of data. A *body* is the stored bytes of an object. Small bodies 
 copies. *Large* bodies are kept either as whole copies, or as the pieces of an erasure code, of
 which any `k` restore the body. Such a way of storing is called a *form*; whole copies are the form
 with `k` = 1. A change of the protection rewrites bodies, and each body exists in both forms for a
-while. So the data must fit at the end, and also on the way there.
+while. So the data must fit at the end, and also on the way there. A *file* is one copy or one piece
+on a disk. In names, a *share* is a fraction; it never means a piece.
 
 The functions take these types from other modules:
 
@@ -73,11 +74,11 @@ def room_bytes(plan: PiecePlan, space: Space, large_share: float) -> int:
     has_spare_nodes = len(space.usable) > plan.factor
     has_pieces = plan.scheme is not None and large_share != 0
     # For each node, the total size of all bodies at which its share fills its disks.
-    node_limits = [
-        int(sum(node.disks) / share)
-        for node in space.usable
-        if (share := space.shares.get(node.node_id))
-    ]
+    node_limits = []
+    for node in space.usable:
+        node_share = space.shares.get(node.node_id)
+        if node_share:
+            node_limits.append(int(sum(node.disks) / node_share))
     if has_spare_nodes and not has_pieces:
         return region_limit
     return min([region_limit, *node_limits])
@@ -89,10 +90,10 @@ def missing_by_node(space: Space, needed_bytes: int) -> dict[str, int]:
     Nodes that have enough space are left out.
     """
     missing = {
-        one.node_id: int(needed_bytes * space.shares.get(one.node_id, 0)) - sum(one.disks)
-        for one in space.usable
+        node.node_id: int(needed_bytes * space.shares.get(node.node_id, 0)) - sum(node.disks)
+        for node in space.usable
     }
-    return {name: size_bytes for name, size_bytes in missing.items() if size_bytes > 0}
+    return {node_id: size_bytes for node_id, size_bytes in missing.items() if size_bytes > 0}
 
 
 def needed_bytes(stored_bytes: int, room_before_bytes: int) -> int:
@@ -112,18 +113,19 @@ def too_full_to_begin(plan: PiecePlan, space: Space, bodies: Stored) -> list[str
     the result is the nodes that have a disk too full for a new file. Otherwise each node is checked
     by itself, which is necessary only for an erasure code.
     """
-    form = goal_costs.large_form(plan)
-    # `counts_in` has a key for the `k` of each form in which a group has files.
-    to_change = {
+    new_form = goal_costs.large_form(plan)
+    groups_to_convert = {
         group: load
         for group, load in bodies.large.items()
-        if any(k != form.k for k in holdings.counts_in(group))
+        if any(k != new_form.k for k in _k_values_in(group))
     }
     # Estimate the size of one body as the largest average size in any of these groups.
-    body_bytes = max((load.size_bytes // load.bodies for load in to_change.values()), default=0)
-    file_bytes = body_bytes // form.k
+    average_sizes = [load.size_bytes // load.bodies for load in groups_to_convert.values()]
+    body_bytes = max(average_sizes, default=0)
+    file_bytes = body_bytes // new_form.k
     nodes_that_may_fail = plan.node_copies - 1
-    if schemes.capacity_bytes(form, nodes_that_may_fail, space.free) < body_bytes:
+    free_bytes_in_new_form = schemes.capacity_bytes(new_form, nodes_that_may_fail, space.free)
+    if free_bytes_in_new_form < body_bytes:
         return [node.node_id for node in space.free if min(node.disks) <= file_bytes]
     if plan.scheme is None:
         return []
@@ -133,18 +135,21 @@ def too_full_to_begin(plan: PiecePlan, space: Space, bodies: Stored) -> list[str
         # The node has no old files of these bodies, so converting them frees nothing on it.
         new_to_node = total_of(
             load
-            for group, load in to_change.items()
+            for group, load in groups_to_convert.items()
             if node.node_id not in holdings.nodes_in(group)
         )
         ahead_bytes = min(new_to_node.size_bytes, BODIES_AHEAD * body_bytes)
-        share = space.shares.get(node.node_id, 0)
-        return max(node.disks) >= file_bytes and sum(node.disks) >= share * ahead_bytes
+        margin_bytes = space.shares.get(node.node_id, 0) * ahead_bytes
+        return max(node.disks) >= file_bytes and sum(node.disks) >= margin_bytes
 
     return [node.node_id for node in space.free if not has_room(node)]
 
 
 def was_never_reached(plan: PiecePlan, earlier: PiecePlan, bodies: Stored) -> bool:
     """Return whether the stored bodies show that the change from `earlier` to `plan` never ended.
+
+    `earlier` lets fewer nodes fail than `plan`. The caller wants to fall back to it, which gives up
+    nothing if the bodies have never had the protection of `plan`.
 
     A body is *behind* if it survives as many failed disks as `plan` asks for, but no more failed
     nodes than `earlier` asked for. One erasure-coded body that is behind is proof enough. Whole
@@ -154,10 +159,19 @@ def was_never_reached(plan: PiecePlan, earlier: PiecePlan, bodies: Stored) -> bo
     behind_bytes = 0
     for group, load in (*bodies.small.items(), *bodies.large.items()):
         # The fewest disks, and the fewest nodes, whose failure would lose a body of this group.
-        disks, nodes = holdings.failures_to_lose(group, plan.working_disks)
-        if disks >= plan.copies and nodes <= earlier.node_copies:
-            is_erasure_coded = max(holdings.counts_in(group)) > 1
+        # Only the files on the nodes that `working_disks` names are counted.
+        fatal_disks, fatal_nodes = holdings.failures_to_lose(group, plan.working_disks)
+        is_behind = fatal_disks >= plan.copies and fatal_nodes <= earlier.node_copies
+        if is_behind:
+            is_erasure_coded = max(_k_values_in(group)) > 1
             if is_erasure_coded:
                 return True
             behind_bytes += load.size_bytes
-    return 10 * behind_bytes > bodies.small_bytes + bodies.large_bytes
+    all_bytes = bodies.small_bytes + bodies.large_bytes
+    return 10 * behind_bytes > all_bytes
+
+
+def _k_values_in(group: holdings.Group) -> list[int]:
+    """Return the `k` of each form in which the bodies of a group have files."""
+    file_counts_by_k = holdings.counts_in(group)
+    return list(file_counts_by_k)

@@ -1,17 +1,27 @@
 """Defines the requests with which a node has another node store files of a body.
 
-A body is the stored bytes of an object. Its files are whole copies (`k` = 1), or pieces of an
-erasure code; a `Piece` names one file. Files are written in *segments* of about 2 MiB into
-temporary files. The last segment has an `Ending` with the body's hash, and makes the receiver move
-the files into place.
+A body is the stored bytes of an object. Its files are whole copies, or pieces of an erasure code.
+A `Piece` names one file of either kind. Its `k` is the number of files that are needed to restore
+the body, so whole copies have `k` = 1.
+
+Files are written in *segments* of about 2 MiB into temporary files. A segment has the next bytes of
+each file, as a list of buffers (`Block`). The last segment has an `Ending` with the body's hash,
+and makes the receiver move the files into place.
 
 This module has the three endpoints, and the wire format of `WRITE_FILES`. `member_files` is the
 client of these endpoints, and `own_files` serves them.
 
 A request to `WRITE_FILES` is a series of segments. Each consists of the length of its head in four
 bytes, the head in JSON, and then the data bytes of each file. The head has one checksum in `sums`
-for each file whose bytes are sent, and each file gets `size` bytes. The fields of the head from
-`name` to `may_lose` carry the `Terms`, which `segment_writes` explains.
+for each file whose bytes are sent, and each file gets `size` bytes. These fields of the head carry
+the `Terms`, which tell the receiver how to store the files:
+
+- `name`: a text that equal bodies share, such as their hash, so that they get the same disks.
+- `file_size`: the final size of each file; 0 if it is not known.
+- `purpose`: whether the files are for a client's write, for a repair, or soon to be deleted.
+- `apart_from`: files that the node has already, and whose disks must get no new one.
+- `kept_share`: the fraction of each disk that must stay free for clients.
+- `may_lose`: how many of the files may be given up because their disks are slow.
 """
 
 import json
@@ -55,8 +65,8 @@ class SegmentWrite:
     @property
     def sent_pieces(self) -> list[Piece]:
         """The files whose bytes are sent. Whole copies have equal bytes, so only one is sent."""
-        files = sorted(self.segment.data)
-        return files[:1] if files[0].k == 1 else files
+        all_pieces = sorted(self.segment.data)
+        return all_pieces[:1] if _are_whole_copies(all_pieces) else all_pieces
 
     @property
     def sent_bytes(self) -> int:
@@ -78,6 +88,11 @@ class WriteAnswer(TypedDict):
     holding: Report
 
 
+def _are_whole_copies(segment_pieces: Sequence[Piece]) -> bool:
+    """Return whether the files of a segment are whole copies. They all have the same `k`."""
+    return segment_pieces[0].k == 1
+
+
 def _encode(writes: Sequence[SegmentWrite]) -> bytes:
     """Encode the segments of one request, one after the other."""
     return b"".join([part for write in writes for part in _encode_one(write)])
@@ -86,12 +101,12 @@ def _encode(writes: Sequence[SegmentWrite]) -> bytes:
 def _encode_one(write: SegmentWrite) -> list[Block]:
     """Encode one segment: the length of its JSON head, the head, and the bytes of each file."""
     segment, terms, ending = write.segment, write.terms, write.segment.ending
-    sent = write.sent_pieces
+    sent_pieces = write.sent_pieces
     head = {
         "pieces": list(map(str, sorted(segment.data))),
         "offset": segment.offset,
         "size": segment.size_bytes,
-        "sums": [_sum_of(segment.data[piece]) for piece in sent],
+        "sums": [_sum_of(segment.data[piece]) for piece in sent_pieces],
         "files": {str(piece): file for piece, file in write.files.items()} if write.files else None,
         "name": terms.name,
         "file_size": terms.file_bytes,
@@ -102,13 +117,17 @@ def _encode_one(write: SegmentWrite) -> list[Block]:
         "background": write.is_background,
         "end": _encode_ending(ending) if ending else None,
     }
-    text = json.dumps(head).encode()
-    parts = (part for piece in sent for part in segment.data[piece])
-    return [_HEAD_LENGTH.pack(len(text)), text, *parts]
+    head_json = json.dumps(head).encode()
+    blocks = (block for piece in sent_pieces for block in segment.data[piece])
+    return [_HEAD_LENGTH.pack(len(head_json)), head_json, *blocks]
 
 
 def _encode_ending(ending: Ending) -> dict[str, object]:
-    """Return the JSON form of the ending that comes with a body's last segment."""
+    """Return the JSON form of the ending that comes with a body's last segment.
+
+    `headers` are the final headers of pieces, which overwrite provisional ones. Unlike in the head,
+    `sums` are the checksums to store with a whole copy; "" for pieces, which contain their own.
+    """
     return {
         "sha256": ending.sha256,
         "headers": {str(piece): header.hex() for piece, header in ending.headers.items()},
@@ -116,40 +135,45 @@ def _encode_ending(ending: Ending) -> dict[str, object]:
     }
 
 
-def _sum_of(parts: Any) -> int:
+def _sum_of(blocks: Any) -> int:
     """Return the CRC-64 of some blocks of bytes, taken together."""
-    total = 0
-    for part in parts:
-        total = block_sums.crc(part, total)
-    return total
+    running_crc = 0
+    for block in blocks:
+        running_crc = block_sums.crc(block, running_crc)
+    return running_crc
 
 
 def _decode(request: bytes) -> Sequence[SegmentWrite]:
     """Decode the segments of a request; raise `ValueError` if it is malformed or damaged."""
-    writes, rest = list[SegmentWrite](), memoryview(request)
+    writes: list[SegmentWrite] = []
+    rest = memoryview(request)
     # An empty request enters the loop too, and fails there because it has no JSON head.
     while rest or not writes:
         if len(writes) == WRITES_MAX:
             raise ValueError(f"a request has at most {WRITES_MAX} segments")
-        start = _HEAD_LENGTH.size + int.from_bytes(rest[: _HEAD_LENGTH.size], "little")
-        head = json.loads(bytes(rest[_HEAD_LENGTH.size : start]))
-        end = start + int(head["size"]) * len(head["sums"])
-        writes.append(_decode_one(head, rest[start:end]))
-        rest = rest[end:]
+        head_length = int.from_bytes(rest[: _HEAD_LENGTH.size], "little")
+        data_start = _HEAD_LENGTH.size + head_length
+        head = json.loads(bytes(rest[_HEAD_LENGTH.size : data_start]))
+        data_end = data_start + int(head["size"]) * len(head["sums"])
+        writes.append(_decode_one(head, rest[data_start:data_end]))
+        rest = rest[data_end:]
     return writes
 
 
-def _decode_one(head: Mapping[str, Any], rest: memoryview) -> SegmentWrite:
+def _decode_one(head: Mapping[str, Any], payload: memoryview) -> SegmentWrite:
     """Decode one segment from its JSON head and its data bytes, and verify its checksums."""
     offset, size_bytes, files = int(head["offset"]), int(head["size"]), head["files"]
-    parts: list[Block] = [rest[n * size_bytes :][:size_bytes] for n in range(len(head["sums"]))]
-    is_complete = offset >= 0 and len(rest) == size_bytes * len(parts)
-    if not is_complete or list(map(block_sums.crc, parts)) != head["sums"]:
+    sent_count = len(head["sums"])
+    # One block for each file whose bytes were sent.
+    blocks: list[Block] = [payload[n * size_bytes :][:size_bytes] for n in range(sent_count)]
+    is_well_formed = offset >= 0 and len(payload) == size_bytes * sent_count
+    is_intact = is_well_formed and list(map(block_sums.crc, blocks)) == head["sums"]
+    if not is_intact:
         raise ValueError("the bytes do not match their checksums")
-    names = list(map(_parse_piece, head["pieces"]))
-    if names[0].k == 1:
+    segment_pieces = list(map(_parse_piece, head["pieces"]))
+    if _are_whole_copies(segment_pieces):
         # The bytes of whole copies were sent only once, and are written to each copy.
-        parts *= len(names)
+        blocks *= len(segment_pieces)
     terms = Terms(
         name=str(head["name"]),
         file_bytes=int(head["file_size"]),
@@ -159,13 +183,13 @@ def _decode_one(head: Mapping[str, Any], rest: memoryview) -> SegmentWrite:
         may_lose=int(head["may_lose"]),
     )
     ending = _decode_ending(head["end"], offset + size_bytes) if head["end"] else None
-    data = {piece: [part] for piece, part in zip(names, parts, strict=True)}
-    # Only the segments after the first name temporary files.
+    data = {piece: [block] for piece, block in zip(segment_pieces, blocks, strict=True)}
+    # In a body's first segment `files` is None, because no temporary files exist yet.
     temporary_files = files
     if files:
-        temporary_files = {piece: parse_file(files[str(piece)]) for piece in names}
+        temporary_files = {piece: parse_file(files[str(piece)]) for piece in segment_pieces}
     segment = Segment(offset, size_bytes, data, ending)
-    return SegmentWrite(segment, temporary_files, terms, head["background"])
+    return SegmentWrite(segment, temporary_files, terms, is_background=head["background"])
 
 
 def _decode_ending(fields: Mapping[str, Any], file_bytes: int) -> Ending:

@@ -2,9 +2,10 @@
 
 A region is a cluster of nodes, its members. A finding is one occurrence of a problem that is
 declared in `declared`; the overview page, the REST API, the metrics and the alerts all show the
-findings. The positional arguments of `finding` are its headline, its detail and its buttons.
+findings. A finding without a `headline` or an `advice` of its own gets the declared one.
 
-A seed is a node whose address is in the settings, so that this node can find its cluster.
+A seed is a node whose address is in the settings, so that this node can find its cluster. A quorum
+is a majority of the members. Backpressure delays or refuses writes while a member lags far behind.
 """
 
 from collections.abc import Iterator, Sequence
@@ -31,32 +32,44 @@ def cluster_findings(nodes: Sequence[NodeFacts]) -> list[Finding]:
 def _disagreement_findings() -> Iterator[Finding]:
     """Yield findings for members that are too old, a foreign seed node, and differing settings."""
     for node in cluster.too_old_members():
+        # A node's `level` is the number that stands for its release.
         yield declared.RELEASE_TOO_OLD.finding(
-            f"{node.node_id} {announced_levels.describe_too_old(node.level)}",
+            headline=f"{node.node_id} {announced_levels.describe_too_old(node.level)}",
             advice=announced_levels.upgrade_advice(),
             buttons=[OPEN_NODES],
             about=node.node_id,
         )
-    if warning := next(iter(foreign_seeds.seed_warnings()), ""):
-        yield declared.WRONG_SEED.finding("A seed node belongs to another cluster", advice=warning)
-    if differences := region_wide_settings.describe(cluster.differing_settings()):
-        yield declared.SETTINGS_DIFFER.finding(detail=differences)
+    first_seed_warning = next(iter(foreign_seeds.seed_warnings()), "")
+    if first_seed_warning:
+        yield declared.WRONG_SEED.finding(
+            headline="A seed node belongs to another cluster", advice=first_seed_warning
+        )
+    differences_text = region_wide_settings.describe(cluster.differing_settings())
+    if differences_text:
+        yield declared.SETTINGS_DIFFER.finding(detail=differences_text)
 
 
 def _write_mode_findings(nodes: Sequence[NodeFacts]) -> Iterator[Finding]:
-    """Yield findings if too few nodes answer for a quorum, or for buckets with `sync` writes."""
-    if settings.RS3GW_REPLICATION_MODE != "async" and not cluster.is_quorum_available():
-        counted = sum(node.counts for node in nodes)
-        answering = sum(node.counts and node.is_up and not node.is_suspect for node in nodes)
+    """Yield findings if writes lack a quorum, or if buckets with `sync` writes are degraded.
+
+    A bucket is degraded if it accepts writes although members that should confirm them are down.
+    """
+    writes_need_quorum = settings.RS3GW_REPLICATION_MODE != "async"
+    if writes_need_quorum and not cluster.is_quorum_available():
+        # `counts` says whether a node counts for a majority. A suspect node has stopped answering,
+        # but is not regarded as down yet.
+        members = [node for node in nodes if node.counts]
+        answering_count = sum(node.is_up and not node.is_suspect for node in members)
         yield declared.NO_QUORUM.finding(
-            "Too few nodes answer: this node refuses writes",
-            f"{answering} of {counted} registered nodes can be reached.",
-            [OPEN_NODES],
+            headline="Too few nodes answer: this node refuses writes",
+            detail=f"{answering_count} of {len(members)} registered nodes can be reached.",
+            buttons=[OPEN_NODES],
         )
-    if buckets := bucket_consistency.degraded_buckets():
-        more = " and others" if len(buckets) > 3 else ""
+    bucket_names = bucket_consistency.degraded_buckets()
+    if bucket_names:
+        more = " and others" if len(bucket_names) > 3 else ""
         yield declared.SYNC_DEGRADED.finding(
-            detail=f"{', '.join(buckets[:3])}{more}: a new object is on one node "
+            detail=f"{', '.join(bucket_names[:3])}{more}: a new object is on one node "
             "only until it has been copied.",
             buttons=[OPEN_NODES],
         )
@@ -64,8 +77,9 @@ def _write_mode_findings(nodes: Sequence[NodeFacts]) -> Iterator[Finding]:
 
 def _backpressure_findings() -> Iterator[Finding]:
     """Yield a finding if a member lags so far behind that writes may be delayed or refused."""
-    waiting = member_backlog.current()
-    decision = decide_backpressure(waiting, member_backlog.default_limits())
+    backlog = member_backlog.current()
+    decision = decide_backpressure(backlog, member_backlog.default_limits())
+    # Passing the soft limit only causes this finding. Writes are affected beyond a hard limit.
     if not decision.exceeds_soft_limit:
         return
     effect = "Applications can still write."
@@ -73,7 +87,7 @@ def _backpressure_findings() -> Iterator[Finding]:
         effect = "Writes to buckets that follow the cluster's policy are refused."
     elif decision.delay_seconds:
         effect = f"Writes are delayed by {decision.delay_seconds * 1000:.0f} ms."
-    age = format_duration(waiting.age_seconds)
+    age = format_duration(backlog.age_seconds)
     yield declared.BACKPRESSURE.finding(
-        detail=f"A node is missing {waiting.events:,} changes, the oldest {age} old. {effect}"
+        detail=f"A node is missing {backlog.events:,} changes, the oldest {age} old. {effect}"
     )

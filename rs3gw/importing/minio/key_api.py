@@ -3,7 +3,15 @@
 When a node takes over the drives of a stopped MinIO, it imports MinIO's keys and public buckets.
 MinIO may have locked some of these out by means that rs3gw does not have. These views list such
 keys and buckets, and let an admin turn them off, turn them on, or keep them as they are.
-`key_decisions` does the work. The docstrings of the methods appear in the OpenAPI schema.
+`key_decisions` does the work.
+
+The review is that list, and an item is one key or bucket in it. Two states call for a decision: an
+item in `to_review` works now, and an item in `held` was imported turned off. Every view returns the
+review as it is after the request.
+
+`@operation` gives a method its name in the OpenAPI schema, and the serializer (`answer`) for the
+dataclass that it returns. The docstrings of the methods appear in that schema. `Access` names the
+permission that a GET (`read`) or a POST (`change`) needs.
 """
 
 from rest_framework.request import Request
@@ -17,9 +25,9 @@ from rs3gw.importing.minio.key_decisions import KeyReview, ReviewedItem
 
 PERMISSION = "s3.change_accesskey"
 
-# `serializer_of` builds a serializer from a dataclass, and its keywords are the help texts of the
-# fields. It also remembers the serializer, so a call whose result is unused declares how a nested
-# dataclass appears in the later serializers.
+# `serializer_of` takes a dataclass, its name in the schema, and help texts for its fields as
+# keywords. It remembers each serializer that it builds. That is why the first result is not
+# assigned: the second call finds that serializer for the `ReviewedItem`s inside a `KeyReview`.
 serializer_of(
     ReviewedItem,
     "MinioReviewedItem",

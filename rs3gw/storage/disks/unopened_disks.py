@@ -1,7 +1,10 @@
 """Measures the storage folders that the settings name, before the node has set them up.
 
-A new node sends these sizes when it asks to join a region, so that the region can tell what the
-join would change. Nothing is written to the folders.
+A new node sends these sizes when it asks to join a region (a cluster), so that the region can tell
+what the join would change. Nothing is written to the folders.
+
+A `Disk` describes one storage folder. A *drive* is the hardware below it. Several folders may lie
+on the same drive, and then count as one.
 """
 
 import shutil
@@ -24,22 +27,29 @@ def sizes() -> list[int]:
     if settings.RS3GW_BODY_STORE == "s3":
         return []
     folders = settings.RS3GW_BODY_DIRS or [str(settings.RS3GW_DATA_DIR)]
-    return separate_sizes([_measure(Path(folder)) for folder in folders])
+    disks = [_measure(Path(folder)) for folder in folders]
+    return separate_sizes(disks)
 
 
 def _measure(folder: Path) -> Disk:
     """Return a provisional `Disk` with the size and the drives of a folder's file system.
 
-    For a folder that does not exist yet, the nearest existing parent is measured.
+    For a folder that does not exist yet, the nearest existing parent is measured. The folder has no
+    ID yet, so its path stands in. It is marked as in use and working, so that its size is counted.
     """
-    path = next(filter(Path.exists, (folder, *folder.parents)))
-    usage = shutil.disk_usage(path)
+    existing_path = next(path for path in (folder, *folder.parents) if path.exists())
+    usage = shutil.disk_usage(existing_path)
+    # This identifies what the folder is stored on, and so shows which folders share a drive.
+    storage = shared_space.space_at(existing_path)
     return Disk(
         id=str(folder),
         path=str(folder),
         use=DiskUse.IN_USE,
         state=DiskState.OK,
         free_bytes=usage.free,
+        # Unlike `usage.total`, this leaves out the blocks that are reserved for root.
         total_bytes=usage.used + usage.free,
-        **shared_space.space_at(path)._asdict(),
+        device=storage.device,
+        dataset=storage.dataset,
+        drives=storage.drives,
     )

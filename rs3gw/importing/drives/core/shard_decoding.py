@@ -1,8 +1,9 @@
 """Rebuilds one block of an object from the shards of MinIO's Reed-Solomon code.
 
 MinIO cuts each block into `k` data shards, computes further parity shards, and stores each shard
-with a checksum on another drive. Byte by byte, shard `n` is the value at `n` of one polynomial over
-the finite field GF(256). So any `k` shards give all others.
+with a checksum on another drive. The data shards have the numbers 0 to `k` - 1. For each byte
+offset there is one polynomial over the finite field GF(256), and shard `n` has that polynomial's
+value at `n`. Any `k` shards determine the polynomials, and so all other shards.
 
 A spare shard beyond those `k` shows whether they are intact: it must equal the value computed from
 them. That test is much faster than the shards' own checksums (HighwayHash in pure Python), which
@@ -17,11 +18,14 @@ from typing import NamedTuple
 from rs3gw.importing.drives.core import highway_hash
 
 # The polynomial that defines the field. The tables of the powers of 2 and of their logarithms turn
-# a multiplication in the field into an addition of exponents.
+# a multiplication in the field into an addition of exponents. The powers repeat after 255 steps, so
+# exponents are taken modulo 255.
 _POLYNOMIAL = 0x11D
 _POWERS = [1]
 for _ in range(254):
-    _POWERS.append(_POWERS[-1] << 1 ^ (_POLYNOMIAL if _POWERS[-1] & 0x80 else 0))
+    # Double the last power. If that overflows a byte, reduce it by the polynomial.
+    _doubled = _POWERS[-1] << 1
+    _POWERS.append(_doubled ^ _POLYNOMIAL if _doubled > 0xFF else _doubled)
 _LOGARITHMS = {power: exponent for exponent, power in enumerate(_POWERS)}
 
 
@@ -30,7 +34,7 @@ class TooFewShards(ValueError):
 
 
 class Shard(NamedTuple):
-    """One drive's share of a block, with its stored checksum; `number` counts from 0."""
+    """One drive's part of a block, with its stored checksum; `number` counts from 0."""
 
     number: int
     checksum: bytes
@@ -49,12 +53,15 @@ def decode(shards: Iterable[Shard], k: int, *, is_strict: bool) -> bytes:
     Raises:
         TooFewShards: Fewer than `k` shards are intact.
     """
-    rest = iter(shards)
-    taken = list(islice(rest, k + 1))
-    is_left_to_caller = len(taken) == k and not is_strict
-    if not is_left_to_caller and not _are_consistent(taken, k):
-        taken = _intact([*taken, *rest], k)
-    known = {shard.number: shard.data for shard in taken[:k]}
+    unread = iter(shards)
+    # Take `k` shards and, if there is one, a spare.
+    chosen = list(islice(unread, k + 1))
+    caller_verifies = len(chosen) == k and not is_strict
+    are_usable = caller_verifies or _are_consistent(chosen, k)
+    if not are_usable:
+        chosen = _intact([*chosen, *unread], k)
+    known = {shard.number: shard.data for shard in chosen[:k]}
+    # The block is its data shards in order. Those that are not known are computed.
     return b"".join(known.get(number) or _value_at(number, known) for number in range(k))
 
 
@@ -64,13 +71,16 @@ def _intact(shards: list[Shard], k: int) -> list[Shard]:
     With two spare shards, a single damaged shard is found by leaving out each shard in turn.
     Otherwise the checksums decide.
     """
-    first = shards[: k + 2]
-    if len(first) == k + 2:
-        for suspect in first:
-            others = [shard for shard in first if shard is not suspect]
+    candidates = shards[: k + 2]
+    has_two_spares = len(candidates) == k + 2
+    if has_two_spares:
+        for suspect in candidates:
+            others = [shard for shard in candidates if shard is not suspect]
             if _are_consistent(others, k):
                 return others
-    good = list(islice((one for one in shards if highway_hash.digest(one.data) == one.checksum), k))
+    # The generator is lazy, so no more checksums are computed once `k` shards have passed.
+    verified = (shard for shard in shards if highway_hash.digest(shard.data) == shard.checksum)
+    good = list(islice(verified, k))
     if len(good) < k:
         raise TooFewShards(f"only {len(good)} of the {k} shards that it needs are intact")
     return good
@@ -80,12 +90,16 @@ def _are_consistent(shards: list[Shard], k: int) -> bool:
     """Return whether there is a spare shard, and the first `k` shards predict its bytes."""
     if len(shards) <= k:
         return False
-    known, spare = {shard.number: shard.data for shard in shards[:k]}, shards[k]
+    known = {shard.number: shard.data for shard in shards[:k]}
+    spare = shards[k]
     return _value_at(spare.number, known) == spare.data
 
 
 def _value_at(x: int, known: Mapping[int, bytes]) -> bytes:
     """Compute shard `x` from the known shards, given by number, by Lagrange interpolation.
+
+    The result is the sum of the known shards, each multiplied by a weight. The weight of the shard
+    `number` is the product of `(x - other) / (number - other)` over all other known numbers.
 
     In this field, adding and subtracting are both XOR. For speed, a whole shard is multiplied with
     one `translate`, and added as one large integer.
@@ -93,12 +107,17 @@ def _value_at(x: int, known: Mapping[int, bytes]) -> bytes:
     total = 0
     for number, data in known.items():
         others = (other for other in known if other != number)
-        exponent = sum(_LOGARITHMS[x ^ other] - _LOGARITHMS[number ^ other] for other in others)
-        total ^= int.from_bytes(data.translate(_products(exponent % 255)))
-    return total.to_bytes(len(next(iter(known.values()))))
+        weight_exponent = sum(
+            _LOGARITHMS[x ^ other] - _LOGARITHMS[number ^ other] for other in others
+        )
+        weighted_shard = data.translate(_products(weight_exponent % 255))
+        total ^= int.from_bytes(weighted_shard)
+    shard_length = len(next(iter(known.values())))
+    return total.to_bytes(shard_length)
 
 
 @cache
 def _products(exponent: int) -> bytes:
     """Return the table for `bytes.translate` that multiplies each byte by 2 to this power."""
+    # The byte 0 has no logarithm, and its product is always 0.
     return bytes([0, *(_POWERS[(_LOGARITHMS[byte] + exponent) % 255] for byte in range(1, 256))])
