@@ -38,7 +38,7 @@ class NodeValues(Generic[T]):
 
     Attributes:
         known: The value of each node that has answered, by node ID and in the order of the IDs.
-        unknown: For each other node, a sentence that says why its value is not known.
+        unknown: For each remaining node, a sentence that says why its value is not known.
         names_nodes: Whether the page should show the name of the node beside each value. It is
             False in a region of one node.
     """
@@ -53,6 +53,8 @@ def is_for_one_node(request: HttpRequest) -> bool:
 
     That is the case if the request's address names this node, or if the region has no other node.
     """
+    # A request to `/admin/node/<id>/...` always arrives through the relay, even if it names the
+    # node that has received it. So does a request in which a node asks for this node's value.
     return relay.is_relayed(request) or not selectors.peers()
 
 
@@ -76,10 +78,13 @@ def needs_named_node(view: View) -> View:
 def page_url(name: str, *args: object, node_id: str = "") -> str:
     """Return the address of the admin page `name` on a given node, by default on this node.
 
-    In a region of one node, the result is the plain address without a node's name.
+    `name` and `args` are the URL name and its arguments, as for Django's `reverse`. In a region of
+    one node, the result is the plain address without a node's name.
     """
     url = reverse(name, args=args)
-    return at_node(url, node_id or identity.load().node_id) if selectors.peers() else url
+    if not selectors.peers():
+        return url
+    return at_node(url, node_id or identity.load().node_id)
 
 
 def with_node_values(shape: type[T], read: Callable[[HttpRequest], T]) -> Callable[[View], View]:
@@ -115,14 +120,16 @@ def gather(
     be decoded, is listed in `unknown`. `shape` and `read` are as in `with_node_values`.
     """
     if is_for_one_node(request):
-        own = {identity.load().node_id: read(request)}
-        return NodeValues(known=own, names_nodes=bool(selectors.peers()))
+        value_by_node = {identity.load().node_id: read(request)}
+        return NodeValues(known=value_by_node, names_nodes=bool(selectors.peers()))
     known: dict[str, T] = {}
     unknown: dict[str, str] = {}
+    # `ask_all` asks this node too, and returns the answers in the order of the node IDs.
     answers = relay.ask_all(request, path, {**request.GET.dict(), VALUE_PARAMETER: "1"})
     for answer in answers:
-        if answer.unknown:
-            unknown[answer.node_id] = answer.unknown
+        why_no_answer = answer.unknown
+        if why_no_answer:
+            unknown[answer.node_id] = why_no_answer
             continue
         try:
             known[answer.node_id] = json_codec.decode(shape, answer.json()["value"])
@@ -135,8 +142,8 @@ def gather(
 
 
 def with_own_node(words: str) -> str:
-    """Return a suffix that names this node in a message: " on node-1" for the `words` "on".
+    """Return a suffix that names this node in a message; "" in a region of one node.
 
-    In a region of one node the result is "".
+    For example, `with_own_node("on")` returns " on node-1", with a leading space.
     """
     return f" {words} {identity.load().node_id}" if selectors.peers() else ""

@@ -22,7 +22,10 @@ class RegionTarget:
 
 
 def combine(by_node: Mapping[str, Sequence[TargetStatus]]) -> list[RegionTarget]:
-    """Return one combined status for each target that any node knows, sorted by name."""
+    """Return one combined status for each target that any node knows, sorted by name.
+
+    `by_node` has the statuses of all targets that each node reports, by the node's ID.
+    """
     by_name: dict[str, dict[str, TargetStatus]] = {}
     for node_id, targets in by_node.items():
         for target in targets:
@@ -31,26 +34,30 @@ def combine(by_node: Mapping[str, Sequence[TargetStatus]]) -> list[RegionTarget]
 
 
 def _combine_target(by_node: Mapping[str, TargetStatus]) -> RegionTarget:
-    """Combine the statuses of one target, which are given by the node's name.
+    """Combine the statuses of one target, which are given by node ID.
 
     State and error are those of the worst node. Figures of the queue, of which each node has a
     copy, take the maximum. Figures that each node counts for itself are added up.
     """
 
     def rank(node_id: str) -> tuple[int, bool]:
-        return _WORST_FIRST.index(by_node[node_id].state), not by_node[node_id].error
+        """Sort the worst state first, and within a state the nodes that report an error."""
+        status = by_node[node_id]
+        return _WORST_FIRST.index(status.state), not status.error
 
-    node_id = min(by_node, key=rank)
-    worst = by_node[node_id]
-    copies = by_node.values()
-    status = replace(
+    worst_node_id = min(by_node, key=rank)
+    worst = by_node[worst_node_id]
+    statuses = by_node.values()
+    combined = replace(
         worst,
-        waiting=max(copy.waiting for copy in copies),
-        lag_seconds=max(copy.lag_seconds for copy in copies),
-        delivered=max(copy.delivered for copy in copies),
+        waiting=max(status.waiting for status in statuses),
+        lag_seconds=max(status.lag_seconds for status in statuses),
+        delivered=max(status.delivered for status in statuses),
         # Each node drops the same events from its copy of a full queue.
-        dropped=max(copy.dropped for copy in copies),
-        recovered=sum(copy.recovered for copy in copies),
-        sent_early=sum(copy.sent_early for copy in copies),
+        dropped=max(status.dropped for status in statuses),
+        # These events were queued late, because their rule reached the node after the write.
+        recovered=sum(status.recovered for status in statuses),
+        # These events were sent although some running node could not serve the object yet.
+        sent_early=sum(status.sent_early for status in statuses),
     )
-    return RegionTarget(status, node_id if worst.error else "")
+    return RegionTarget(combined, failing_node=worst_node_id if worst.error else "")

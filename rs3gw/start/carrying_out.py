@@ -13,7 +13,8 @@ one.
 The verdict has an `Action`, and may have a `Doubt`: a reason to believe that the node was copied or
 restored. The evidence has a `Way`, which is the command that asked for the start. `way.serves`
 means that the command opens the ports, and `way.initialises` that it creates what is missing. A
-takeover is the first start on the drives of a stopped MinIO.
+takeover is the first start on the drives of a stopped MinIO. `evidence.is_new` means that the data
+directory has no node's identity yet. "Drives" and "disks" both mean the folders that store objects.
 """
 
 import logging
@@ -66,6 +67,7 @@ class Started:
     Attributes:
         admin_user: The name of the new admin; "" if no admin was created.
         admin_password: The admin's password if it was generated; otherwise "".
+        key: The first S3 access key; its fields are empty if none was created.
     """
 
     action: Action
@@ -88,15 +90,20 @@ def carry_out(evidence: Evidence, verdict: Verdict, say: Say) -> Started | Next:
     if way is Way.RESTORE:
         return Started(action=action)
     if action is Action.RECOVER:
-        return Next.RESTART if _recover_index(say) else Next.ASK_AGAIN
+        is_recovered = _recover_index(say)
+        return Next.RESTART if is_recovered else Next.ASK_AGAIN
     if settings.RS3GW_MINIO_DRIVES and way.initialises:
+        # Load MinIO's file of variables into the environment, as MinIO does when it starts.
         minio_variables.resolve()
-    # An unusable root user of MinIO must fail the start before the node is created, because the
-    # admin's generated password is shown only by the start that creates it.
+    # `minio_key` is MinIO's root user and password if they become the first access key. Read them
+    # now, so that unusable values fail the start before it creates the admin. The admin's generated
+    # password is shown only by the start that creates it, and a later failure would lose it.
     minio_key = first_key.from_minio() if way.initialises else ("", "")
     if evidence.is_new and not _prepare_data_directory(evidence, action, say):
+        # Another process has stored a different secret key first, which this process must read.
         return Next.RESTART
     if verdict.doubt and not evidence.is_new:
+        # A new node is marked later, in `_open_node`, once it has an identity.
         _mark_unconfirmed(verdict.doubt)
     if action is Action.JOIN or way in {Way.MIGRATE, Way.COMMAND}:
         return Started(action=action)
@@ -109,6 +116,7 @@ def carry_out(evidence: Evidence, verdict: Verdict, say: Say) -> Started | Next:
     if not way.initialises:
         return Started(action=action)
     admin_user, admin_password = first_login.ensure_admin()
+    # A start that goes on to serve may put off the key until it has asked the other nodes.
     key = first_key.ensure(minio_key, may_defer=way.serves)
     return Started(action=action, admin_user=admin_user, admin_password=admin_password, key=key)
 
@@ -150,11 +158,13 @@ def _prepare_data_directory(evidence: Evidence, action: Action, say: Say) -> boo
         from rs3gw.importing.minio import volume_import, volume_survey
 
         # Both calls raise an error if objects would be left out, or if their copy does not fit.
-        volume_survey.parity_that_fits(volume_import.look_first(say))
+        survey = volume_import.look_first(say)
+        volume_survey.parity_that_fits(survey)
     # Without a configured or stored secret key, this process runs on a random key. Store that key.
     if not settings.RS3GW_LACKS_KEY:
         return True
-    return generated_key.store(data_dir, settings.SECRET_KEY) == settings.SECRET_KEY
+    stored_key = generated_key.store(data_dir, settings.SECRET_KEY)
+    return stored_key == settings.SECRET_KEY
 
 
 def _recover_index(say: Say) -> bool:
@@ -162,6 +172,7 @@ def _recover_index(say: Say) -> bool:
     from rs3gw.backup.on_disks import own_recovery
 
     try:
+        # None means that the backups are opened with the node's own secret keys.
         own_recovery.recover(None, say, must_be_whole=True)
     except BackupError as error:
         say(f"The node does not recover its index by itself. {error.message}")
@@ -173,8 +184,9 @@ def _recover_index(say: Say) -> bool:
 def _mark_unconfirmed(doubt: Doubt) -> None:
     """Mark the node as unconfirmed, and record where its data directory is now."""
     if doubt.is_copy:
-        actor = identity.load().actor
-        node_confirmation.mark_unconfirmed(Cause.COPIED, doubt.reason, shared_actor=actor)
+        # A copy still has the writer ID of its original.
+        writer_id = identity.load().actor
+        node_confirmation.mark_unconfirmed(Cause.COPIED, doubt.reason, shared_actor=writer_id)
     else:
         node_confirmation.mark_unconfirmed(Cause.RESTORED, doubt.reason)
     data_location.record()
@@ -213,20 +225,23 @@ def _hold_unconfirmed_node() -> None:
     """Keep an unconfirmed node from acting as its original, and warn the operator.
 
     This runs before the ports open, and does nothing on a confirmed node. The node stops relying on
-    the backups on its drives. If its database is a private copy, the node also ends the journal and
-    takes a new writer ID. A rehearsal, which only tries out a restore, just gets a warning.
+    the backups on its drives. If its database is a private copy, the node also ends the journal
+    and, if it has no peers, takes a new writer ID. A rehearsal, which only tries out a restore,
+    just gets a warning.
     """
     if node_confirmation.is_rehearsal():
         logger.warning("this node is a rehearsal. %s", rehearsal_mark.EFFECT)
         return
-    mark, row = node_confirmation.unconfirmed_mark(), member_table.own_row()
+    # The mark is the stored record that the node is unconfirmed.
+    mark = node_confirmation.unconfirmed_mark()
+    member_row = member_table.own_row()
     if mark is None:
         return
-    # The mark is the stored record that the node is unconfirmed. Clear its `obstacle`, the last
-    # reason why a confirmation failed, so that the other nodes are asked again. Also save the
-    # address of the original node, from which this node was copied or restored. The node's row in
-    # the table of members still has that address, but is about to get the new one.
-    address = mark.original_address or ("" if row is None else str(row.address))
+    # Save the address of the original node, from which this node was copied or restored. The node's
+    # row in the table of members still has that address, but is about to get the new one.
+    address = mark.original_address or ("" if member_row is None else str(member_row.address))
+    # Clear `obstacle`, the last reason why a confirmation failed, so that the other nodes are asked
+    # again. `is_update` keeps this from undoing a confirmation that was made meanwhile.
     node_confirmation.save(replace(mark, obstacle="", original_address=address), is_update=True)
     opening.give_up_backups()
     if _has_own_database():

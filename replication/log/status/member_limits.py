@@ -4,6 +4,10 @@ Each node of a region owns an equal part of a shared limit, and lends what it do
 other nodes (see `limit_lending`). While a limit is in use, every node reports its demand and its
 loans about once a second, by gossip. A report counts for only a few seconds. A node that is cut off
 from the others therefore soon loses its loans, and falls back to its own part.
+
+A node's "share" is its own part plus the loans that it has received. Parts, loans and shares are
+all fractions of the limit, from 0 to 1. A limit's name has the form `scope/name`, such as
+`bucket/photos`.
 """
 
 from collections import defaultdict
@@ -21,7 +25,8 @@ from rs3gw.common.cache import Expiring
 # `FRESH_SECONDS_MIN` seconds.
 FRESH_ROUNDS = 3
 FRESH_SECONDS_MIN = 5.0
-# For how many seconds the received loans are cached. Senders ask for their share very often.
+# For how many seconds the received loans are cached. The code that sends data asks for the share
+# very often.
 LOANS_REFRESH_SECONDS = 0.25
 # One node's report for each limit, by the limit's name.
 Limits = Mapping[str, ReportedLimit]
@@ -29,9 +34,11 @@ Limits = Mapping[str, ReportedLimit]
 
 def _fresh_limits(node_id: str) -> Limits:
     """Return the limits in a node's last report, or {} if that report is missing or too old."""
-    last = link_reports.SECTION.received(node_id)
+    # `SECTION` is the part of the gossip that carries these reports.
+    received = link_reports.SECTION.received(node_id)
+    report = received.value
     seconds_max = max(FRESH_SECONDS_MIN, FRESH_ROUNDS * settings.RS3GW_GOSSIP_INTERVAL_SECONDS)
-    return last.value.limits if last.value and last.age_seconds <= seconds_max else {}
+    return report.limits if report and received.age_seconds <= seconds_max else {}
 
 
 def fresh_reports() -> dict[str, Limits]:
@@ -44,7 +51,7 @@ def sharing_nodes() -> int:
     """Return the number of nodes among which a limit is divided, including this node.
 
     A node that seems to be down is counted too, because it may only be cut off and still be
-    sending.
+    sending. Nodes that have left the region, or have never become full members, are not counted.
     """
     return 1 + sum(peer.is_counted for peer in cluster_selectors.peers())
 
@@ -54,8 +61,9 @@ def _read_loans() -> dict[str, list[float]]:
     own_id = cluster_selectors.self_info().node_id
     loans = defaultdict(list)
     for limits in fresh_reports().values():
-        for name, limit in limits.items():
-            loans[name].append(limit.loans.get(own_id, 0.0))
+        for name, reported in limits.items():
+            lent_by_borrower = reported.loans
+            loans[name].append(lent_by_borrower.get(own_id, 0.0))
     return dict(loans)
 
 
@@ -64,4 +72,5 @@ _loans = Expiring(_read_loans, LOANS_REFRESH_SECONDS)
 
 def own_share(name: str) -> float:
     """Return the fraction of a shared limit that this node may use now; `name` is `scope/name`."""
-    return limit_lending.allowed_share(_loans.get().get(name, []), sharing_nodes())
+    loans_by_limit = _loans.get()
+    return limit_lending.allowed_share(loans_by_limit.get(name, []), sharing_nodes())

@@ -10,6 +10,10 @@ This module is pure. `answer` turns the collected `RoomFacts` into a `RoomLeft`.
 A protection goal says how many disks and nodes may fail without a loss. A region with such a goal
 places copies and pieces on single disks, by a `PiecePlan`, whose `machines` are the nodes with the
 sizes of their disks. A region without a goal places whole copies on nodes.
+
+A drive is a physical device. A disk is the unit that may fail: all file systems on one drive count
+as one disk. The reserve is free space that objects may not take. In a `Room`, `free_bytes` excludes
+the reserve; in `NodeSpace` and `FileSystemSpace` it includes it. A node's name is its ID.
 """
 
 from collections import defaultdict
@@ -113,43 +117,48 @@ def answer(facts: RoomFacts) -> RoomLeft:
     """Return the room for new objects with all their copies or pieces, and the disks' raw space."""
     free_bytes = writable_bytes(facts)
     with_disks = [name for name, space in facts.spaces.items() if space.room != UNLIMITED]
-    parts = [_own_part(facts, name, with_disks) for name in with_disks]
-    disk_free_bytes = sum(part.free_bytes for part in parts) if parts else None
+    portions = [_portion_of(facts, name, with_disks) for name in with_disks]
+    disk_free_bytes = sum(space.free_bytes for space in portions) if portions else None
     return RoomLeft(
         headline=_headline(facts, free_bytes),
         detail=_detail(facts, free_bytes, disk_free_bytes),
         unknown=" ".join(_unknowns(facts)),
         free_bytes=free_bytes,
         disk_free_bytes=disk_free_bytes,
-        disk_total_bytes=sum(part.room.total_bytes for part in parts) if parts else None,
+        disk_total_bytes=sum(space.room.total_bytes for space in portions) if portions else None,
         disk_count=_count_disks(facts, with_disks),
     )
 
 
 def writable_bytes(facts: RoomFacts) -> int | None:
-    """Return the total size of the new objects that still fit; None without a known limit."""
+    """Return the total size of the new objects that still fit; None without a known limit.
+
+    The result is 0 if less than `facts.full_bytes` would fit.
+    """
     # The takers are the nodes that get new objects: those with a weight in the placement map, or
     # all nodes if none has a weight.
     takers = [member.node_id for member in facts.plan.members if member.weight > 0]
     takers = takers or list(facts.spaces)
-    parts = {name: _own_part(facts, name, takers) for name in takers if name in facts.spaces}
-    rooms = {name: part.room for name, part in parts.items()}
-    pieces = facts.plan.pieces
-    found: int | None
-    if pieces and pieces.machines and UNLIMITED not in rooms.values():
-        found = _with_goal(pieces, parts, facts.large_share)
+    portions = {name: _portion_of(facts, name, takers) for name in takers if name in facts.spaces}
+    rooms = {name: space.room for name, space in portions.items()}
+    has_unlimited_node = UNLIMITED in rooms.values()
+    piece_plan = facts.plan.pieces
+    room_bytes: int | None
+    if piece_plan and piece_plan.machines and not has_unlimited_node:
+        room_bytes = _writable_bytes_with_goal(piece_plan, portions, facts.large_share)
     elif len(facts.spaces) == 1 or not any(member.weight for member in facts.plan.members):
         # There is one node, or the map places nothing, so the free space is simply added up.
-        is_unlimited = UNLIMITED in rooms.values()
-        found = None if is_unlimited else sum(room.free_bytes for room in rooms.values())
+        room_bytes = None if has_unlimited_node else sum(room.free_bytes for room in rooms.values())
     else:
         # The placement map spreads whole copies over several nodes.
-        found = region_room.writable_bytes(facts.plan, rooms, facts.replication_factor)
-    return 0 if found is not None and found < facts.full_bytes else found
+        room_bytes = region_room.writable_bytes(facts.plan, rooms, facts.replication_factor)
+    if room_bytes is not None and room_bytes < facts.full_bytes:
+        return 0
+    return room_bytes
 
 
 def capacity_bytes(facts: RoomFacts) -> int | None:
-    """Return the total size of the objects that would fit if all disks were empty."""
+    """Return how many bytes of objects would fit on empty disks; None without a known limit."""
     empty = {
         name: NodeSpace(replace(space.room, free_bytes=space.room.total_bytes))
         for name, space in facts.spaces.items()
@@ -159,30 +168,37 @@ def capacity_bytes(facts: RoomFacts) -> int | None:
 
 def with_fair_shares(plan: PiecePlan, sharing: Sharing) -> PiecePlan:
     """Return the plan with the size of each shared disk divided among the nodes that use it."""
-    names = [one.node_id for one in plan.machines]
+    names = [node.node_id for node in plan.machines]
     shares = {name: sharing.share_of(name, names) for name in names}
     machines = (
-        replace(one, disks=tuple(int(size * shares[one.node_id]) for size in one.disks))
-        for one in plan.machines
+        replace(node, disks=tuple(int(size * shares[node.node_id]) for size in node.disks))
+        for node in plan.machines
     )
     return replace(plan, machines=tuple(machines))
 
 
-def _own_part(facts: RoomFacts, node_id: str, among: Collection[str]) -> NodeSpace:
-    """Return a node's space after each file system is divided among the nodes that use it."""
+def _portion_of(facts: RoomFacts, node_id: str, among: Collection[str]) -> NodeSpace:
+    """Return a node's space after each file system is divided among the nodes that use it.
+
+    Only the nodes in `among` count as users. A node that uses a file system alone keeps all of it.
+    """
     space = facts.spaces[node_id]
     if space.room == UNLIMITED:
         return space
     if not space.file_systems:
+        # Only the sums are known, so they are scaled by the node's average share.
         share = facts.sharing.share_of(node_id, among)
         room = Room(round(share * space.room.free_bytes), round(share * space.room.total_bytes))
         return NodeSpace(room, round(share * space.free_bytes))
-    parts = [
-        _scaled(one, facts.sharing.share_of(node_id, among, one["name"]))
-        for one in space.file_systems
+    scaled = [
+        _scaled(file_system, facts.sharing.share_of(node_id, among, file_system["name"]))
+        for file_system in space.file_systems
     ]
-    room = Room(sum(one["room_bytes"] for one in parts), sum(one["total_bytes"] for one in parts))
-    return NodeSpace(room, sum(one["free_bytes"] for one in parts), parts)
+    room = Room(
+        free_bytes=sum(file_system["room_bytes"] for file_system in scaled),
+        total_bytes=sum(file_system["total_bytes"] for file_system in scaled),
+    )
+    return NodeSpace(room, sum(file_system["free_bytes"] for file_system in scaled), scaled)
 
 
 def _scaled(space: FileSystemSpace, share: float) -> FileSystemSpace:
@@ -195,25 +211,31 @@ def _scaled(space: FileSystemSpace, share: float) -> FileSystemSpace:
     }
 
 
-def _with_goal(plan: PiecePlan, parts: Mapping[str, NodeSpace], large_share: float) -> int:
+def _writable_bytes_with_goal(
+    plan: PiecePlan, portions: Mapping[str, NodeSpace], large_share: float
+) -> int:
     """Return the bytes of objects that still fit in a region that has a protection goal.
 
     There each copy or piece needs a disk of its own, so the space of each single disk counts.
     """
-    machines = piece_room.with_rooms(plan, {name: part.room for name, part in parts.items()})
-    for name, part in parts.items():
-        by_disk: dict[int, int] = defaultdict(int)
-        for one in part.file_systems:
-            by_disk[one["disk"]] += one["room_bytes"]
-        machines = piece_room.with_disks(machines, name, by_disk.values())
+    # First estimate the room on each disk from its node's sum. Then replace the estimates with the
+    # exact figures, for the nodes that have reported their file systems.
+    machines = piece_room.with_rooms(plan, {name: space.room for name, space in portions.items()})
+    for name, space in portions.items():
+        room_by_disk: dict[int, int] = defaultdict(int)
+        for file_system in space.file_systems:
+            room_by_disk[file_system["disk"]] += file_system["room_bytes"]
+        machines = piece_room.with_disks(machines, name, room_by_disk.values())
     return piece_room.writable_bytes(plan, machines, large_share)
 
 
 def _count_disks(facts: RoomFacts, nodes: Collection[str]) -> int:
     """Count the working disks of these nodes. A drive that several nodes use counts once."""
-    shared = facts.sharing.drive_groups
-    alone = set(nodes).difference(*shared)
-    return sum(facts.working_disks.get(name, 1) for name in alone) + facts.sharing.shared_disk_count
+    # Each drive group is a set of nodes that share drives. `shared_disk_count` covers all the disks
+    # of those nodes. Any other node counts with one disk if its number of disks is not known.
+    nodes_sharing_nothing = set(nodes).difference(*facts.sharing.drive_groups)
+    unshared_disk_count = sum(facts.working_disks.get(name, 1) for name in nodes_sharing_nothing)
+    return unshared_disk_count + facts.sharing.shared_disk_count
 
 
 def _headline(facts: RoomFacts, free_bytes: int | None) -> str:
@@ -226,16 +248,18 @@ def _headline(facts: RoomFacts, free_bytes: int | None) -> str:
 def _detail(facts: RoomFacts, free_bytes: int | None, disk_free_bytes: int | None) -> str:
     """Return the sentences that explain how the room left relates to the disks' free space."""
     if free_bytes is None or disk_free_bytes is None:
+        # Unless a report is still missing, a node without a limit stores its objects on no disk.
         return "" if facts.unreported_nodes else "Objects are stored at an S3 endpoint."
     copies = wanted_copies(facts.plan, facts.replication_factor)
-    form = f", with {copies} copies of each object" if copies > 1 else ""
+    protection_clause = f", with {copies} copies of each object" if copies > 1 else ""
     if facts.plan.pieces and facts.plan.pieces.scheme:
-        form = ", with all copies or pieces"
-    is_shared = any(map(facts.sharing.neighbours_of, facts.spaces))
-    once = ", which counts the space that nodes share once" if is_shared else ""
+        # A `scheme` is an erasure code, so large objects are stored as pieces.
+        protection_clause = ", with all copies or pieces"
+    is_shared = any(facts.sharing.neighbours_of(name) for name in facts.spaces)
+    sharing_clause = ", which counts the space that nodes share once" if is_shared else ""
     return (
-        f"Clients can still write that much{form}. The disks' unused space is "
-        f"{format_bytes(disk_free_bytes)}{once}."
+        f"Clients can still write that much{protection_clause}. The disks' unused space is "
+        f"{format_bytes(disk_free_bytes)}{sharing_clause}."
     )
 
 
@@ -251,5 +275,5 @@ def _unknowns(facts: RoomFacts) -> Iterator[str]:
             f"The space of {format_nodes(facts.unreported_nodes)} is unknown, so there may be "
             "less room."
         )
-    if unknown_drives := drive_sharing.unknown(facts.sharing):
-        yield unknown_drives
+    if sentence_on_unknown_drives := drive_sharing.unknown(facts.sharing):
+        yield sentence_on_unknown_drives

@@ -10,6 +10,9 @@ compared the database with the disks; then it is ON or OFF.
 
 A segment is one file of the journal. A node is "unconfirmed" if it may be a restored or copied
 node. Such a node deletes and sends nothing until an operator confirms it.
+
+`index_copies` stores which disks have a backup: its `copies` maps a disk's ID to that backup, whose
+`position` is where the journal continues it.
 """
 
 import logging
@@ -62,9 +65,10 @@ def begin_if_off() -> None:
         notes.install_triggers(is_serving=True)
     except OperationalError as error:
         raise BackupError("The database is busy. The backup is made again.") from error
-    found = _read(disk_list.all_disks()).values()
-    highest = max([notes.last_position(), *map(OnDisk.last_position, found)])
+    journals = _read_journals(disk_list.all_disks()).values()
+    highest = max([notes.last_position(), *map(OnDisk.last_position, journals)])
     position = position_after(highest)
+    # Delete all notes, and make the next change get a position above `position`.
     notes.set_positions(position)
     _set_phase(Phase.ON, position)
 
@@ -81,8 +85,9 @@ def give_up_backups() -> None:
 
     Call this if the database may not be the one that those backups and their journal belong to.
     """
-    if (state := index_copies.load()).copies:
-        index_copies.save(replace(state, copies={}))
+    backup_state = index_copies.load()
+    if backup_state.copies:
+        index_copies.save(replace(backup_state, copies={}))
         _set_phase(Phase.OFF)
 
 
@@ -102,44 +107,47 @@ def resume(state: JournalState) -> None:
     """Find out from the disks where the journal ends, and set the shared state to continue there.
 
     A disk becomes a holder if it has, or can be given, all records since its backup. The journal
-    stays off if there are no backups or triggers, or if the disks are ahead of the database. The
-    caller must hold the lock of `state`.
+    stays off if there are no backups or triggers, or if the disks are ahead of the database. In the
+    last case the node also becomes unconfirmed. The caller must hold the lock of `state`.
     """
-    copies = index_copies.load().copies
-    if not copies or not notes.has_triggers():
+    backups = index_copies.load().copies
+    if not backups or not notes.has_triggers():
         state.reset(Phase.OFF)
         return
-    found = _read(disk for disk in disk_list.all_disks() if disk.id in copies)
-    backups = [copy.position for copy in copies.values()]
-    newest = max([*backups, *map(OnDisk.last_position, found.values())])
-    if newest > notes.last_position():
+    journals = _read_journals(disk for disk in disk_list.all_disks() if disk.id in backups)
+    backup_positions = [backup.position for backup in backups.values()]
+    end_on_disks = max([*backup_positions, *map(OnDisk.last_position, journals.values())])
+    if end_on_disks > notes.last_position():
         stop_at_older_database(state)
         return
-    # Continue at the last note up to `newest`. If the disks with the newest records are away, all
-    # those notes may have been deleted already, and the first call returns 0. The journal then
+    # Continue at the last note up to `end_on_disks`. If the disks with the newest records are away,
+    # all those notes may have been deleted already, and the first call returns 0. The journal then
     # continues at the database's last position.
-    position = notes.last_position(newest) or notes.last_position()
-    records = [record for journal in found.values() for record in journal.records]
+    position = notes.last_position(highest=end_on_disks) or notes.last_position()
+    records = [record for journal in journals.values() for record in journal.records]
     holders = {}
-    for disk, on_disk in found.items():
-        if on_disk.may_lack_end:
+    for disk, journal in journals.items():
+        if journal.may_lack_end:
             # The journal has gone on without this disk, or a file there cannot be read.
             continue
-        backup_position = copies[disk.id].position
-        if _fill_gaps(disk, on_disk, Chains(backup_position, records), position):
+        backup_position = backups[disk.id].position
+        chains = Chains(backup_position, records)
+        is_complete = _fill_gaps(disk, journal, chains, position)
+        if is_complete:
             # A new value of `cut` makes each process begin a new segment on the disk.
             holders[disk.id] = Holder(since=backup_position, cut=f"start {clock.now_ms()}")
+    # A position of 0 means that the database has no note at all, so there is nothing to continue.
     state.reset(Phase.ON if position else Phase.OFF, position)
     state.set_holders(holders)
 
 
-def _fill_gaps(disk: Disk, own: OnDisk, chains: Chains, position: int) -> bool:
+def _fill_gaps(disk: Disk, journal: OnDisk, chains: Chains, position: int) -> bool:
     """Copy to a disk the records that only other disks have, as after a crash between two appends.
 
-    At most one segment's worth of records is copied.
+    If more than one segment's worth of records is missing, nothing is copied.
 
     Args:
-        own: What the disk has of the journal.
+        journal: What the disk has of the journal.
         chains: The records of all disks that continue this disk's backup.
 
     Returns:
@@ -148,11 +156,12 @@ def _fill_gaps(disk: Disk, own: OnDisk, chains: Chains, position: int) -> bool:
     if not chains.reaches(position):
         return False
     # A span is the range of positions that a record covers.
-    spans = {record.span for record in own.records}
+    spans = {record.span for record in journal.records}
     missing = [record for record in chains.records_up_to(position) if record.span not in spans]
     if sum(record.size_bytes for record in missing) > SEGMENT_BYTES:
         return False
     if missing:
+        # `run` calls the function, and raises `OSError` if the disk hangs.
         try:
             disk_folder(disk).run(partial(_copy, missing, disk), size_bytes=SEGMENT_BYTES)
         except OSError:
@@ -166,13 +175,17 @@ def _copy(records: Iterable[Record], disk: Disk) -> None:
     segment.append(b"".join(map(segments.read_record, records)))
 
 
-def _read(disks: Iterable[Disk]) -> dict[Disk, OnDisk]:
-    """Read the journal from each working disk. A disk that does not answer is left out."""
-    found = {}
-    for disk in (disk for disk in disks if disk.is_working):
-        with suppress(OSError):
-            found[disk] = segments.read_disk(disk.path, [journal_keys.current().id])
-    return found
+def _read_journals(disks: Iterable[Disk]) -> dict[Disk, OnDisk]:
+    """Read the journal from each working disk. A disk that does not answer is left out.
+
+    Only the segments that were written with the journal's current key are read.
+    """
+    journals = {}
+    for disk in disks:
+        if disk.is_working:
+            with suppress(OSError):
+                journals[disk] = segments.read_disk(disk.path, [journal_keys.current().id])
+    return journals
 
 
 def stop_at_older_database(state: JournalState) -> None:
@@ -187,5 +200,8 @@ def stop_at_older_database(state: JournalState) -> None:
         "database back, or run `rs3gw setup --recover`."
     )
     if not node_confirmation.has_unconfirmed_mark():
-        node_confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=identity.load().actor)
+        # Treat the old database as a copy. It has the same writer ID, which identifies a database's
+        # changes, as the newer database that wrote the journal.
+        writer_id = identity.load().actor
+        node_confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=writer_id)
     logger.error("this node deletes and sends nothing until it is confirmed. %s", reason)

@@ -15,6 +15,11 @@ its entry in the repair queue. A `Count` is the census's row for a body, and a `
 that are the same for all bodies. `Likeness` reduces a body's size and holders to a cache key. A
 body is "protected" if it has all its copies or erasure-coded pieces, and "settled" if it needs no
 repair and no move.
+
+A `Step` is one piece of repair work, such as `SEND` (pass the body to another node) or `CHECK`
+(verify its file). A job is a task that requests one step for many bodies. `RegionBody` is the table
+of the counts. In `RegionState`, `own` is this node's ID and `up` has the IDs of the running nodes.
+In a count or a body's state, `held` maps each node's ID to its files of the body.
 """
 
 from collections.abc import Hashable
@@ -73,59 +78,74 @@ class Verdicts:
     """
 
     def __init__(self, view: View, requested: Step | None = None, disk: str = "") -> None:
-        self._view, self._requested, self._disk = view, requested, disk
+        self._view = view
+        self._requested = requested
+        self._disk = disk
         self._likeness = Likeness(view.region)
-        self._known: dict[tuple[Facts, Hashable], Verdict] = {}
+        self._cache: dict[tuple[Facts, Hashable], Verdict] = {}
 
     def on(self, body: Body) -> Verdict:
         """Return the verdict for a body, from the cache if a similar body was seen before."""
-        plan = self._view.plan
         # Two kinds of body are not cached. No other body has the same item in the repair queue,
         # and hardly any erasure-coded body has its pieces in the same places as another.
-        if body.facts.item or code_for(plan, body.size_bytes) > 1:
+        if body.facts.item or _is_erasure_coded(body, self._view):
             return self._new_verdict(body)
-        holders = plan.holders(body.sha256, self._view.region.factor)
+        replication_factor = self._view.region.factor
+        holders = self._view.plan.holders(body.sha256, replication_factor)
         likeness = self._likeness.of(body.size_bytes, holders)
         if likeness is None:
+            # The decision may depend on the body's exact size, or on nodes beyond its holders.
             return self._new_verdict(body)
-        verdict = self._known.get((body.facts, likeness))
+        cache_key = (body.facts, likeness)
+        verdict = self._cache.get(cache_key)
         if verdict is None:
             verdict = self._new_verdict(body)
-            if len(self._known) < VERDICTS_MAX:
-                self._known[body.facts, likeness] = verdict
+            if len(self._cache) < VERDICTS_MAX:
+                self._cache[cache_key] = verdict
         return verdict
 
     def _new_verdict(self, body: Body) -> Verdict:
         """Compute the verdict for a body, without the cache."""
         facts, region = body.facts, self._view.region
         state = body_states.state_of(body, self._view)
-        if wanted := _request_for(facts, state, self._requested):
-            state.requested, state.requested_disk = wanted, self._disk
+        if new_request := _request_for(facts, state, self._requested):
+            state.requested, state.requested_disk = new_request, self._disk
         decision = _decide(state, region)
         # `is_marked` means that a file of the body on this node is about to be deleted.
+        # `step_with_mark` then finishes that deletion, unless a check or a send is due first.
         step = decision.step_with_mark() if facts.is_marked else decision.step
         old, new = facts.last_count, _new_count(facts, decision, region)
-        # These are this node's files of the body, in the old count and in the new count.
-        had = old.held.get(region.own, ()) if old else ()
-        has = new.held.get(region.own, ()) if new else ()
-        has_lost_file = bool(holdings.pieces_in(had) - holdings.pieces_in(has))
+        own_files_before = old.held.get(region.own, ()) if old else ()
+        own_files_now = new.held.get(region.own, ()) if new else ()
+        # `pieces_in` includes whole copies, and ignores on which disk a file is.
+        lost_files = holdings.pieces_in(own_files_before) - holdings.pieces_in(own_files_now)
         return Verdict(
             decision=decision,
             step=step,
             count=new,
             keeps_time=bool(old and new and _keeps_time(old, new, decision, region)),
-            own_files=None if had == has else has,
-            is_loss=has_lost_file and state.use is Use.NEEDED and not decision.wanted.is_protected,
+            own_files=None if own_files_before == own_files_now else own_files_now,
+            is_loss=bool(lost_files)
+            and state.use is Use.NEEDED
+            and not decision.wanted.is_protected,
             concerns_queue=bool(facts.item or facts.is_marked or step not in STEPS_WITHOUT_WORK),
         )
+
+
+def _is_erasure_coded(body: Body, view: View) -> bool:
+    """Return whether a body of this size is to be stored as pieces instead of whole copies."""
+    data_piece_count = code_for(view.plan, body.size_bytes)
+    return data_piece_count > 1
 
 
 def _request_for(facts: Facts, state: BodyState, by_job: Step | None) -> Step | None:
     """Return the step to request for a body; None to leave the body's present request as it is.
 
-    A job's request (`by_job`) does not replace an earlier request. The exception is the send of a
-    node that leaves the region, which replaces anything but a check. If a body that was queued for
-    deletion is in use again, a `STAT` is requested, which looks whether its file is still there.
+    A job's request (`by_job`) does not replace an earlier request. The exception is a `SEND`, which
+    a job requests when this node leaves the region: it replaces anything but a `CHECK`.
+
+    If a body that was queued for deletion is in use again, a `STAT` is requested, which looks
+    whether its file is still there.
     """
     if by_job is Step.SEND and state.requested is not Step.CHECK:
         return by_job
@@ -156,12 +176,15 @@ def _new_count(facts: Facts, decision: Decision, region: RegionState) -> Count |
     """
     state = decision.body
     is_needed = state.use is Use.NEEDED
-    if (state.is_inline and state.nodes <= {region.own}) or not (is_needed or state.held):
+    if state.is_inline and state.nodes <= {region.own}:
+        # The body is in the database, and no other node has a file of it.
         return None
-    nodes, files = holdings.to_row(state.held, region.up)
+    if not is_needed and not state.held:
+        return None
+    nodes_text, holdings_text = holdings.to_row(state.held, region.up)
     return Count(
-        nodes=nodes,
-        holdings=files,
+        nodes=nodes_text,
+        holdings=holdings_text,
         is_needed=is_needed,
         is_settled=decision.is_settled,
         has_right_count=decision.has_right_count,
@@ -181,13 +204,14 @@ def _keeps_time(old: Count, new: Count, decision: Decision, region: RegionState)
         return False
     if old.nodes == new.nodes:
         return True
-    wanted = decision.wanted
     # The files have changed. Each branch asks whether the body was lacking something before.
-    # `old.nodes` has one word for each file, and `strength` says how many whole copies files are
-    # worth.
-    # `is_plain` means that no node has, or is to get, anything but one whole copy.
-    if wanted.is_plain:
-        return len(old.nodes.split()) < wanted.copy_count
-    if wanted.is_protected:
+    wanted_files = decision.wanted
+    if wanted_files.is_plain:
+        # No node has, or is to get, anything but one whole copy. `old.nodes` has one word for each.
+        old_copy_count = len(old.nodes.split())
+        return old_copy_count < wanted_files.copy_count
+    if wanted_files.is_protected:
         return not old.is_settled
-    return strength(old.held, region.up, region) < wanted.copy_count
+    # `strength` says how many whole copies the old files on running nodes are worth.
+    old_worth_in_copies = strength(old.held, region.up, region)
+    return old_worth_in_copies < wanted_files.copy_count

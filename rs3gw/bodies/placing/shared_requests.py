@@ -5,7 +5,8 @@ request to a member is under way, further bodies for that member gather in a bat
 out as one request when the earlier request ends. A body that finds no request under way goes out at
 once, so a single client never waits here.
 
-This module only does the batching and the timing. `member_files` sends the requests.
+This module only does the batching and the timing. `member_files` sends the requests. It calls `add`
+for each body. Whenever that returns a batch, it sends the batch in `with queue.sending(batch)`.
 """
 
 import queue
@@ -21,7 +22,8 @@ from rs3gw.storage.core.file_segments import SEGMENT_BYTES
 
 Item = TypeVar("Item")
 # For how many seconds at most a request holds back the next request. Even a busy member answers
-# sooner, so a longer request probably waits for a slow disk, which the next bodies may not need.
+# sooner. A request that takes longer is probably waiting for a slow disk, and the next bodies may
+# be meant for other disks.
 HOLD_SECONDS_MAX = 0.1
 
 
@@ -44,7 +46,8 @@ class Batch(Generic[Item]):
     def has_room_for(self, size_bytes: int) -> bool:
         """Return whether another body of this size fits into the request.
 
-        A request carries at most `SEGMENT_BYTES` (about 2 MiB), which bounds the receiver's memory.
+        A request carries at most `WRITES_MAX` bodies, and at most `SEGMENT_BYTES` (about 2 MiB) in
+        total, which bounds the receiver's memory.
         """
         return len(self.items) < WRITES_MAX and self.size_bytes + size_bytes <= SEGMENT_BYTES
 
@@ -54,23 +57,26 @@ class MemberQueue(Generic[Item]):
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
+        # The batch that further bodies may still join, if there is one.
         self._gathering: Batch[Item] | None = None
+        # Until when, by `clock.monotonic`, a new batch must wait; 0 if it may go out at once.
         self._held_until = 0.0
 
     def add(self, item: Item, size_bytes: int) -> Batch[Item] | None:
         """Add a body to the batch that is gathering, or begin a new batch if that one is full.
 
         Return the batch if it is new. The caller must then send it, inside `sending`. Return None
-        if the body has joined a batch that an earlier caller will send.
+        if the body has joined a batch that an earlier caller will send. A full batch is released,
+        so that it goes out at once.
         """
         with self._lock:
-            batch = before = self._gathering
+            batch = previous_batch = self._gathering
             if batch is None or not batch.has_room_for(size_bytes):
                 self._release_gathering()
-                batch = self._gathering = Batch(self._held_until)
+                batch = self._gathering = Batch(due_at=self._held_until)
             batch.items.append(item)
             batch.size_bytes += size_bytes
-            return None if batch is before else batch
+            return None if batch is previous_batch else batch
 
     @contextmanager
     def sending(self, batch: Batch[Item]) -> Iterator[list[Item]]:
@@ -78,9 +84,11 @@ class MemberQueue(Generic[Item]):
 
         The next batch is held back until the `with` block ends, or for `HOLD_SECONDS_MAX`.
         """
-        if (seconds := batch.due_at - clock.monotonic()) > 0:
+        wait_seconds = batch.due_at - clock.monotonic()
+        if wait_seconds > 0:
             with suppress(queue.Empty):
-                batch.release.get(timeout=min(seconds, HOLD_SECONDS_MAX))
+                batch.release.get(timeout=min(wait_seconds, HOLD_SECONDS_MAX))
+        # This single assignment needs no lock: it only affects how long the next batch waits.
         self._held_until = clock.monotonic() + HOLD_SECONDS_MAX
         try:
             yield self.close(batch)
@@ -90,7 +98,10 @@ class MemberQueue(Generic[Item]):
                 self._release_gathering()
 
     def close(self, batch: Batch[Item]) -> list[Item]:
-        """Let no further body join a batch, and return its bodies."""
+        """Let no further body join a batch, and return its bodies.
+
+        `sending` calls this. Call it directly only for a batch that cannot be sent.
+        """
         with self._lock:
             if self._gathering is batch:
                 self._gathering = None

@@ -3,6 +3,9 @@
 This message, the command's "outcome", says what is true now and what to do next. The modules
 `of_*.py` declare the outcomes by subject. `invocation.show` calls `lines` when the output goes to a
 terminal.
+
+An outcome is a template with placeholders such as `{name}`. The "facts" are the values for these
+placeholders, by name. They come from the command's arguments and from the node's response.
 """
 
 from collections.abc import Mapping
@@ -11,6 +14,7 @@ from typing import Any
 from rs3gw.command_line.outcomes import of_access, of_buckets, of_nodes, of_regions
 from rs3gw.command_line.outcomes.outcome import Facts, Outcomes
 
+# The outcome of each command, by the command's name.
 OUTCOMES: Outcomes = {
     **of_access.OUTCOMES,
     **of_buckets.OUTCOMES,
@@ -34,8 +38,11 @@ def lines(command: str, given: Facts, response: Any) -> list[str]:
     declared = OUTCOMES.get(command)
     if declared is None or given.get("dry_run"):
         return []
-    fields = response if isinstance(response, Mapping) else {"results": response}
-    facts = {**given, **{f"given_{name}": value for name, value in given.items()}, **fields}
-    # The table has either an outcome, or a function that chooses an outcome from the facts.
+    response_fields = response if isinstance(response, Mapping) else {"results": response}
+    prefixed_arguments = {f"given_{name}": value for name, value in given.items()}
+    # For equal names, the response wins.
+    facts = {**given, **prefixed_arguments, **response_fields}
+    # The table has either an outcome, or a function that chooses an outcome from the facts. Such a
+    # function returns None if the command has changed nothing.
     outcome = declared(facts) if callable(declared) else declared
     return list(outcome.lines(facts)) if outcome else []

@@ -1,19 +1,22 @@
 """Finds pages of the manual for the admin's search, by their titles, headings and text.
 
-Only the pages that the manual's index lists for users are searched. The internals and the decisions
-are for maintainers, who reach them from the index.
+Only the pages that the manual's index lists for users are searched. The pages on internals and on
+design decisions are for maintainers, who reach them from the index.
+
+Each typed word becomes a regular expression, and `patterns` is always the list of these.
 """
 
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cache
+from pathlib import PurePosixPath
 
 from rs3gw.common.web.search import Hit, register_finder
 from rs3gw.console.manual import manual_files, markdown_pages
 from rs3gw.console.manual.markdown_pages import Section
 
-# A shorter text would match nearly every page.
+# A shorter search text would match nearly every page.
 TEXT_CHARS_MIN = 3
 # Further words of a search are ignored, so that a pasted paragraph does not keep a node busy.
 WORDS_MAX = 8
@@ -27,9 +30,10 @@ _ENDING_OF_WORD = re.compile(rf"(?<=\w{{3}})(?:{_ENDINGS})$", re.IGNORECASE)
 
 @dataclass(frozen=True, slots=True)
 class _Page:
-    """A page that is searched. The first of its sections has its title."""
+    """A page that is searched. The heading of its first section is the page's title."""
 
-    name: str
+    # Such as "docs/alerts.md".
+    path: str
     # Where the index lists the page. The guide comes first, and the reference after it.
     position: int
     # What the index says about the page.
@@ -37,22 +41,27 @@ class _Page:
     sections: Sequence[Section]
 
 
+# A lower `rank` is listed earlier among the kinds of results. `knows_members` lets the members of
+# teams use this search too, which is safe because the manual is the same for everybody.
 @register_finder("Manual", icon="manual", rank=95, knows_members=True)
 def find_in_manual(text: str) -> Iterator[Hit]:
     """Yield the best section of each page that has all words of `text`, the best page first.
 
-    A name from a message, such as `docs/alerts.md#rs3gwnodedown`, finds the page that it names.
+    The product's messages refer to pages by path, such as `docs/alerts.md#rs3gwnodedown`. Such a
+    path finds only the page that it names.
     """
-    if text.startswith(manual_files.FOLDER) and (url := manual_files.url_of(text)):
+    # `FOLDER` is "docs/", and `url_of` returns "" if there is no such page.
+    url = manual_files.url_of(text) if text.startswith(manual_files.FOLDER) else ""
+    if url:
         yield Hit(title=text, url=url)
         return
     if len(text) < TEXT_CHARS_MIN:
         return
-    words = [_pattern_of(word) for word in text.split()[:WORDS_MAX]]
+    patterns = [_pattern_of(word) for word in text.split()[:WORDS_MAX]]
     hits_by_rank = {}
     for page in _searched_pages():
-        if section := _best_section(page, words):
-            hits_by_rank[_rank(page, section, words)] = _hit(page, section, words)
+        if section := _best_section(page, patterns):
+            hits_by_rank[_rank(page, section, patterns)] = _hit(page, section, patterns)
     for rank in sorted(hits_by_rank):
         yield hits_by_rank[rank]
 
@@ -62,10 +71,10 @@ def _searched_pages() -> Sequence[_Page]:
     """Read the pages for users, once in each process and only when somebody searches."""
     return [
         _Page(
-            entry.path,
-            position,
-            entry.summary,
-            markdown_pages.sections_of(manual_files.read(entry.path)),
+            path=entry.path,
+            position=position,
+            summary=entry.summary,
+            sections=markdown_pages.sections_of(manual_files.read(entry.path)),
         )
         for position, entry in enumerate(manual_files.index_entries())
         if entry.is_for_users and entry.path.startswith(manual_files.FOLDER)
@@ -77,68 +86,81 @@ def _pattern_of(word: str) -> re.Pattern[str]:
 
     So "band" finds "bandwidth", and "upgrading" finds "upgrade".
     """
-    other_forms = rf"{re.escape(_ENDING_OF_WORD.sub('', word))}(?:{_ENDINGS})?\b"
+    stem = _ENDING_OF_WORD.sub("", word)
+    other_forms = rf"{re.escape(stem)}(?:{_ENDINGS})?\b"
     # The lookbehind means "not after a letter or digit". Unlike `\b`, it also matches after "_".
     return re.compile(rf"(?<![^\W_])(?:{re.escape(word)}|{other_forms})", re.IGNORECASE)
 
 
-def _has_all(text: str, words: Sequence[re.Pattern[str]]) -> bool:
-    return all(word.search(text) for word in words)
+def _has_all(text: str, patterns: Sequence[re.Pattern[str]]) -> bool:
+    return all(pattern.search(text) for pattern in patterns)
 
 
-def _mentions(text: str, words: Sequence[re.Pattern[str]]) -> int:
+def _mentions(text: str, patterns: Sequence[re.Pattern[str]]) -> int:
     """Return how often the rarest of the words occurs in a text."""
-    return min(len(word.findall(text)) for word in words)
+    return min(len(pattern.findall(text)) for pattern in patterns)
 
 
-def _best_section(page: _Page, words: Sequence[re.Pattern[str]]) -> Section | None:
-    """Return the section to link to, or None if no section of the page has all the words."""
-    if _is_about(page, words):
+def _best_section(page: _Page, patterns: Sequence[re.Pattern[str]]) -> Section | None:
+    """Return the section to link to, or None if the page does not match.
+
+    The first of these places that has all the words decides: the page's title or file name, a
+    section's heading, the page's summary, or a section's heading and text together. A match in the
+    title, file name or summary links to the top of the page. Among equally good sections, the one
+    that mentions the words most often wins.
+    """
+    if _title_matches(page, patterns):
         return page.sections[0]
     matching = [
-        section for section in page.sections if _has_all(f"{section.heading} {section.text}", words)
+        section
+        for section in page.sections
+        if _has_all(f"{section.heading} {section.text}", patterns)
     ]
-    has_heading = any(_has_all(section.heading, words) for section in matching)
-    if not has_heading and _has_all(page.summary, words):
+    has_matching_heading = any(_has_all(section.heading, patterns) for section in matching)
+    if not has_matching_heading and _has_all(page.summary, patterns):
         return page.sections[0]
     return max(
         matching,
-        key=lambda section: (_has_all(section.heading, words), _mentions(section.text, words)),
+        key=lambda section: (
+            _has_all(section.heading, patterns),
+            _mentions(section.text, patterns),
+        ),
         default=None,
     )
 
 
-def _is_about(page: _Page, words: Sequence[re.Pattern[str]]) -> bool:
+def _title_matches(page: _Page, patterns: Sequence[re.Pattern[str]]) -> bool:
     """Return whether the title of a page, or the name of its file, has all the words."""
-    file_name = page.name.rpartition("/")[2].removesuffix(".md")
-    return _has_all(f"{page.sections[0].heading} {file_name}", words)
+    file_name = PurePosixPath(page.path).name.removesuffix(".md")
+    return _has_all(f"{page.sections[0].heading} {file_name}", patterns)
 
 
-def _rank(page: _Page, section: Section, words: Sequence[re.Pattern[str]]) -> tuple[int, ...]:
+def _rank(page: _Page, section: Section, patterns: Sequence[re.Pattern[str]]) -> tuple[int, ...]:
     """Return the key by which results are sorted; the best match has the smallest key.
 
     Matches in a page's title come first. Matches in a heading or in the page's summary come next.
     Both are in the order of the index. Matches in the text come last, the most frequent first.
     Each key ends with the page's position, so no two pages have the same key.
     """
-    if _is_about(page, words):
+    if _title_matches(page, patterns):
         return 0, page.position
-    if _has_all(section.heading, words) or _has_all(page.summary, words):
+    if _has_all(section.heading, patterns) or _has_all(page.summary, patterns):
         return 1, page.position
-    return 2, -_mentions(section.text, words), page.position
+    return 2, -_mentions(section.text, patterns), page.position
 
 
-def _hit(page: _Page, section: Section, words: Sequence[re.Pattern[str]]) -> Hit:
-    title, reference = page.sections[0].heading, page.name
+def _hit(page: _Page, section: Section, patterns: Sequence[re.Pattern[str]]) -> Hit:
+    """Return the result that links to a section, with an excerpt around the first typed word."""
+    title, reference = page.sections[0].heading, page.path
     if section is not page.sections[0]:
         title, reference = f"{title}: {section.heading}", f"{reference}#{section.anchor}"
-    return Hit(title=title, url=manual_files.url_of(reference), note=_excerpt(section, words[0]))
+    return Hit(title=title, url=manual_files.url_of(reference), note=_excerpt(section, patterns[0]))
 
 
-def _excerpt(section: Section, word: re.Pattern[str]) -> str:
+def _excerpt(section: Section, pattern: re.Pattern[str]) -> str:
     """Return a few words of a section around the first match, or else its first words."""
     words = section.text.split()
-    position = next((index for index, each in enumerate(words) if word.search(each)), 0)
+    position = next((index for index, word in enumerate(words) if pattern.search(word)), 0)
     start = max(0, position - EXCERPT_WORDS_BEFORE)
     end = start + EXCERPT_WORDS
     before = "… " if start else ""

@@ -13,6 +13,9 @@ Besides the versions, the catalog has "remarks" on what is left out: foreign fil
 which are versions that remain on some drives although they were deleted or never completed. In a
 `DriveSet`, a missing drive has the path "". A "healing" drive is a replacement that MinIO had not
 finished filling. A drive's "traces" are file times that change whenever MinIO runs.
+
+A `Volume` is all drives of the MinIO, grouped in `sets`. A "record" is the entry for one version in
+one drive's `xl.meta`. An `Obstacle` is the reason why a version cannot be read or imported.
 """
 
 import math
@@ -58,7 +61,9 @@ _SHORT_HEADERS_BYTES = METADATA_BYTES_MAX // 4
 _OLDER_FILE = "xl.json"
 # The beginnings of file names that are MinIO's own, and so are not reported as foreign files:
 # shards, and the backup of `xl.meta` with which MinIO would have undone a failed write.
-_UNFINISHED = ("part.", xl_meta.FILE_NAME)
+_MINIO_FILE_PREFIXES = ("part.", xl_meta.FILE_NAME)
+# The columns: bucket, key, version_id, modified_ns, place, is_delete, tag, size_bytes, obstacle.
+# `place` is the index among the key's versions, from the oldest, and `tag` is the ETag.
 # If two sets have the same version, the newer write wins.
 _ADD_VERSION = (
     "INSERT INTO versions VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (bucket, key, version_id) "
@@ -68,7 +73,7 @@ _ADD_VERSION = (
 )
 _ADD_FOLDER = "INSERT INTO unread_folders VALUES (?, ?, ?)"
 _NEXT_FOLDERS = "SELECT rowid, * FROM unread_folders ORDER BY rowid DESC LIMIT ?"
-# The keys that a catalog lists as leftovers of deletes, or as unreadable.
+# The keys that a catalog lists as leftovers of deletes, or as unreadable (with no version ID).
 _MISJUDGED_KEYS = (
     "SELECT bucket, key FROM remarks WHERE kind = ? "
     "UNION SELECT bucket, key FROM versions WHERE version_id = ''"
@@ -102,6 +107,7 @@ def read_folder(path: str) -> Folder:
     try:
         with os.scandir(path) as entries:
             for entry in entries:
+                # Restart the time limit after which the drive counts as hanging.
                 drive_reads.note_progress()
                 if entry.is_dir(follow_symlinks=False):
                     found.folders.append(entry.name)
@@ -109,7 +115,7 @@ def read_folder(path: str) -> Folder:
                     _read_metadata(path, found)
                 elif entry.name == _OLDER_FILE:
                     found.records, found.obstacle = None, Obstacle.OLDER_FORMAT
-                elif not entry.name.startswith(_UNFINISHED):
+                elif not entry.name.startswith(_MINIO_FILE_PREFIXES):
                     found.other_files.append(entry.name)
     except (FileNotFoundError, NotADirectoryError):
         pass
@@ -130,11 +136,13 @@ def read_folders(folders: Sequence[tuple[DriveSet, str]]) -> list[list[Folder]]:
         for drives, path in folders
         for drive in drives
     ]
+    # The answers are in the order of `reads`, with None for a drive that hangs.
     answers = iter(drive_reads.read_all(reads))
     return [[next(answers) or unknown() for _ in drives] for drives, _ in folders]
 
 
 def _read_metadata(path: str, found: Folder) -> None:
+    """Store in `found` the records of the `xl.meta` in the folder `path`, or else the obstacle."""
     try:
         found.records = read_records(path)
     except (OSError, xl_meta.BadFormat) as error:
@@ -195,37 +203,50 @@ def _read_queued_folders(
     drives.
     """
     [(count,)] = database.execute("SELECT COUNT(*) FROM versions")
-    said_at, state = clock.monotonic(), minio_catalog.read_state(database)
+    last_progress_at = clock.monotonic()
+    state = minio_catalog.read_state(database)
     while batch := database.execute(_NEXT_FOLDERS, [FOLDERS_PER_BATCH]).fetchall():
         folders = [(drive_set, bucket, folder) for _, drive_set, bucket, folder in batch]
         # The batch is the end of the queue, in descending order.
         lowest_row_id, _, last_bucket, _ = batch[-1]
-        found = _read_batch(volume, folders)
-        if hanging := {drive for rows in found for drive in rows.hanging_drives}:
-            say(f"going on without {', '.join(sorted(hanging))}, which does not answer")
-            drive_reads.give_up(hanging)
-            volume = volume.without_hanging(hanging)
-            if any(2 * drives.count("") > len(drives) for drives in volume.sets):
-                raise VolumeUnusable(f"Too many drives do not answer: {', '.join(volume.absent)}.")
+        rows_per_process = _read_batch(volume, folders)
+        hanging = {drive for rows in rows_per_process for drive in rows.hanging_drives}
+        if hanging:
+            volume = _go_on_without(hanging, volume, say)
             # Forgetting a drive's traces makes the next start scan again if the drive answers.
-            state.traces = {one: ns for one, ns in state.traces.items() if one not in hanging}
+            state.traces = {
+                drive: used_ns for drive, used_ns in state.traces.items() if drive not in hanging
+            }
         with database:
             minio_catalog.write_state(database, state)
             database.execute("DELETE FROM unread_folders WHERE rowid >= ?", [lowest_row_id])
-            for rows in found:
+            for rows in rows_per_process:
                 database.executemany(_ADD_VERSION, rows.versions)
                 database.executemany(_ADD_FOLDER, rows.folders)
                 database.executemany(minio_catalog.ADD_REMARK, rows.remarks)
                 count += len(rows.versions)
-        if clock.monotonic() - said_at >= PROGRESS_SECONDS:
+        if clock.monotonic() - last_progress_at >= PROGRESS_SECONDS:
             say(f"listed {count:,} versions; now in the bucket {last_bucket}")
-            said_at = clock.monotonic()
+            last_progress_at = clock.monotonic()
+    # A draft that is a copy of a catalog of release 0.5.0 has the current format only now.
     state.format = minio_catalog.FORMAT
     # Record the missing drives if they may have objects of which the other drives show nothing.
     state.hiding_drives = sorted(volume.absent) if volume.may_hide_objects else []
     with database:
         minio_catalog.write_state(database, state)
     return int(count)
+
+
+def _go_on_without(hanging: set[str], volume: Volume, say: Callable[[str], None]) -> Volume:
+    """Stop reading from the hanging drives, and return a volume in which they count as missing."""
+    say(f"going on without {', '.join(sorted(hanging))}, which does not answer")
+    drive_reads.give_up(hanging)
+    volume = volume.without_hanging(hanging)
+    for drives in volume.sets:
+        missing_count = drives.count("")
+        if 2 * missing_count > len(drives):
+            raise VolumeUnusable(f"Too many drives do not answer: {', '.join(volume.absent)}.")
+    return volume
 
 
 def _draft() -> Path:
@@ -246,6 +267,7 @@ def _open_draft(volume: Volume, before: traces.Traces) -> sqlite3.Connection:
         state = minio_catalog.read_state(database)
         if (state.format, state.traces) == (minio_catalog.FORMAT, before):
             return database
+    # The draft is missing, unreadable or outdated, so begin again.
     database.close()
     file.unlink(missing_ok=True)
     file.touch(0o600)
@@ -254,8 +276,12 @@ def _open_draft(volume: Volume, before: traces.Traces) -> sqlite3.Connection:
     buckets = sorted({name for drives in volume.sets for name in _buckets_of(volume, drives)})
     with database:
         # Queue the top folder of each bucket on each set. The queue is read from its end.
-        first = [(n, name, b"") for name in reversed(buckets) for n in range(len(volume.sets))]
-        database.executemany(_ADD_FOLDER, first)
+        top_folders = [
+            (set_number, bucket, b"")
+            for bucket in reversed(buckets)
+            for set_number in range(len(volume.sets))
+        ]
+        database.executemany(_ADD_FOLDER, top_folders)
         state = minio_catalog.State(traces=dict(before), scanned_ms=clock.now_ms(), buckets=buckets)
         state.format = minio_catalog.FORMAT
         minio_catalog.write_state(database, state)
@@ -265,16 +291,21 @@ def _open_draft(volume: Volume, before: traces.Traces) -> sqlite3.Connection:
 def _buckets_of(volume: Volume, drives: DriveSet) -> list[str]:
     """Return the names of the buckets on the drives of one erasure set."""
     present = [drive for drive in drives if drive]
-    answers = drive_reads.read_all([(one, partial(_folders_and_links, one)) for one in present])
+    answers = drive_reads.read_all(
+        [(drive, partial(_folders_and_links, drive)) for drive in present]
+    )
+    # A drive that hangs, or has no folder at all, has no say in which buckets exist.
     folders = {drive: set(names) for drive, names in zip(present, answers, strict=True) if names}
 
     def is_bucket(name: str) -> bool:
-        without = {drive for drive, names in folders.items() if name not in names}
-        holders, lacking = len(folders) - len(without), len(without - volume.healing)
-        return agreed_versions.is_bucket(holders, lacking, len(drives))
+        """Tell a bucket from the folder of a deleted bucket that remains on outdated drives."""
+        drives_without = {drive for drive, names in folders.items() if name not in names}
+        having_count = len(folders) - len(drives_without)
+        lacking_count = len(drives_without - volume.healing)
+        return agreed_versions.is_bucket(having_count, lacking_count, len(drives))
 
-    names = {name for names in folders.values() for name in names if not name.startswith(".")}
-    return [_as_text(name) for name in names - {"lost+found"} if is_bucket(name)]
+    candidates = {name for names in folders.values() for name in names if not name.startswith(".")}
+    return [_as_text(name) for name in candidates - {"lost+found"} if is_bucket(name)]
 
 
 def _folders_and_links(drive: str) -> list[str]:
@@ -297,8 +328,8 @@ class _Rows:
 
 def _read_batch(volume: Volume, folders: Sequence[Unread]) -> list[_Rows]:
     """Read folders in forked processes, which use several cores and keep several drives busy."""
-    step = max(FOLDERS_PER_PROCESS_MIN, math.ceil(len(folders) / PROCESSES))
-    shares = [folders[at : at + step] for at in range(0, len(folders), step)]
+    share_size = max(FOLDERS_PER_PROCESS_MIN, math.ceil(len(folders) / PROCESSES))
+    shares = [folders[start : start + share_size] for start in range(0, len(folders), share_size)]
     read = partial(_rows_of, volume)
     return map_in_forks(read, shares) if len(shares) > 1 else [read(folders)]
 
@@ -306,33 +337,47 @@ def _read_batch(volume: Volume, folders: Sequence[Unread]) -> list[_Rows]:
 def _rows_of(volume: Volume, folders: Sequence[Unread]) -> _Rows:
     """Read folders from the drives, and return the rows that they add to the catalog."""
     rows = _Rows()
-    places = [(volume.sets[n], f"{bucket}/{os.fsdecode(name)}") for n, bucket, name in folders]
-    for (drive_set, bucket, raw_name), copies in zip(folders, read_folders(places), strict=True):
+    locations = [
+        (volume.sets[set_number], f"{bucket}/{os.fsdecode(raw_name)}")
+        for set_number, bucket, raw_name in folders
+    ]
+    # `copies` is the same folder as each drive of the set has it.
+    for (set_number, bucket, raw_name), copies in zip(
+        folders, read_folders(locations), strict=True
+    ):
         name = os.fsdecode(raw_name)
-        agreement, obstacle = _agree(copies, volume.healing_places(volume.sets[drive_set]))
-        key, prefix = xl_meta.key_of(name), f"{name}/" if name else ""
-        place = bucket, _as_text(key)
+        healing_indexes = volume.healing_places(volume.sets[set_number])
+        agreement, obstacle = _agree(copies, healing_indexes)
+        key = xl_meta.key_of(name)
+        prefix = f"{name}/" if name else ""
+        bucket_and_key = bucket, _as_text(key)
         # The versions of the key that this folder stands for.
-        rows.versions += (place + row for row in _versions(volume, bucket, key, agreement))
+        rows.versions += (bucket_and_key + row for row in _versions(volume, bucket, key, agreement))
         if obstacle:
-            rows.versions.append(place + _unreadable(0, obstacle))
+            rows.versions.append(bucket_and_key + _unreadable(0, obstacle))
         if children := {child for copy in copies for child in copy.folders}:
             # Queue the subfolders, except those that hold the shards of a version.
-            stored = [held.version.stored for held in agreement.versions if held.version.stored]
-            children -= {xl_meta.id_text(one.data_dir) for one in stored}
+            children -= _shard_folders(agreement)
             paths = (os.fsencode(prefix + child) for child in sorted(children, reverse=True))
-            rows.folders += ((drive_set, bucket, path) for path in paths)
+            rows.folders += ((set_number, bucket, path) for path in paths)
         if agreement.has_leftovers:
-            rows.remarks.append((minio_catalog.LEFTOVER, *place))
+            rows.remarks.append((minio_catalog.LEFTOVER, *bucket_and_key))
         for file in (file for copy in copies for file in copy.other_files):
             rows.remarks.append((minio_catalog.OTHER_FILE, bucket, _as_text(prefix + file)))
     rows.hanging_drives = list(filter(drive_reads.is_hanging, volume.drives))
     return rows
 
 
+def _shard_folders(agreement: Agreement) -> set[str]:
+    """Return the names of the subfolders that hold the shards of the agreed versions."""
+    # A delete marker has no `stored` object, and so no folder.
+    objects = [version.stored for version, _records in agreement.versions if version.stored]
+    return {xl_meta.id_text(stored.data_dir) for stored in objects}
+
+
 def _versions(volume: Volume, bucket: str, key: str, agreement: Agreement) -> Iterator[Row]:
     """Yield a catalog row, without bucket and key, for each readable or unreadable version."""
-    for place, (version, _) in enumerate(agreement.versions):
+    for place, (version, _records) in enumerate(agreement.versions):
         try:
             yield (
                 version.version_id,
@@ -342,6 +387,8 @@ def _versions(volume: Volume, bucket: str, key: str, agreement: Agreement) -> It
             )
         except Unreadable as error:
             yield _unreadable(version.modified_ns, error.obstacle)
+    # Too few drives have a doubtful version to read it. Missing or healing drives may be the
+    # reason, so it cannot be dismissed as a leftover.
     for version in agreement.doubtful:
         yield _unreadable(version.modified_ns, Obstacle.DAMAGED)
 
@@ -355,6 +402,7 @@ def _facts(volume: Volume, bucket: str, key: str, version: Version) -> Row:
     if key_problem(key):
         raise Unreadable(Obstacle.NOT_ALLOWED)
     if version.stored is None:
+        # The version is a delete marker.
         return True, "", 0, ""
     opened = stored_objects.open_object(bucket, key, version, volume.master_key)
     if len(version.stored.raw_headers) > _SHORT_HEADERS_BYTES:
@@ -370,13 +418,17 @@ def _unreadable(modified_ns: int, obstacle: Obstacle) -> Row:
 
 
 def _agree(copies: Sequence[Folder], healing: Sequence[int]) -> tuple[Agreement, Obstacle | None]:
-    """Return the versions on which the drives agree, and the obstacle if they cannot be known."""
+    """Return the versions on which the drives agree, and the obstacle if they cannot be known.
+
+    `healing` has the indexes in `copies` of the healing drives.
+    """
     records = [copy.records for copy in copies]
     try:
         agreement = agreed_versions.agree(records, healing)
     except xl_meta.BadFormat as error:
         return Agreement(), _obstacle_of(error)
-    if agreed_versions.is_unknown(records, healing) and not agreement.versions:
+    are_most_drives_unusable = agreed_versions.is_unknown(records, healing)
+    if are_most_drives_unusable and not agreement.versions:
         return agreement, next((copy.obstacle for copy in copies if copy.obstacle), None)
     return agreement, None
 

@@ -7,6 +7,10 @@ instead, and enters at `import_contents`. Everything goes into one account (a "t
 
 The `Report` lists each item with its result, and with notes on what works differently here. A dry
 run only fills the report, and a second run adds only what is missing.
+
+`spec` is always the operator's request, and `spec.prefix` goes before the names of imported groups
+and policies. "IAM" is MinIO's users, groups, policies and access keys. `config` is MinIO's server
+configuration, or None if it cannot be read.
 """
 
 from collections.abc import Iterator, Mapping
@@ -34,10 +38,11 @@ from rs3gw.s3.accounts import users
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.storage import selectors
 
-# A takeover puts this prefix before the names of imported groups and policies, if logins of another
-# account could otherwise get their rights.
+# A takeover puts this prefix before the names of imported groups and policies, if single sign-on
+# users of another team could otherwise get their rights (see `would_give_rights_to_logins`).
 TAKEOVER_PREFIX = "minio-"
-_OF_SILO = (
+# The report's note if the source is Silo, a fork of MinIO.
+_SILO_NOTE = (
     "The settings are those of Silo, so its policies are read as Silo does: deleting a version "
     "needs s3:DeleteObjectVersion, and a resource such as photos/* allows no change of the bucket."
 )
@@ -53,6 +58,7 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
     # First check everything that can refuse the import.
     buckets = exports.read_buckets(spec.bucket_export)
     iam = exports.read_iam(spec.iam_export) if spec.iam_export else exports.Iam()
+    # The export lists every access key except that of MinIO's root user.
     if spec.access_key in iam.keys:
         raise ControlError("Use MinIO's root user: MinIO may hide locks and tags from other keys.")
     if would_give_rights_to_logins(spec, iam):
@@ -60,7 +66,8 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
             "Choose a prefix. Without one, people who sign on with the names of MinIO's groups or "
             f"policies would get their rights in the team {settings.RS3GW_STS_ACCOUNT}."
         )
-    endpoints = [spec.endpoint.rstrip("/")]
+    endpoint = spec.endpoint.rstrip("/")
+    endpoints = [endpoint]
     options = region_writes.S3Options(
         access_key=spec.access_key,
         secret_key=spec.secret_key,
@@ -68,10 +75,10 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
         creates_buckets=False,
     )
     region = ReplicationRegion.objects.filter(name=spec.name).first()
-    keys = (spec.access_key, spec.secret_key)
+    credentials = (spec.access_key, spec.secret_key)
     if region is None:
         region_writes.check_new_s3_region(spec.name, endpoints, options)
-    elif region.endpoints != endpoints or tuple(region_rows.credentials_of(region)) != keys:
+    elif region.endpoints != endpoints or tuple(region_rows.credentials_of(region)) != credentials:
         raise ControlError(
             f"The region {spec.name} has another address or key. Check what you entered, change "
             "the region, or choose another name."
@@ -79,9 +86,9 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
     # Imported here because its client library is large, and most nodes never need it.
     from rs3gw.importing.minio.running_minio import RunningMinio
 
-    minio = RunningMinio(spec, endpoints[0])
-    listed, config = minio.bucket_names(), minio.config()
-    _check_account(spec, listed)
+    minio = RunningMinio(spec, endpoint)
+    live_buckets, config = minio.bucket_names(), minio.config()
+    _check_account(spec, live_buckets)
 
     # Then register MinIO as a region, and import its contents.
     report = Report(is_dry_run)
@@ -93,7 +100,10 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
         *_protection_notes(minio.parity()),
         *_client_notes(spec, config or ServerConfig.parse("")),
     ]
-    sizes = dict.fromkeys(listed, 0) | minio.sizes(listed & buckets.keys())
+    # Every bucket that MinIO has now gets a size. Only those that are in the export too are
+    # measured, and the others keep 0.
+    sizes = dict.fromkeys(live_buckets, 0)
+    sizes.update(minio.sizes(live_buckets & buckets.keys()))
     import_contents(spec, report, exports.Contents(buckets, sizes, iam), config, notes)
     return report
 
@@ -104,6 +114,7 @@ def would_give_rights_to_logins(spec: ImportRequest, iam: exports.Iam) -> bool:
     Such users get the groups and policies that their identity provider names. Without a prefix, an
     imported group or policy could have one of these names.
     """
+    # RS3GW_STS_ACCOUNT names the team of the single sign-on users, and may be empty.
     is_other_team = settings.RS3GW_STS_ACCOUNT not in ("", spec.name)
     return bool(iam.policies) and is_other_team and not spec.prefix
 
@@ -122,24 +133,26 @@ def import_contents(
     The contents may come from MinIO's exports or from its drives.
 
     Args:
+        notes: Sentences for the operator, which the report shows with the account.
         bucket_defaults: Settings files by name. A bucket gets each of these files that it lacks.
     """
     notes = notes + (_permission_notes(config) if contents.iam.keys else [])
-    rules = AccessRules(
-        access_rules.find_restrictions(config, contents), is_silo=is_silo(config, contents)
-    )
+    # A restriction is something in MinIO that may have limited a key's access, and so is a reason
+    # to import that key turned off.
+    restrictions = access_rules.find_restrictions(config, contents)
+    rules = AccessRules(restrictions, is_silo=is_silo(config, contents))
     if rules.is_silo:
-        notes.append(_OF_SILO)
+        notes.append(_SILO_NOTE)
     _import_account(spec, report, notes)
     buckets = server_defaults.with_defaults(contents.buckets, bucket_defaults or {})
     contents = replace(contents, buckets=buckets)
     settings_of_buckets = contents.buckets.values()
-    names = target_names(
+    notification_targets = target_names(
         files["notification.xml"] for files in settings_of_buckets if "notification.xml" in files
     )
-    import_targets(spec, report, names, config or ServerConfig.parse(""))
+    import_targets(spec, report, notification_targets, config or ServerConfig.parse(""))
     # Users and access keys come last, so that no client finds a bucket without its objects.
-    import_buckets(spec, report, contents, names, rules)
+    import_buckets(spec, report, contents, notification_targets, rules)
     IdentityImport(spec, report, contents.iam, rules).run()
 
 
@@ -150,24 +163,26 @@ def is_silo(config: ServerConfig | None, contents: exports.Contents) -> bool:
 
 def _protection_notes(parity: int | None) -> Iterator[str]:
     """Yield a warning if fewer disks may fail here than under MinIO (`parity`; None if unknown)."""
-    ours = goal_status.current_plan().copies - 1
-    if parity is None and not ours:
+    disks_that_may_fail = goal_status.current_plan().copies - 1
+    if parity is None and disks_that_may_fail == 0:
         yield (
             "This region keeps one copy of each object. If drives may fail under MinIO, set the "
             "same protection first: `rs3gw protection set --disks N`."
         )
-    elif parity is not None and ours < parity:
+    elif parity is not None and disks_that_may_fail < parity:
         yield (
             f"The protection is lower here: {parity} of MinIO's drives may fail, but "
-            f"{ours or 'none'} of these disks. Run `rs3gw protection set --disks {parity}` first."
+            f"{disks_that_may_fail or 'none'} of these disks. "
+            f"Run `rs3gw protection set --disks {parity}` first."
         )
 
 
 def _client_notes(spec: ImportRequest, config: ServerConfig) -> Iterator[str]:
     """Yield notes on the CORS origins and signing regions that MinIO accepts and rs3gw refuses."""
     origins = (config.get("api", "cors_allow_origin") or "*").replace(" ", "")
-    ours = set(settings.RS3GW_CORS_ORIGINS)
-    if "*" not in ours and not ours.issuperset(origins.split(",")):
+    allowed_here = set(settings.RS3GW_CORS_ORIGINS)
+    are_all_allowed = "*" in allowed_here or allowed_here.issuperset(origins.split(","))
+    if not are_all_allowed:
         yield (
             f"MinIO answers web pages of {'any origin' if origins == '*' else origins}. If pages "
             "upload or fetch objects, give their buckets CORS rules here, or set "
@@ -179,7 +194,8 @@ def _client_notes(spec: ImportRequest, config: ServerConfig) -> Iterator[str]:
         f"change their region to {settings.RS3GW_REGION}, unless you set "
         "RS3GW_ACCEPT_ANY_REGION=true on all nodes."
     )
-    if (config.region or spec.signing_region) not in ("us-east-1", settings.RS3GW_REGION):
+    region_of_clients = config.region or spec.signing_region
+    if region_of_clients not in ("us-east-1", settings.RS3GW_REGION):
         yield f"Clients must {advice}"
     elif not config.region:
         yield f"MinIO accepts any region. Clients that sign for one like auto must {advice}"
@@ -196,14 +212,21 @@ def _permission_notes(config: ServerConfig | None) -> list[str]:
     return notes
 
 
-def _check_account(spec: ImportRequest, listed: set[str]) -> None:
-    """Refuse an account with other buckets, because MinIO's policies for `*` would cover them."""
-    account = users.find_user(spec.name)
+def _check_account(spec: ImportRequest, live_buckets: set[str]) -> None:
+    """Refuse an account with other buckets, because MinIO's policies for `*` would cover them.
+
+    The account may only own empty buckets whose names MinIO has too (`live_buckets`). The name of a
+    user who belongs to another account is refused as well.
+    """
+    user = users.find_user(spec.name)
     # If this MinIO was imported before, the account's buckets may be from that import.
     is_repeated = spec.name in minio_connections()
     owned = [] if is_repeated else selectors.list_buckets(spec.name)
-    has_others = any(one.name not in listed or not selectors.is_bucket_empty(one) for one in owned)
-    if has_others or (account is not None and not account.is_account()):
+    are_buckets_harmless = all(
+        bucket.name in live_buckets and selectors.is_bucket_empty(bucket) for bucket in owned
+    )
+    is_user_of_other_account = user is not None and not user.is_account()
+    if is_user_of_other_account or not are_buckets_harmless:
         raise ControlError(
             f"{spec.name} is a user here, or a team with buckets of its own. Choose another "
             "name, so that MinIO's users get no rights there."
@@ -212,6 +235,7 @@ def _check_account(spec: ImportRequest, listed: set[str]) -> None:
 
 def _import_account(spec: ImportRequest, report: Report, notes: list[str]) -> None:
     """Create the account that gets MinIO's buckets and users, and report it with `notes`."""
+    # The built-in account `ROOT` is never created.
     is_new = spec.name != ROOT and users.find_user(spec.name) is None
     if is_new and not report.is_dry_run:
         users.create_user(user_id=spec.name, author=spec.author)

@@ -4,6 +4,9 @@ The index is the node's SQLite database of objects. If it lies on one of the dri
 objects, and that drive dies, the index must be recovered from its backup onto another drive. So the
 drives with such a backup *keep* some bytes free. `disks.spare_drives` and `disks.disk_reserve`
 apply these pure formulas.
+
+`index_bytes` is always the present size of the index. A drive's "general reserve" is other space
+that objects may not take, and is separate from the kept space.
 """
 
 import math
@@ -24,14 +27,16 @@ def needed_bytes(index_bytes: int) -> int:
 def spare_bytes(free_bytes: int, kept_bytes: int, index_bytes: int) -> int:
     """Return how many bytes a drive has left, beyond the space for an index of the present size.
 
-    Growth of the index since `kept_bytes` was set counts twice, because the journal of changes that
-    belongs to the backup on that drive has grown too.
+    If the index has outgrown `kept_bytes`, the shortfall is subtracted twice: once for the index,
+    and once for the journal of its changes, which lies beside the backup and has grown too. The
+    result may be negative.
 
     Args:
-        free_bytes: The drive's free space at its last measurement, without `kept_bytes`.
+        free_bytes: The drive's free space at its last measurement, minus `kept_bytes`.
         kept_bytes: The space that the drive keeps for the index so far.
     """
-    return free_bytes - 2 * max(0, needed_bytes(index_bytes) - kept_bytes)
+    shortfall_bytes = max(0, needed_bytes(index_bytes) - kept_bytes)
+    return free_bytes - 2 * shortfall_bytes
 
 
 def next_kept_bytes(kept_bytes: int, index_bytes: int, usable_bytes: float) -> int:
@@ -41,11 +46,12 @@ def next_kept_bytes(kept_bytes: int, index_bytes: int, usable_bytes: float) -> i
 
     Args:
         kept_bytes: What the drive has kept so far.
-        usable_bytes: The drive's total size without its general reserve.
+        usable_bytes: The drive's total size minus its general reserve.
     """
-    wanted_bytes = needed_bytes(index_bytes)
-    if wanted_bytes > usable_bytes:
+    least_bytes = needed_bytes(index_bytes)
+    if least_bytes > usable_bytes:
         return 0
-    if wanted_bytes <= kept_bytes <= (1 + 2 * STEP_FRACTION) * wanted_bytes:
+    most_bytes = (1 + 2 * STEP_FRACTION) * least_bytes
+    if least_bytes <= kept_bytes <= most_bytes:
         return kept_bytes
-    return math.ceil((1 + STEP_FRACTION) * wanted_bytes)
+    return math.ceil((1 + STEP_FRACTION) * least_bytes)
