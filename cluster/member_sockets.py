@@ -1,10 +1,10 @@
 """Opens TCP connections to other nodes with options that make a network cut end them quickly.
 
-A member is another node of the same region. TCP doubles its retransmission pause after each lost
-packet. A connection that has lived through a network cut therefore stays silent for up to as long
-again after the network is back, and holds up every request that waits behind it. So the kernel is
-told to give up a connection on which the member's machine acknowledges nothing for a few seconds,
-and `cluster.rpc` sends the request again over a new connection.
+A member is another node of the same region (cluster). TCP doubles its retransmission pause after
+each lost packet. After a network cut of one minute, a connection can therefore stay silent for
+another minute, and hold up every request that waits behind it. So the kernel is told to give up a
+connection on which the member's machine acknowledges nothing for a few seconds. Such a connection
+is called *lost*, and `cluster.rpc` sends its request again over a new connection.
 
 A member that is only slow or frozen keeps its connections, because its kernel still acknowledges,
 unless a large request has filled its buffers.
@@ -16,11 +16,12 @@ import struct
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
-# Seconds without an acknowledgement after which a connection counts as lost. It is the default
-# time between heartbeats, so a connection works again no later than a heartbeat finds its member.
+# Seconds without an acknowledgement after which a connection counts as lost. It equals the default
+# time between the nodes' heartbeats, so that requests recover from a cut as soon as heartbeats do.
 LOST_AFTER_SECONDS = 5
 # Seconds of silence before the first keep-alive probe; one follows each second. Without probes, a
-# request that waits for its answer would not notice a cut. Two are sent, since one may be lost.
+# request that waits for its answer would not notice a cut. Starting two seconds before the limit
+# leaves time for two probes, since one may be dropped.
 PROBE_AFTER_SECONDS = LOST_AFTER_SECONDS - 2
 # A `struct linger` with lingering on and a time of zero, which makes `close` send a TCP reset.
 _RESET_AT_CLOSE = struct.pack("ii", 1, 0)
@@ -40,6 +41,7 @@ def connect(host: str, port: int, timeout_seconds: float) -> socket.socket:
         sock = socket.create_connection((host, port), min(timeout_seconds, LOST_AFTER_SECONDS))
     except TimeoutError:
         if timeout_seconds > LOST_AFTER_SECONDS:
+            # The caller has time left. Add the error number by which `is_lost` recognizes that.
             raise TimeoutError(errno.ETIMEDOUT, "timed out") from None
         raise
     sock.settimeout(timeout_seconds)
@@ -65,6 +67,8 @@ def allowing_pauses(sock: socket.socket, seconds: float) -> Iterator[None]:
 
     Use this to send a request body that cannot be sent a second time. Without it, the kernel would
     also give up the connection when the receiver merely stops reading, as it does with a slow disk.
+
+    If the block raises, the short limit is not restored: the caller closes the failed connection.
     """
     _give_up_after(sock, max(seconds, LOST_AFTER_SECONDS))
     yield

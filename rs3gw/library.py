@@ -1,8 +1,8 @@
 """Lets a Python program of your own use the packages `cluster` and `replication` on a node.
 
-Those packages need Django, configured with the settings of a node. `setup` finds these settings as
-the command `rs3gw shell` does: in the environment, the current folder, the demo, or the system
-service.
+Those packages need Django, configured with the settings of a node (one server of the object store).
+`setup` finds these settings as the command `rs3gw shell` does: in the environment, the current
+folder, the demo (a trial cluster on this machine), or the systemd service, in that order.
 """
 
 import os
@@ -21,7 +21,8 @@ _COMMAND = "shell"
 def setup() -> None:
     """Load Django with the node that `rs3gw shell` would use here; do nothing if Django is loaded.
 
-    Call this before you import anything that reads the node's database.
+    Call this before you import anything that reads the node's database. If root calls it and the
+    node is the systemd service, the whole process switches to the service's user.
 
     Raises:
         Rs3gwError: There is no node, or a setting is wrong; the message says what to do.
@@ -31,17 +32,21 @@ def setup() -> None:
     # Each `use_node_settings` puts the settings of its kind of node into the environment, if such a
     # node applies here.
     folder_node.use_node_settings(_COMMAND)
-    is_demo_shell = demo_node.is_active()
-    demo_node.use_node_settings([_COMMAND])
-    if not is_demo_shell:
+    # Ask first, because the next call can set or remove the variable that points at a demo. A shell
+    # in which a demo was activated must never fall back to the machine's real node.
+    was_demo_activated = demo_node.is_active()
+    demo_node.use_node_settings(args=[_COMMAND])
+    if not was_demo_activated:
         systemd_node.use_node_settings(_COMMAND)
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rs3gw.settings")
-    # The settings depend on the command, and must not take the program's arguments for one.
-    arguments, sys.argv[1:] = sys.argv[1:], [_COMMAND]
+    # The settings read the name of the command from `sys.argv`, so hide the program's arguments.
+    program_arguments = sys.argv[1:]
+    sys.argv[1:] = [_COMMAND]
     try:
         django.setup()
     finally:
-        sys.argv[1:] = arguments
+        sys.argv[1:] = program_arguments
+    # Import this only now that Django is set up.
     from rs3gw.common import identity
 
     # This raises an error if the data directory has no node.

@@ -5,6 +5,13 @@ A region is a cluster of nodes. An empty node that is configured with the addres
 credentials at its start, and marks them as awaited. While the node serves, a background thread of
 this module asks the other nodes. When all have answered that they have none, exactly one node is
 chosen to create and print each credential, and the others print where to find it.
+
+`choose` turns the nodes' reports into one of four outcomes:
+
+- `UNKNOWN`: a node has not answered, and may have the credential.
+- `EXISTS`: the region has the credential. `creator` is the node that printed it, if that is known.
+- `CHOSEN`: the region is new, and `creator` is the node that must create the credential.
+- `NOBODY`: the region is new, but no node is set up to create the credential.
 """
 
 import logging
@@ -34,8 +41,9 @@ COMMANDS = {Credential.LOGIN: "rs3gw createsuperuser", Credential.KEY: "rs3gw ke
 
 
 def settle_in_background() -> None:
-    """Start the thread that settles the first credentials, if this node awaits any."""
-    if conf.is_enabled() and _awaited():
+    """Start the thread that waits for or creates the first credentials, if this node awaits any."""
+    is_clustered = conf.is_enabled()
+    if is_clustered and _awaited():
         threading.Thread(target=_settle, name="first-credentials", daemon=True).start()
 
 
@@ -55,13 +63,15 @@ def _settle() -> None:
         try:
             answers = first_credentials.ask_region()
             for credential in _awaited():
-                if (text := advance(credential, answers)) and text not in printed:
+                text = advance(credential, answers)
+                if text and text not in printed:
                     printed.add(text)
                     sys.stdout.write(f"{operator_lines.formatted(text)}\n")
                     sys.stdout.flush()
         except (Rs3gwError, DatabaseError, OSError) as error:
             logger.warning("the first login or access key has to wait: %s", error)
         finally:
+            # Hold no database connection during the pause.
             release_connections()
         clock.sleep(pause_seconds)
         pause_seconds = min(PAUSE_SECONDS_MAX, pause_seconds * 1.2)
@@ -76,8 +86,8 @@ def advance(credential: Credential, answers: Mapping[str, Report | None]) -> str
     Returns:
         The text to print for the operator; "" if there is nothing to say.
     """
-    own = first_credentials.own_report()
-    choice = choose(credential, own, answers)
+    own_report = first_credentials.own_report()
+    choice = choose(credential, own_report, answers)
     name, region, creator = NAMES[credential], settings.RS3GW_REGION, choice.creator
     if choice.outcome is Outcome.UNKNOWN:
         silent = ", ".join(sorted(address for address, report in answers.items() if report is None))
@@ -86,14 +96,15 @@ def advance(credential: Credential, answers: Mapping[str, Report | None]) -> str
             f"answered. This node waits for {silent}. To go on without them, run "
             f"`{COMMANDS[credential]}`."
         )
-    is_own = creator is not None and creator.node_id == own.node_id
-    if choice.outcome is Outcome.CHOSEN and is_own:
+    is_this_node_creator = creator is not None and creator.node_id == own_report.node_id
+    if choice.outcome is Outcome.CHOSEN and is_this_node_creator:
         return _create(credential)
     # If another node is chosen but has not created the credential yet, this node keeps waiting, so
     # that it can take that node's place.
-    if choice.outcome is not Outcome.CHOSEN:
+    if choice.outcome in (Outcome.EXISTS, Outcome.NOBODY):
         first_credentials.end_waiting(credential)
-    if is_own:
+    if is_this_node_creator:
+        # This node has created and printed the credential in a past round.
         return ""
     if creator is not None:
         return (
@@ -110,7 +121,8 @@ def _create(credential: Credential) -> str:
     if selectors.write_refusal_reason():
         return ""
     # Nothing may fail between the creation and the printing, because the secret is known only here.
-    # So the wait is not ended now: the next round finds the credential, and ends the wait.
+    # So this node is recorded as the creator beforehand, and the wait is not ended now: the next
+    # round finds the credential, and ends the wait.
     first_credentials.record_creation(credential)
     if credential is Credential.KEY:
         return first_key.create_awaited()

@@ -6,7 +6,7 @@ page or a command needs the totals; nothing is collected in the background.
 A rule copies one bucket to another region. A node's queue of changes for one destination is a lane,
 and large objects wait in side queues of the lane, called streams. A `Delivery` row records a change
 that has left the queue without arriving: it waits for a retry, or is parked until an operator
-decides.
+decides. A run is a period in which a node sends for one rule without a long pause.
 """
 
 from collections import Counter, defaultdict
@@ -81,34 +81,40 @@ def read(*, backlog_of: str = "") -> RegionTraffic:
     """Ask all nodes for their figures, and return the sums.
 
     Args:
-        backlog_of: The bucket whose backlog is wanted, or `ALL_BUCKETS`. By default only the rates
-            are collected.
+        backlog_of: The bucket whose backlog is wanted, or `ALL_BUCKETS`. With "", only the rates
+            are collected. A bucket's name narrows only the changes that are still in a queue;
+            retries, parked changes and runs are always those of all buckets.
     """
     query = TrafficQuery(backlog_of=backlog_of) if backlog_of else TrafficQuery()
     peers = cluster_selectors.registered_peers()
-    asked = (node for node in peers if node.is_routable and not _is_too_old(node))
-    answers = call_many(link_breakers.usable_members(asked), TRAFFIC, query).answers
+    peers_up = (node for node in peers if node.is_routable and not _is_too_old(node))
+    peers_without_recent_failures = link_breakers.usable_members(peers_up)
+    # `answers` is keyed by node ID, and lacks the nodes whose request has failed.
+    answers = call_many(peers_without_recent_failures, TRAFFIC, query).answers
     rates: dict[str, float] = defaultdict(float)
     backlog: dict[str, RuleBacklog] = defaultdict(RuleBacklog)
     parked: Counter[str] = Counter()
     runs = defaultdict(list)
     for answer in (_local_traffic(query), *answers.values()):
         parked.update(answer["parked"])
-        for name, rate in answer["rates"].items():
-            rates[name] += rate
-        for name, (changes, size_bytes) in answer["backlog"].items():
-            backlog[name] += RuleBacklog(changes, size_bytes)
-        for name, run in answer["runs"].items():
-            runs[name].append(run)
-    unknown = [_why_unknown(node) for node in peers if node.node_id not in answers]
+        for limit_name, rate in answer["rates"].items():
+            rates[limit_name] += rate
+        for rule_name, (changes, size_bytes) in answer["backlog"].items():
+            backlog[rule_name] += RuleBacklog(changes, size_bytes)
+        for rule_name, run in answer["runs"].items():
+            runs[rule_name].append(run)
+    reasons = [_why_unknown(node) for node in peers if node.node_id not in answers]
     return RegionTraffic(
-        rates=dict(rates), backlog=dict(backlog), parked=parked, runs=dict(runs), unknown=unknown
+        rates=dict(rates), backlog=dict(backlog), parked=parked, runs=dict(runs), unknown=reasons
     )
 
 
 @fallback_for(Level.V0_5_0)
 def _is_too_old(node: NodeInfo) -> bool:
-    """Return whether a node runs a release that lacks the endpoint `TRAFFIC`."""
+    """Return whether a node runs a release that lacks the endpoint `TRAFFIC`.
+
+    A node's `level` is its release. The decorator only marks code that exists for nodes of 0.5.0.
+    """
     return node.level < Level.V0_6_0
 
 
@@ -125,12 +131,12 @@ def handle_member_request(_: Caller, query: TrafficQuery) -> NodeTraffic:
 
 
 def _local_traffic(query: TrafficQuery) -> NodeTraffic:
-    """Return this node's own rates, and its backlog if the query asks for one."""
+    """Return this node's own rates, and its other figures if the query has `backlog_of`."""
     bucket = query.get("backlog_of")
     backlog = {} if bucket is None else _local_backlog("" if bucket == ALL_BUCKETS else bucket)
     return {
         "rates": recent_rates.rates(),
-        "backlog": {name: (one.changes, one.size_bytes) for name, one in backlog.items()},
+        "backlog": {rule: (unsent.changes, unsent.size_bytes) for rule, unsent in backlog.items()},
         "parked": {} if bucket is None else _local_parked(),
         "runs": {} if bucket is None else unfinished_sending.runs_by_rule(),
     }
@@ -140,19 +146,21 @@ def _local_backlog(bucket: str) -> dict[str, RuleBacklog]:
     """Return this node's unsent changes and bytes by rule, including those that await a retry.
 
     Bytes that a stream has already sent of an unfinished object are subtracted. An empty `bucket`
-    means all buckets.
+    means all buckets. The retries of all buckets are counted, whatever `bucket` is.
     """
-    backlog = defaultdict(RuleBacklog, rule_backlog.backlog_by_rule(bucket))
-    deferred = Delivery.objects.filter(
+    still_queued = rule_backlog.backlog_by_rule(bucket)
+    backlog = defaultdict(RuleBacklog, still_queued)
+    retries = Delivery.objects.filter(
         state=DeliveryState.RETRY, lane__destination_kind=DestinationKind.REGION
     )
-    groups = deferred.values_list("lane", "lane__destination", "event__bucket", "stream").order_by()
-    for lane_id, region, of_bucket, stream, changes, size_bytes in groups.annotate(
-        Count("pk"), Sum("event__body_size_bytes")
-    ):
-        name = _rule_name(region, of_bucket, stream)
-        left_bytes = (size_bytes or 0) - unfinished_sending.part_bytes(lane_id, stream)
-        backlog[name] += RuleBacklog(changes, max(0, left_bytes))
+    # The empty `order_by` keeps any ordering column out of the GROUP BY.
+    groups = retries.values_list("lane", "lane__destination", "event__bucket", "stream").order_by()
+    totals = groups.annotate(Count("pk"), Sum("event__body_size_bytes"))
+    for lane_id, region, event_bucket, stream, changes, size_bytes in totals:
+        rule_name = _rule_name(region, event_bucket, stream)
+        sent_bytes = unfinished_sending.part_bytes(lane_id, stream)
+        left_bytes = (size_bytes or 0) - sent_bytes
+        backlog[rule_name] += RuleBacklog(changes, max(0, left_bytes))
     return backlog
 
 

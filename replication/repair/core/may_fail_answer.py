@@ -3,10 +3,15 @@
 The admin, the REST API and the command line all show this one answer. `region_answers` collects the
 `FailureFacts`, and this pure module turns them into a `MayFail`.
 
-A `Margin` is the number of further disks, or of nodes, that may fail before a stored object is
-lost. A `Promise` is what a write mode (async, quorum or sync) guarantees for a write that was just
-confirmed. `Durability` is the promise of the region's own write mode, together with the number of
-its nodes and the buckets that have other modes.
+A region is a cluster of nodes, which are also called its members. A zone is a group of nodes that
+can fail together, such as a rack. Objects are stored as files, which are whole copies or pieces of
+an erasure code. A disk is a place where a node stores such files, and a drive is the hardware below
+it, which several nodes may share.
+
+A `Margin` is the number of further disks, or of nodes, that may fail without the loss of a stored
+object. A `Promise` is what a write mode (async, quorum or sync) guarantees for a write that was
+just confirmed. `Durability` is a subclass of `Promise`: the promise of the region's own write mode,
+together with the number of its nodes and the promises for the buckets that have other modes.
 """
 
 from collections.abc import Iterator, Sequence
@@ -63,6 +68,7 @@ class FailureFacts:
         tally: The counted copies and pieces of all objects.
         plan: The wanted protection, and the nodes and disks that provide it.
         sharing: Which nodes share machines or drives, and so fail together.
+        durability: What the write modes in use promise, and how many nodes are down.
         has_failures: Whether a disk has failed, or objects have fewer copies than wanted.
         is_exact: Whether `unreadable_objects` is an exact count, and not an estimate.
         silent_nodes: The nodes that do not answer.
@@ -82,12 +88,13 @@ class FailureFacts:
 
 def answer(facts: FailureFacts) -> MayFail:
     """Return what may fail, given the counted files, the shared drives and the write modes."""
+    # This is the margin of the least protected object, or None while files are still being counted.
     margin = failure_margins.counted(facts.tally, facts.plan, facts.sharing)
     if facts.unreadable_objects:
-        margin = Margin(0, 0)
+        margin = Margin(disks=0, nodes=0)
     is_as_wanted = None if margin is None else margin == failure_margins.wanted(facts.plan)
-    own_promise: Promise = facts.durability
-    spare_nodes = _spare_nodes(own_promise, facts.durability)
+    region_promise: Promise = facts.durability
+    spare_nodes = _spare_nodes(region_promise, facts.durability)
     return MayFail(
         headline=_headline(facts, margin),
         detail=" ".join(_remarks(facts, is_as_wanted=is_as_wanted)),
@@ -96,7 +103,7 @@ def answer(facts: FailureFacts) -> MayFail:
         tone=_tone(facts, margin, is_as_wanted=is_as_wanted),
         disks=None if margin is None else margin.disks,
         nodes=None if margin is None else margin.nodes,
-        nodes_without_losing_writes=_losable_nodes(own_promise, margin),
+        nodes_without_losing_writes=_losable_nodes(region_promise, margin),
         nodes_without_refusing_writes=spare_nodes if spare_nodes >= 0 else None,
         is_as_wanted=is_as_wanted,
     )
@@ -109,7 +116,8 @@ def margin_text(margin: Margin, *, has_other_nodes: bool, has_failures: bool = F
         has_other_nodes: Whether the region has several nodes. If not, nodes are not mentioned.
         has_failures: Whether something has already failed. The text then says "2 more disks".
     """
-    more, no = (" more", "no further") if has_failures else ("", "no")
+    more = " more" if has_failures else ""
+    no = "no further" if has_failures else "no"
     disks, nodes = _amount(margin.disks, "disk", more), _amount(margin.nodes, "node", more)
     if margin.disks and margin.nodes:
         return f"{disks} or {nodes} may fail"
@@ -144,19 +152,23 @@ def _headline(facts: FailureFacts, margin: Margin | None) -> str:
 def _tone(facts: FailureFacts, margin: Margin | None, *, is_as_wanted: bool | None) -> str:
     """Return the colour in which the answer is shown: "bad", "warn", "ok" or "info"."""
     has_failures = facts.has_failures or bool(facts.silent_nodes)
-    if facts.unreadable_objects or (has_failures and margin == Margin(0, 0)):
+    is_margin_used_up = has_failures and margin == Margin(disks=0, nodes=0)
+    if facts.unreadable_objects or is_margin_used_up:
         return "bad"
     # `BY_FACTOR` is the default that applies until an operator sets a protection goal.
     has_chosen_goal = facts.plan.goal is not BY_FACTOR
     if has_failures or (is_as_wanted is False and has_chosen_goal):
         return "warn"
-    return "ok" if is_as_wanted and margin is not None and margin.disks else "info"
+    survives_a_disk = margin is not None and margin.disks > 0
+    return "ok" if is_as_wanted and survives_a_disk else "info"
 
 
 def _remarks(facts: FailureFacts, *, is_as_wanted: bool | None) -> Iterator[str]:
     """Yield sentences on a protection below the wanted one, and on nodes that fail together."""
     if is_as_wanted is False:
-        yield f"The wanted {goal_words.protection(facts.plan).lower()} does not hold now."
+        # The headline has the form "Protection against ...".
+        goal_headline = goal_words.protection(facts.plan)
+        yield f"The wanted {goal_headline.lower()} does not hold now."
     yield from drive_sharing.remarks(facts.sharing)
 
 
@@ -172,15 +184,19 @@ def _unknowns(facts: FailureFacts) -> Iterator[str]:
             f"The files on a disk of {format_nodes(facts.with_silent_disks)} are unknown and do "
             "not count, because the disk hangs or is still being read."
         )
+    uncounted_nodes = facts.tally.unknown
+    possible_losses_by_node = facts.tally.doubtful
     if not facts.tally.is_counted:
-        yield f"The files of {format_nodes(facts.tally.unknown)} are still being counted."
-    elif facts.tally.doubtful:
-        names = format_nodes(frozenset(facts.tally.doubtful))
+        yield f"The files of {format_nodes(uncounted_nodes)} are still being counted."
+    elif possible_losses_by_node:
+        names = format_nodes(frozenset(possible_losses_by_node))
         yield f"Files that may be lost or damaged are still being counted on {names}."
-    if facts.tally.under_way or facts.tally.has_unread:
+    has_uncounted_writes = facts.tally.under_way or facts.tally.has_unread
+    if has_uncounted_writes:
         yield "The latest writes are not counted yet."
-    if about_drives := drive_sharing.unknown(facts.sharing):
-        yield about_drives
+    sentence_on_unknown_drives = drive_sharing.unknown(facts.sharing)
+    if sentence_on_unknown_drives:
+        yield sentence_on_unknown_drives
 
 
 def _spare_nodes(promise: Promise, durability: Durability) -> int:
@@ -200,10 +216,11 @@ def _about_writes(durability: Durability, margin: Margin | None) -> Iterator[str
     """Yield a sentence for each write mode in use on what it survives; none for a single node."""
     if durability.members == 1:
         return
-    yield f"In {durability.mode} mode, {_promise_text(durability, durability, margin)}."
-    for other in durability.other_modes:
-        names = _bucket_names(other.buckets, other.bucket_count)
-        yield f"In {names} ({other.mode} mode), {_promise_text(other, durability, margin)}."
+    region_promise: Promise = durability
+    yield f"In {region_promise.mode} mode, {_promise_text(region_promise, durability, margin)}."
+    for promise in durability.other_modes:
+        names = _bucket_names(promise.buckets, promise.bucket_count)
+        yield f"In {names} ({promise.mode} mode), {_promise_text(promise, durability, margin)}."
 
 
 def _promise_text(promise: Promise, durability: Durability, margin: Margin | None) -> str:
@@ -212,22 +229,25 @@ def _promise_text(promise: Promise, durability: Durability, margin: Margin | Non
     if spare < 0:
         return "writes are refused until more nodes are up"
     more = " more" if durability.members_down else ""
-    # Zones are mentioned only while all nodes are up, and if the promise says anything about them.
-    has_zones = not durability.members_down and promise.zone_without_data_loss is not None
-    going_on = f"writes stop if one{more} node is down"
+    # A promise's `zone_without_...` fields say whether any one zone may fail. Both are None if the
+    # promise says nothing about zones.
+    names_zones = not durability.members_down and promise.zone_without_data_loss is not None
     if spare:
-        zone = _zone_text(may_fail=promise.zone_without_refusing_writes) if has_zones else ""
-        going_on = f"writes go on after the loss of {_amount(spare, 'node', more)}{zone}"
+        zone = _zone_text(may_fail=promise.zone_without_refusing_writes) if names_zones else ""
+        first_half = f"writes go on after the loss of {_amount(spare, 'node', more)}{zone}"
+    else:
+        first_half = f"writes stop if one{more} node is down"
     # The second half of the clause is about the loss of data.
     if losable is None:
-        return going_on
-    if not losable and promise.nodes_without_data_loss:
-        return f"{going_on}, but objects that lack copies now can be lost with one{more} node"
-    if not losable:
-        return f"{going_on}, and a write that was just confirmed can be lost with its node"
-    zone = _zone_text(may_fail=promise.zone_without_data_loss) if has_zones else ""
+        return first_half
+    are_new_writes_safe = promise.nodes_without_data_loss != 0
+    if losable == 0 and are_new_writes_safe:
+        return f"{first_half}, but objects that lack copies now can be lost with one{more} node"
+    if losable == 0:
+        return f"{first_half}, and a write that was just confirmed can be lost with its node"
+    zone = _zone_text(may_fail=promise.zone_without_data_loss) if names_zones else ""
     survived = _amount(losable, "node", more)
-    return f"{going_on}, and a confirmed write survives the loss of {survived}{zone}"
+    return f"{first_half}, and a confirmed write survives the loss of {survived}{zone}"
 
 
 def _zone_text(*, may_fail: bool | None) -> str:

@@ -3,7 +3,10 @@
 The journal is a log of changed rows that a node writes to its object disks, so that it can recover
 a lost database. Triggers insert a note, with the table's name and the row's primary key, into the
 table `storage_journalnote` for each insert, update and delete. The journal's writer calls
-`read_after` to get the current values of the noted rows.
+`read_after` to get the current values of the noted rows, and appends them as one *record*.
+
+A table is named by the label of its model, such as "storage.inlinebody". A *body* is the contents
+of an object. The *reader* is a separate database connection, which only this module uses.
 
 The ID of a note is its position in the journal. The note at the journal's current position is
 always kept: if it is missing, the database was replaced by another.
@@ -39,10 +42,12 @@ NOTES_PER_DELETE = 5000
 # The label that tells the journal's triggers from other triggers on the same tables.
 _PURPOSE = "journal"
 # In the table of notes, `source` names the changed row's model, and `row_key` is its primary key.
-_LAST = "SELECT MAX(id) FROM storage_journalnote WHERE id > 0 AND id <= %s"
-_AFTER = "SELECT id, source, row_key FROM storage_journalnote WHERE id >= %s ORDER BY id LIMIT %s"
+_LAST_POSITION = "SELECT MAX(id) FROM storage_journalnote WHERE id > 0 AND id <= %s"
+_NOTES_FROM = (
+    "SELECT id, source, row_key FROM storage_journalnote WHERE id >= %s ORDER BY id LIMIT %s"
+)
 # For PostgreSQL: replaces the committed notes with negative IDs by notes with the next positions.
-_NUMBER = """
+_ASSIGN_POSITIONS = """
 SET LOCAL synchronous_commit = on;
 WITH new AS (DELETE FROM storage_journalnote WHERE id < 0 RETURNING source, row_key)
 INSERT INTO storage_journalnote (id, source, row_key)
@@ -75,8 +80,12 @@ class Batch(NamedTuple):
 def install_triggers(*, is_serving: bool) -> None:
     """Create the triggers that insert a note for each changed row.
 
+    Args:
+        is_serving: Whether the node already serves requests. Writers are then kept out of each
+            table while its trigger is created.
+
     Raises:
-        OperationalError: The node `is_serving`, and a table stays too busy to be locked.
+        OperationalError: The node is serving, and a table stays too busy to be locked.
     """
     # Use one transaction for SQLite, because each commit that changes the schema makes every
     # connection read the schema again.
@@ -96,28 +105,29 @@ def has_any_trigger() -> bool:
 
 
 def remove_triggers() -> None:
+    """Drop the journal's triggers, so that changes leave no more notes."""
     triggers.remove(_PURPOSE)
 
 
 def _triggers() -> Iterator[triggers.Trigger]:
     """Yield the definitions of the triggers for all tables that the journal covers."""
-    for name, model in tables.journaled_models().items():
+    for label, model in tables.journaled_models().items():
         table, key = model._meta.db_table, f'"{model._meta.pk.column}"'
         insert = "INSERT INTO storage_journalnote"
         if connection.vendor == "sqlite":
             for event, row in (("insert", "NEW"), ("update", "NEW"), ("delete", "OLD")):
-                action = f"{insert} (source, row_key) VALUES ('{name}', {row}.{key})"
+                action = f"{insert} (source, row_key) VALUES ('{label}', {row}.{key})"
                 yield triggers.Trigger(table, _PURPOSE, event, action)
         else:
             action = (
                 f"{insert} (id, source, row_key) VALUES (-nextval('storage_journalnote_id_seq'), "
-                f"'{name}', COALESCE(NEW.{key}, OLD.{key}))"
+                f"'{label}', COALESCE(NEW.{key}, OLD.{key}))"
             )
             yield triggers.Trigger(table, _PURPOSE, "insert OR update OR delete", action)
 
 
 def set_positions(*positions: int) -> None:
-    """Delete all notes, and insert placeholders that name no row at these positions.
+    """Delete all notes, and insert a placeholder (a note that names no row) at each position.
 
     The next change gets a position above the highest placeholder. A position of 0 is skipped.
     """
@@ -125,6 +135,7 @@ def set_positions(*positions: int) -> None:
     def write() -> None:
         JournalNote.objects.all().delete()
         if connection.vendor == "sqlite":
+            # Reset SQLite's counter of IDs, so that it continues after the highest placeholder.
             database.execute("DELETE FROM sqlite_sequence WHERE name = 'storage_journalnote'", ())
         JournalNote.objects.bulk_create(
             JournalNote(pk=position) for position in positions if position
@@ -135,7 +146,8 @@ def set_positions(*positions: int) -> None:
 
 def last_position(highest: int = 2**63 - 1) -> int:
     """Return the highest position, up to `highest`, that has a note; 0 if there is none."""
-    return int(database.fetch_all(_LAST, (highest,))[0][0] or 0)
+    [(position,)] = database.fetch_all(_LAST_POSITION, (highest,))
+    return int(position or 0)
 
 
 def has_backlog(position: int) -> bool:
@@ -148,7 +160,8 @@ def has_backlog(position: int) -> bool:
 def trim(position: int) -> None:
     """Delete the notes before a position, which the journal has already.
 
-    Up to `NOTES_PER_RECORD` old notes are left, so that an idle node does not write to its disk.
+    Nothing is deleted while there are at most `NOTES_PER_RECORD` such notes, so that an idle node
+    does not write to its disk.
     """
     older = JournalNote.objects.filter(pk__gt=0, pk__lt=position).order_by("pk")
     while older[NOTES_PER_RECORD:].exists():
@@ -178,11 +191,15 @@ def _read_after(reader: Any, position: int) -> Batch | None:
     with reader.wrap_database_errors, _snapshot(reader):
         # Read two notes more than a record takes: the note at `position` itself, and one that shows
         # whether more notes follow.
-        found = _fetch(reader, _AFTER, (position, NOTES_PER_RECORD + 2))
-        if not found or found[0][0] != position:
+        found = _fetch(reader, _NOTES_FROM, (position, NOTES_PER_RECORD + 2))
+        if not found:
             return None
-        notes = found[: NOTES_PER_RECORD + 1]
-        batch = Batch(notes[-1][0], _changes(reader, notes[1:]), is_all=len(notes) == len(found))
+        (first_id, _, _), *waiting = found
+        if first_id != position:
+            return None
+        notes = waiting[:NOTES_PER_RECORD]
+        last_id = max((note_id for note_id, _, _ in notes), default=position)
+        batch = Batch(last_id, _changes(reader, notes), is_all=len(notes) == len(waiting))
     # Make SQLite's commits durable before the journal gets their rows.
     if batch.last > position and reader.vendor == "sqlite":
         reader.wal_sync.sync_all()
@@ -195,11 +212,13 @@ def _snapshot(reader: Any) -> Iterator[None]:
     run = reader.connection.execute
     try:
         if reader.vendor == "sqlite":
+            # Outside a transaction, SAVEPOINT begins one, and RELEASE ends it.
             run("SAVEPOINT journal")
         else:
-            run(f"BEGIN ISOLATION LEVEL REPEATABLE READ; {_NUMBER}")
+            run(f"BEGIN ISOLATION LEVEL REPEATABLE READ; {_ASSIGN_POSITIONS}")
         yield
     except BaseException:
+        # Closing the connection rolls the transaction back.
         close_reader()
         raise
     run("RELEASE journal" if reader.vendor == "sqlite" else "COMMIT")
@@ -212,16 +231,22 @@ def _changes(reader: Any, notes: Sequence[database.Row]) -> Changes:
         # A placeholder from `set_positions` names no table.
         if table:
             keys[table].add(_query_of(table).key_type(key))
-    bodies, changes = keys.pop(SMALL_BODIES, set()), Changes()
+    # The primary key of a small body is its hash.
+    body_hashes = keys.pop(SMALL_BODIES, set())
+    changes = Changes()
     for table, row_keys in keys.items():
-        changes[table] = TableChanges(list(row_keys), _rows(reader, table, row_keys))
-        if table in body_references.TABLES:
+        # A key for which no row is found stands for a deleted row.
+        rows = _rows(reader, table, row_keys)
+        changes[table] = TableChanges(keys=list(row_keys), rows=rows)
+        can_refer_to_bodies = table in body_references.TABLES
+        if can_refer_to_bodies:
             # Add the body of each changed row even if the body has not changed. The journal is
             # replayed on top of a backup, which lacks the bodies that no row referred to then.
             hash_column = _query_of(table).columns.index("sha256")
-            bodies.update(row[hash_column] for row in changes[table].rows if row[hash_column])
-    if bodies:
-        changes[SMALL_BODIES] = TableChanges(list(bodies), _rows(reader, SMALL_BODIES, bodies))
+            body_hashes.update(row[hash_column] for row in rows if row[hash_column])
+    if body_hashes:
+        body_rows = _rows(reader, SMALL_BODIES, body_hashes)
+        changes[SMALL_BODIES] = TableChanges(keys=list(body_hashes), rows=body_rows)
     return changes
 
 
@@ -250,7 +275,8 @@ def _query_of(table: str) -> _Query:
 
 def _rows(reader: Any, table: str, keys: Collection[Any]) -> list[database.Row]:
     """Return the rows of a table that have these primary keys."""
-    return _fetch(reader, *database.where_in(_query_of(table).text, (), list(keys)))
+    query, parameters = database.where_in(_query_of(table).text, (), list(keys))
+    return _fetch(reader, query, parameters)
 
 
 def _fetch(reader: Any, query: str, parameters: Sequence[Any]) -> list[database.Row]:
@@ -270,9 +296,11 @@ def _fetch(reader: Any, query: str, parameters: Sequence[Any]) -> list[database.
 
 def _reader() -> BaseDatabaseWrapper:
     """Return this process's separate connection for reading notes, and open it at first use."""
-    own = database.thread_connection()
-    if (reader := _readers.get(own.settings_dict["NAME"])) is None:
-        reader = own.copy()
+    thread_connection = database.thread_connection()
+    database_name = thread_connection.settings_dict["NAME"]
+    reader = _readers.get(database_name)
+    if reader is None:
+        reader = thread_connection.copy()
         # Bypass the pool, because the requests that wait for the journal may hold all of its
         # connections.
         reader.settings_dict["OPTIONS"].pop("pool", None)
@@ -282,7 +310,7 @@ def _reader() -> BaseDatabaseWrapper:
             # Turn memory mapping off, because SQLite would map the file again after each commit of
             # another connection.
             reader.connection.execute("PRAGMA mmap_size=0")
-        _readers[own.settings_dict["NAME"]] = reader
+        _readers[database_name] = reader
     return reader
 
 
@@ -290,4 +318,5 @@ def _reader() -> BaseDatabaseWrapper:
 def close_reader() -> None:
     """Close the reader's connection. The next read opens a new one."""
     while _readers:
-        _readers.popitem()[1].close()
+        _, reader = _readers.popitem()
+        reader.close()

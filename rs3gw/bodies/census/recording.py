@@ -12,11 +12,20 @@ and this module writes the results into these tables:
   as the refill of a replaced disk, which shows the progress to the operator.
 - `BodyReport` has the changes of this node's own files, which the other members read.
 
-A `Verdict` has a body's new count and its next step. Its `Decision` has the facts behind that step:
-`body` is what this node knows about the body, `present` the files that exist, and `wanted` the
-files that should exist. A *fetch* gives this node a file that it lacks, a *drop* removes a spare
-file, and a *delete* removes a body that nothing uses. A step is *requested* if an error or a job
-has asked for it, and not the census itself.
+A `Body` has what the database says before the new count, including the last count and the queue
+item. A `Verdict` has the body's new count and its next step. Its `Decision` has the facts behind
+that step: `body` is the body's present state, `present` the files that exist, and `wanted` the
+files that should exist.
+
+A *fetch* gives this node a file that it lacks, and a *send* gives a file to another node. A *move*
+takes a file to another disk of this node, and a *check* looks for damage. A *drop* removes a spare
+file, and a *delete* removes a body that nothing uses. A *wait* means that this node's copy becomes
+spare once other nodes have fetched theirs. A step is *requested* if an error or a job has asked for
+it, and not the census itself.
+
+A body is *needed* if an object or an upload needs it on the region's disks. It is *plain* if no
+node has or is to get anything but one whole copy. A *stopgap* is an extra copy that is kept only
+until other nodes have their files.
 """
 
 import secrets
@@ -25,7 +34,7 @@ from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from functools import cached_property
 from operator import itemgetter, sub
-from typing import Any
+from typing import Any, NamedTuple
 
 from django.conf import settings
 
@@ -105,6 +114,14 @@ _REPAIRED = f"UPDATE replication_damagedbody SET repaired_at = %s {_OPEN_DAMAGE}
 _NOT_NEEDED = f"UPDATE replication_damagedbody SET is_needed = FALSE {_OPEN_DAMAGE}"  # noqa: S608
 
 
+class _ItemFields(NamedTuple):
+    """The fields of a queue item that `_UPDATE_ITEM` sets, in the same order."""
+
+    disk: str
+    job: int
+    live_copies: int
+
+
 def look_at(
     jobs: Mapping[str, int],
     view: View,
@@ -126,12 +143,13 @@ def look_at(
         disk: The disk whose files the requested step concerns.
     """
     # If several names belong to one body, the sorting lets the highest job ID win.
-    jobs = {pieces.hash_of(name): job for name, job in sorted(jobs.items(), key=itemgetter(1))}
+    lowest_job_first = sorted(jobs.items(), key=itemgetter(1))
+    job_by_hash = {pieces.hash_of(name): job for name, job in lowest_job_first}
     verdicts = Verdicts(view, requested, disk)
-    for names in body_queue.batches(list(jobs)):
+    for hashes in body_queue.batches(list(job_by_hash)):
         changes = _Changes(view)
-        for body in body_rows.read(names, reported):
-            verdict, job = verdicts.on(body), jobs[body.sha256]
+        for body in body_rows.read(hashes, reported):
+            verdict, job = verdicts.on(body), job_by_hash[body.sha256]
             changes.count(body, verdict)
             if verdict.concerns_queue or job != NO_JOB:
                 changes.queue(body, verdict, job)
@@ -165,6 +183,7 @@ class _Changes:
         body, and this node's next report of its files to the members.
         """
         old, new = body.facts.last_count, verdict.count
+        # A count is None if the body has no row. `counted_bytes` is the size in the old row.
         if new == old and (new is None or body.size_bytes == body.counted_bytes):
             return
         if new:
@@ -173,11 +192,13 @@ class _Changes:
         else:
             self._rows[_DELETE_COUNT].append((body.sha256,))
             if old and old.had_object:
+                # A body that was already unneeded lost its object when the old count began.
                 self._deleted_ms[body.sha256] = self._now_ms if old.is_needed else body.since_ms
         if old and old.is_needed:
             self._leaving[old.nodes].append(body.counted_bytes)
         if new and new.is_needed:
             self._joining[new.nodes].append(body.size_bytes)
+        # `own_files` is None unless this node's files of the body have changed.
         if verdict.own_files is not None:
             self._report[body.sha256] = holdings.to_report(body.size_bytes, verdict.own_files)
             self._reports_loss |= verdict.is_loss
@@ -186,15 +207,20 @@ class _Changes:
         """Add a body's next step in the repair queue to the changes that `save` will write.
 
         A job that no longer has work for the body gets the body counted as done.
+
+        Args:
+            for_job: The job on whose behalf the body is counted, or `NO_JOB`.
         """
         decision, step, item = verdict.decision, verdict.step, body.facts.item
-        # The mark of a drop is obsolete once this node has no file of the body that counts.
+        # The mark of a drop is obsolete once this node has no file of the body on a working disk.
         if body.facts.is_marked and not decision.present.here:
             self._rows[UNMARK].append(pieces.name_range(body.sha256))
 
         # Find the job of the next step, and count the body as done for its former jobs.
         job = self._job(body, decision, step, for_job)
-        is_queued = step not in STEPS_WITHOUT_WORK and (step is not Step.WAIT or job != NO_JOB)
+        # A wait needs an item only to keep its job from counting the body as done.
+        is_wait_without_job = step is Step.WAIT and job == NO_JOB
+        is_queued = step not in STEPS_WITHOUT_WORK and not is_wait_without_job
         former_jobs = {for_job, item.job if item else NO_JOB}
         continuing_job = job if is_queued else NO_JOB
         for ended in former_jobs - {NO_JOB, continuing_job}:
@@ -203,7 +229,8 @@ class _Changes:
             return
 
         # Work out the item's fields. Items with fewer `copies` are carried out first.
-        disk = _disk_for(decision, step) if step.value in body_queue.DISK_KINDS else ""
+        is_for_disk_worker = step.value in body_queue.DISK_KINDS
+        disk = _disk_for(decision, step) if is_for_disk_worker else ""
         is_requested = step is decision.body.requested
         copies = min(body_queue.COPIES_MAX, decision.present.live_copies)
         if is_requested and step in (Step.FETCH, Step.CHECK):
@@ -212,73 +239,79 @@ class _Changes:
 
         # Update the item if its step stays the same, and otherwise replace it.
         if item and is_queued and item.kind == step:
+            # The `disk` of a fetch is set by the module `fetches`, and not by the census.
             new_disk = item.disk if step is Step.FETCH else disk
-            self._update_item(body, decision, (new_disk, job, copies))
+            self._update_item(body, decision, _ItemFields(new_disk, job, copies))
             return
         if item:
             self._delete_item(body, decision, step)
         if is_queued:
             due_at = self._now + timedelta(seconds=_delay_seconds(body, decision, step, job))
-            what = body.sha256, body.size_bytes, step.value, is_requested
+            work = body.sha256, body.size_bytes, step.value, is_requested
             damaged = item.damaged_files if item and step is Step.CHECK else None
-            self._rows[_INSERT_ITEM].append((*what, disk, job, copies, due_at, self._now, damaged))
+            self._rows[_INSERT_ITEM].append((*work, disk, job, copies, due_at, self._now, damaged))
 
     def _job(self, body: Body, decision: Decision, step: Step, for_job: int) -> int:
         """Return the ID of the job that a body's next step belongs to, or `NO_JOB`.
 
-        A delete or a check keeps its job only if it was queued already. A send belongs to the
-        drain, the job that copies this node's bodies to other nodes before it leaves. A move
-        belongs to the open job that empties the disk concerned, and any other step to the job that
-        refills that disk. Without such a job, the step belongs to `for_job`, or else to the job of
-        the body's previous item.
+        The first rule that applies decides:
+
+        - A delete or a check keeps its job if it was queued already, and otherwise has none.
+        - A requested fetch of a body of which this node has no whole copy keeps the item's job.
+        - A send belongs to the drain, the job that copies this node's bodies to other nodes before
+          it leaves. Without a drain, it keeps the item's job.
+        - A move belongs to the open job that empties (unloads) the disk concerned, and any other
+          step to the job that refills that disk. Without such a job, the step belongs to `for_job`,
+          or else keeps the item's job.
         """
         item = body.facts.item
-        before = item.job if item else NO_JOB
+        item_job = item.job if item else NO_JOB
         if item and item.kind == Step.MOVE and step is not Step.MOVE:
-            # The job of a move may have been cancelled.
-            before = NO_JOB
+            # Another step does not inherit the job of a move, which may have been cancelled.
+            item_job = NO_JOB
         if step in (Step.DELETE, Step.CHECK):
-            return before if item and item.kind == step else NO_JOB
-        is_stopped = before != NO_JOB and before not in self._running_jobs
-        if item and is_stopped and _is_other_work(item, decision, step):
-            before = NO_JOB
+            return item_job if item and item.kind == step else NO_JOB
+        is_stopped = item_job != NO_JOB and item_job not in self._running_jobs
+        if item and is_stopped and _must_leave_stopped_job(item, decision, step):
+            item_job = NO_JOB
         is_requested_fetch = step is Step.FETCH and decision.body.requested is Step.FETCH
         if is_requested_fetch and decision.body.place is Place.NOWHERE:
-            return before
+            return item_job
         # `view.jobs` has the ID of each open job by its kind and its disk.
         if step is Step.SEND:
-            return self._view.jobs.get((JobKind.DRAIN, ""), before)
+            return self._view.jobs.get((JobKind.DRAIN, ""), item_job)
         kind = JobKind.UNLOAD if step is Step.MOVE else JobKind.REFILL
-        return self._view.jobs.get((kind, _disk_for(decision, step))) or for_job or before
+        disk_job = self._view.jobs.get((kind, _disk_for(decision, step)))
+        # `NO_JOB` is 0, so this picks the first that is a job.
+        return disk_job or for_job or item_job
 
     @cached_property
     def _running_jobs(self) -> list[int]:
         """The IDs of the jobs whose items may be carried out now."""
         return body_queue.running_jobs()
 
-    def _update_item(self, body: Body, decision: Decision, fields: tuple[str, int, int]) -> None:
+    def _update_item(self, body: Body, decision: Decision, fields: _ItemFields) -> None:
         """Update a queue item whose step stays the same, and make it due sooner if that helps.
 
-        A failed item is retried at once if a node has got new files of the body. A delayed fetch
-        stops waiting if the reason for the delay has gone, or if the body has lost a copy.
-
-        Args:
-            fields: The item's new disk, job and number of live copies.
+        A failed item is retried at once if a node has got new files of the body, or if the body has
+        damaged files and nothing uses it any more. A delayed fetch stops waiting if the reason for
+        the delay has gone, or if the body has lost a copy.
         """
         item = body.facts.item
         assert item is not None
         if fields != (item.disk, item.job, item.live_copies):
             self._rows[_UPDATE_ITEM].append((*fields, *_as_read(item)))
-        count = body.facts.last_count
-        has_other_files = count is not None and not decision.body.held.items() <= count.held.items()
-        if has_other_files or (item.damaged_files and decision.body.use is Use.UNUSED):
+        is_damaged_and_unused = item.damaged_files and decision.body.use is Use.UNUSED
+        if _has_new_files(body, decision) or is_damaged_and_unused:
             self._rows[_RETRY_ITEM].append((self._now, item.id))
-        # The rest concerns the fetches that `_delay_seconds` may have delayed.
+        # The rest concerns the fetches that `_delay_seconds` may have delayed for long: those that
+        # have no `disk` yet, of bodies that are not plain.
         if item.kind != Step.FETCH or item.disk or decision.wanted.is_plain:
             return
-        waits = decision.wanted.is_stopgap or decision.is_left_to_another
-        _, _, live_copies = fields
-        if not waits or live_copies < item.live_copies:
+        has_reason_to_wait = decision.wanted.is_stopgap or decision.is_left_to_another
+        has_lost_copy = fields.live_copies < item.live_copies
+        if has_lost_copy or not has_reason_to_wait:
+            # An item that is due within a head start is left as it is.
             soon = self._now + timedelta(seconds=HEAD_START_SECONDS)
             self._rows[_END_WAIT].append((self._now, item.id, soon))
 
@@ -286,7 +319,8 @@ class _Changes:
         """Remove a body's queue item, because the body's next step is now another one, `step`.
 
         If the item was a fetch, an open record of damage to the body is closed: as repaired if this
-        node has the body again, and otherwise as no longer needed.
+        node has a usable whole copy again, and otherwise as no longer needed. In the second case
+        the record stays open if the next step is a check.
         """
         item = body.facts.item
         assert item is not None
@@ -325,7 +359,7 @@ class _Changes:
                 sizes=self._report,
                 loss_position=position if self._reports_loss else loss_position,
             )
-            # `given_up` has the members that failed long ago.
+            # `given_up` has the members that failed long ago. They read the reports if they return.
             has_readers = len(self._region.members) > 1 or self._view.plan.given_up
             kept = REPORTED_CHANGES_MAX if has_readers else 0
             database.execute(_TRIM_REPORTS, (position - kept,))
@@ -336,7 +370,16 @@ def _as_read(item: Item) -> tuple[int, str, bool]:
     return item.id, item.kind, item.is_requested
 
 
-def _is_other_work(item: Item, decision: Decision, step: Step) -> bool:
+def _has_new_files(body: Body, decision: Decision) -> bool:
+    """Return whether any node that has files of a body had none or others at the last count."""
+    last_count = body.facts.last_count
+    if last_count is None:
+        return False
+    files_by_node, last_files_by_node = decision.body.held, last_count.held
+    return any(last_files_by_node.get(node) != files for node, files in files_by_node.items())
+
+
+def _must_leave_stopped_job(item: Item, decision: Decision, step: Step) -> bool:
     """Return whether a body needs a fetch that the stopped job of its queue item must not delay.
 
     That holds if the item was for another step, or if the body has lost a copy since and is no
@@ -369,24 +412,28 @@ def _delay_seconds(body: Body, decision: Decision, step: Step, job: int) -> floa
     An item waits if its work will probably become unnecessary: a write is still bringing the body
     or its object, or another node is expected to do the work first.
     """
-    state = decision.body
     if step is Step.DELETE:
         return min(HEAD_START_SECONDS, settings.RS3GW_BLOB_GRACE_SECONDS)
     if step is Step.FETCH and decision.wanted.is_stopgap:
-        # A stopgap is an extra copy that is needed only until other nodes have their files.
         return float(settings.RS3GW_REBUILD_AFTER_SECONDS)
+    # `is_left_to_another` means that another node is first in line for the same work. A body is
+    # marked if a drop on this node has already announced that it deletes the body's files.
     if decision.is_left_to_another and not body.facts.is_marked:
         # A drop need not wait if the body's pieces have been verified already.
         if step is Step.DROP and checked_codes.among([body.sha256]):
             return 0.0
         return OTHERS_TURN_SECONDS
-    # A fetch of a new body gives the write a head start. A plain body (one that has at most one
-    # whole copy on each node) is new if it never had all its copies and is not on this node. Any
-    # other body is new if its count is, unless its step was requested.
-    is_new = not state.was_protected and state.place is Place.NOWHERE
-    if not decision.wanted.is_plain and not state.requested:
-        age_ms = clock.now_ms() - body.since_ms
-        is_new = not body.facts.last_count or age_ms < 1000 * HEAD_START_SECONDS
-    if step is Step.FETCH and is_new and job == NO_JOB:
+    # A fetch of a new body gives the write a head start.
+    if step is Step.FETCH and job == NO_JOB and _is_new(body, decision):
         return min(HEAD_START_SECONDS, settings.RS3GW_HEAL_INTERVAL_SECONDS)
     return 0.0
+
+
+def _is_new(body: Body, decision: Decision) -> bool:
+    """Return whether the write of a body may still be bringing its files."""
+    state = decision.body
+    if decision.wanted.is_plain or state.requested:
+        # Such a body is new if it never had all its copies, and this node has no whole copy.
+        return not state.was_protected and state.place is Place.NOWHERE
+    count_age_ms = clock.now_ms() - body.since_ms
+    return not body.facts.last_count or count_age_ms < 1000 * HEAD_START_SECONDS

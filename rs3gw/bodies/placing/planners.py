@@ -5,6 +5,10 @@ erasure code. Any `k` of the pieces restore the body. `core.write_plans` is pure
 the nodes for these files. This module gives it the placement map (a `Plan`, which says where each
 body belongs), the reachable members (nodes of this region) and their free space. It also remembers,
 within this process, which members were lately too slow (*overdue*) or had a full disk.
+
+A body's *holders* are the nodes on which the map wants its files. The *factor* is the number of
+nodes that get a whole copy, where 0 means all. A planner's `Obstacles` are what keeps nodes from
+taking files, such as being down or full. *Room* is free space in bytes.
 """
 
 from collections.abc import Collection
@@ -32,6 +36,7 @@ FAILURE_KEPT_SECONDS = 2.0
 # For how many seconds it is remembered that a node has a full disk. A node reports only the space
 # of all its disks together, so only a refused file shows that a single disk is full.
 FULL_DISK_KEPT_SECONDS = 60.0
+# By node ID, the monotonic time until which each fact is remembered.
 _overdue_until: dict[str, float] = process_state.resettable({})
 _has_full_disk_until: dict[str, float] = process_state.resettable({})
 
@@ -61,6 +66,9 @@ def need_without_client(*, is_accepted: bool, copies: int = 1) -> Need:
     """Return the requirements for a body that no client writes, such as a body from a backup.
 
     The placer then stores all the body's files if it can, and fails with fewer than `copies` nodes.
+
+    Args:
+        is_accepted: Whether an object already refers to the body; see `Need`.
     """
     reachable = [
         node.node_id
@@ -80,16 +88,21 @@ def code_for(size_bytes: int) -> int:
 
 
 def copies_of(body: Body, stored: Holdings) -> Files:
-    """Return the whole copies that the map wants on each node, even on down or full nodes."""
+    """Return the whole copies that the map wants on each node, even on down or full nodes.
+
+    Args:
+        stored: The files of the body that each node has already.
+    """
+    sha256, size_bytes = body
     plan = body_holders.current_plan()
     planner = WritePlanner(
         plan=plan,
         own=identity.load().node_id,
-        name=body[0],
-        size_bytes=body[1],
+        name=sha256,
+        size_bytes=size_bytes,
         k=1,
         factor=body_holders.replication_factor(plan),
-        rule=CopyRule(0),
+        rule=CopyRule(copies=0),
         obstacles=Obstacles(),
     )
     return planner.copies(stored)
@@ -106,28 +119,35 @@ def for_body(name: str, size_bytes: int, need: Need, learnt: Obstacles) -> Write
         name: The body's hash, or a substitute while the hash is not known.
         learnt: The failures that this write has met so far.
     """
-    plan, own, now = body_holders.current_plan(), identity.load().node_id, clock.monotonic()
-    others = [member.node_id for member in plan.members if member.node_id != own]
-    # `given_up` has the members that failed so long ago that their share is kept elsewhere.
-    down = {node for node in (*others, *plan.given_up) if node not in need.reachable}
+    plan, own_id, now = body_holders.current_plan(), identity.load().node_id, clock.monotonic()
+    others = [member.node_id for member in plan.members if member.node_id != own_id]
+    # `given_up` has the members that failed so long ago that their files are kept elsewhere.
+    unreachable = {node for node in (*others, *plan.given_up) if node not in need.reachable}
     rooms = {node: write_room.free_bytes(node) for node in others}
     free_bytes = {
         node: room_bytes
         for node, room_bytes in rooms.items()
         if room_bytes >= size_bytes or write_room.has_its_disks(node)
     }
-    down |= learnt.down | (rooms.keys() - free_bytes.keys())
+    without_usable_disks = rooms.keys() - free_bytes.keys()
+    down = unreachable | learnt.down | without_usable_disks
     planner = WritePlanner(
         plan=plan,
-        own=own,
+        own=own_id,
         name=name,
         size_bytes=size_bytes,
         k=code_for(size_bytes),
         factor=body_holders.replication_factor(plan),
         rule=need.rule,
-        obstacles=Obstacles(down, free_bytes, learnt.full_disks, learnt.files_max),
+        obstacles=Obstacles(
+            down=down,
+            free_bytes=free_bytes,
+            full_disks=learnt.full_disks,
+            files_max=learnt.files_max,
+        ),
         is_accepted=need.is_accepted,
     )
+    # Iterate over a copy, because other threads may add to the dict.
     overdue = [node for node, until in _overdue_until.copy().items() if now < until]
     if overdue and planner.can_do_without(overdue, stored={}):
         # The planner's obstacles hold this very set, so the update changes the planner.
@@ -156,21 +176,21 @@ def has_ample_room(planner: WritePlanner) -> bool:
     Such a write keeps one copy on this node, and leaves the other files for later. With less room
     the write waits for the other nodes, so that a full region can still refuse it.
     """
-    plan, own, size_bytes = planner.plan, planner.own, planner.size_bytes
+    plan, own_id, size_bytes = planner.plan, planner.own, planner.size_bytes
     holders = plan.holders(planner.name, planner.factor)
-    # This node's copy is spare if it is dropped once the holders, the nodes on which the body
-    # belongs, have their files.
-    is_spare = planner.k > 1 or own not in holders
+    is_erasure_coded = planner.k > 1
+    # This node's copy is spare if it is dropped once the holders have their files.
+    is_spare = is_erasure_coded or own_id not in holders
     # The copies of earlier writes that still wait here will take room on the others.
-    due_bytes = _waiting_bytes(own, int(clock.monotonic())) if planner.k > 1 else 0
+    due_bytes = _waiting_bytes(own_id, int(clock.monotonic())) if is_erasure_coded else 0
     rooms = {
         node: _room_beyond_margin(node, plan) - due_bytes for node in planner.obstacles.free_bytes
     }
     # If this node has no room for a spare copy, wait for the holders, unless one of them is far
     # away.
-    if is_spare and _room_beyond_margin(own, plan) < size_bytes and all(map(is_near, holders)):
+    if is_spare and _room_beyond_margin(own_id, plan) < size_bytes and all(map(is_near, holders)):
         return False
-    if min(rooms.values(), default=size_bytes) >= size_bytes:
+    if all(room >= size_bytes for room in rooms.values()):
         return True
     # Some member is short of room. Try whether the write can be planned with the reduced room.
     cautious = Obstacles(free_bytes={node: max(0, room) for node, room in rooms.items()})
@@ -184,21 +204,25 @@ def has_ample_room(planner: WritePlanner) -> bool:
 def _room_beyond_margin(node_id: str, plan: Plan) -> int:
     """Return a node's free bytes minus a safety margin; the result may be negative.
 
-    A node with less room than the margin may be full before this node hears of it.
+    A node with less room than the margin may be full before this node hears of it. In a region
+    with a protection goal, a node that lately had a full disk counts as having no room.
     """
-    if plan.pieces and has_full_disk(node_id):
+    has_protection_goal = plan.pieces is not None
+    if has_protection_goal and has_full_disk(node_id):
         return 0
     margin_bytes = write_room.MARGIN_FRACTION * member_room.room_of(node_id).total_bytes
+    # A node at the same site also has a fixed minimum for its margin.
     margin_bytes = max(margin_bytes, write_room.MARGIN_BYTES if is_near(node_id) else 0)
     return write_room.free_bytes(node_id) - int(margin_bytes)
 
 
 @process_state.resettable
 @lru_cache(maxsize=1)
-def _waiting_bytes(own: str, _second: int) -> int:
+def _waiting_bytes(own_id: str, _second: int) -> int:
     """Return the size of the bodies that only this node has, and that are large enough to encode.
 
     The argument `_second` is only a cache key: the result is computed once a second.
     """
-    load = copy_counts.large_groups().get(frozenset([own]))
-    return load.size_bytes if load else 0
+    totals_by_node_set = copy_counts.large_groups()
+    only_here = totals_by_node_set.get(frozenset([own_id]))
+    return only_here.size_bytes if only_here else 0

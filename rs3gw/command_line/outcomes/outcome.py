@@ -16,9 +16,9 @@ from rs3gw.command_line.printing import format_cell
 
 # The values for placeholders: the command's arguments and options, and the fields of its REST
 # response. If both have the same name, the response wins. Each argument is also there as
-# `given_NAME`.
+# `given_NAME`, which the response does not hide.
 Facts = Mapping[str, Any]
-_FIELD = re.compile(r"{(\w+)}")
+_PLACEHOLDER = re.compile(r"{(?P<name>\w+)}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,12 +44,17 @@ class Outcome:
     more_facts: Facts = field(default_factory=dict)
 
     def lines(self, facts: Facts) -> Iterator[str]:
-        """Yield the output: the sentence, details, warnings, next step and lines to copy."""
-        known = {**facts, **self.more_facts}
-        yield _filled(self.sentence, known)
+        """Yield the output: the sentence, details, warnings, next step and lines to copy.
+
+        Warnings and lines to copy pass through `format_cell`, which escapes a text that has control
+        characters. Details are printed as they are.
+        """
+        all_facts = dict(facts)
+        all_facts.update(self.more_facts)
+        yield _filled(self.sentence, all_facts)
         yield from self.details
         yield from (f"Warning: {format_cell(text)}" for text in self.warnings if text)
-        yield f"Next: {_filled(self.next_step, known)}"
+        yield f"Next: {_filled(self.next_step, all_facts)}"
         yield from map(format_cell, self.to_copy)
 
 
@@ -67,8 +72,11 @@ def _filled(template: str, facts: Facts) -> str:
     """
 
     def value_of(placeholder: re.Match[str]) -> str:
-        text = cell(placeholder[1], facts[placeholder[1]])
-        is_in_command = template.count("`", 0, placeholder.start()) % 2 == 1
+        name = placeholder["name"]
+        # `cell` formats a value as one line, with the unit that the fact's name implies.
+        text = cell(name, facts[name])
+        backticks_before = template.count("`", 0, placeholder.start())
+        is_in_command = backticks_before % 2 == 1
         return shlex.quote(text) if is_in_command else text
 
-    return _FIELD.sub(value_of, template)
+    return _PLACEHOLDER.sub(value_of, template)

@@ -1,4 +1,4 @@
-"""Builds the links from the admin's messages, findings and alerts to the manual.
+"""Builds the links from the messages and alerts in the web console (the admin) to the manual.
 
 A `Condition` is a kind of problem that a node can report. It may have alerts, whose names begin
 with `Rs3gw`. An alert's runbook is the section of the manual that says what to do about it.
@@ -16,7 +16,9 @@ RUNBOOKS = "docs/alerts.md"
 ALL_CONDITIONS = "docs/reference/conditions.md#all-conditions"
 
 # Messages also contain text of users, such as an object's key, which may look like the name of a
-# page. So only a name that follows the word "see" counts as a reference to the manual.
+# page. So only a name that follows the word "see" counts as a reference to the manual. It may
+# have an anchor. The last group rejects the start of a longer name, such as "docs/a.md.bak", but
+# allows the full stop of a sentence.
 _REFERENCE = re.compile(r"(?<=\b[Ss]ee )(docs/[\w/-]+\.md(?:#[\w-]+)?)(?![\w/-]|\.\w)")
 _ALERT_NAME = re.compile(r"\bRs3gw[A-Z]\w+")
 
@@ -31,6 +33,7 @@ def link_named_pages(text: str) -> SafeString:
         _link_to(piece) if position % 2 else piece
         for position, piece in enumerate(_REFERENCE.split(text))
     ]
+    # This escapes the plain pieces. It leaves the links alone, because they are marked as safe.
     return format_html_join("", "{}", ((piece,) for piece in pieces))
 
 
@@ -45,13 +48,17 @@ def _link_to(reference: str) -> str:
 def runbook_of(condition: Condition, rule_name: str = "") -> str:
     """Return the section of the manual that says what to do about a condition.
 
-    That is the runbook of the built-in alert `rule_name`, or else of the condition's first alert.
-    A condition without alerts gets the runbook of the alert that is raised in its place, if its
-    `why_no_alert` names one, and otherwise the table of all conditions.
+    That is the runbook of one of the condition's alerts. A condition without alerts has a sentence,
+    `why_no_alert`, which may name an alert that is raised in its place. If there is no alert at
+    all, the result is the table of all conditions.
+
+    Args:
+        rule_name: The name of the alert to prefer. If it is "" or belongs to no alert of this
+            condition, the first alert is used.
     """
-    names = [alert.name for alert in condition.alerts]
-    names += _ALERT_NAME.findall(condition.why_no_alert)
-    if not names:
+    alert_names = [alert.name for alert in condition.alerts]
+    alert_names += _ALERT_NAME.findall(condition.why_no_alert)
+    if not alert_names:
         return ALL_CONDITIONS
-    name = rule_name if rule_name in names else names[0]
-    return f"{RUNBOOKS}#{name.lower()}"
+    alert_name = rule_name if rule_name in alert_names else alert_names[0]
+    return f"{RUNBOOKS}#{alert_name.lower()}"

@@ -4,14 +4,18 @@ A node that takes over these drives copies the objects in the background. The ca
 listings be complete before that. It is an SQLite file in the data directory, which `scan` writes.
 It is only a cache: if it is lost, the next start scans the drives again. Its tables are:
 
-- `versions`: a row for each version. `tag` is the entity tag, and `place` orders versions with the
-  same date. A version that cannot be read has an empty id, and the name of an `Obstacle`.
+- `versions`: a row for each version. `tag` is the ETag, `is_delete` is set for a delete marker, and
+  `place` orders versions with the same date. A version that cannot be read has an empty
+  `version_id`, and the name of an `Obstacle` in `obstacle`.
 - `remarks`: keys and files that the operator is told about.
 - `unread_folders`: the queue of a scan that has not finished.
 - `state`: one `State`, as JSON.
 
 An `Obstacle` is a reason why a version cannot be read, such as a missing encryption key. A
 *removal* deletes MinIO's files from the drives after their objects were copied.
+
+A catalog that release 0.5.0 wrote may lack versions, so a new scan replaces it. A copy of it is
+kept, which this module calls the *earlier* catalog.
 """
 
 import os
@@ -46,16 +50,18 @@ CREATE TABLE remarks (kind TEXT, bucket TEXT, key TEXT, PRIMARY KEY (kind, bucke
 CREATE TABLE unread_folders (drive_set INTEGER, bucket TEXT, folder BLOB);
 CREATE TABLE state (json BLOB);
 """  # noqa: E501
-# The kinds of remarks: a key with a version on too few drives to be read, a file that is no part of
-# a MinIO object, and a path that the removal of MinIO's files has left.
-LEFTOVER, OTHER_FILE, NOT_REMOVED = "leftover", "other file", "not removed"
+# The three kinds of remarks.
+LEFTOVER = "leftover"  # A key with a version that is on too few drives to be read.
+OTHER_FILE = "other file"  # A file that is no part of a MinIO object.
+NOT_REMOVED = "not removed"  # A path that the removal of MinIO's files has left.
 ADD_REMARK = "INSERT OR IGNORE INTO remarks VALUES (?, ?, ?)"
 # How many keys a message names before it only counts the rest.
 NAMED_MAX = 10
 # The size of a file system's block. `sizes` adds it to each small object, for the room that the
 # object's file wastes.
 BLOCK_BYTES = 4096
-# Selects all versions of the first ?3 keys from the key ?2 on, in the bucket ?1.
+# Selects all versions of some consecutive keys. The parameters are the bucket (?1), the lowest key
+# (?2) and the number of keys (?3). The inner query finds the last of these keys.
 _OF_KEYS = (
     "SELECT key, tag, size_bytes, version_id, is_delete, modified_ns FROM versions "
     "WHERE bucket = ?1 AND key >= ?2 AND key <= (SELECT MAX(key) FROM "
@@ -93,16 +99,18 @@ class State:
     """The facts about a scan and its import that the catalog keeps besides the versions.
 
     Attributes:
-        traces: When MinIO had last used each drive as the scan began, in nanoseconds. A later
-            change shows that MinIO has run again.
+        traces: For each drive, the time of MinIO's last use in nanoseconds, read at the start of
+            the scan. If a drive shows another time later, MinIO has run again.
         scanned_ms: When the scan began.
+        format: The `FORMAT` with which the catalog was written; 0 for a catalog of 0.5.0.
         buckets: The folders that are buckets to MinIO. Once `report` is set, only those that should
-            exist in this region.
+            exist in this region (the cluster to which this node belongs).
         outdated_buckets: The buckets that got versions in MinIO after their import had begun, and
             whose import could not be started again, for example because they were deleted here.
         report: The report on the import of buckets and users, as JSON; "" until that is complete.
         parity: How many drives could fail under MinIO.
-        hiding_drives: The missing drives, if they may have objects that the scan could not see.
+        hiding_drives: The drives that were missing during the scan. The list is empty unless their
+            absence may have hidden objects from the scan.
         total_keys, total_bytes: The totals of all buckets. They are kept here because an import job
             knows its own totals only once it has begun.
         are_files_removed: Whether a removal has deleted all removable files since this scan.
@@ -150,12 +158,13 @@ def keep_as_earlier() -> None:
     Call this before a scan replaces a catalog of 0.5.0, which `was_listed_earlier` still needs.
     """
     if not earlier_path().exists():
-        copy = earlier_path().with_suffix(".draft")
-        copy.touch(0o600)
-        shutil.copyfile(path(), copy)
-        with copy.open("rb") as file:
+        # Rename a synced draft, so that a crash cannot leave half a copy under the final name.
+        draft = earlier_path().with_suffix(".draft")
+        draft.touch(mode=0o600)
+        shutil.copyfile(path(), draft)
+        with draft.open("rb") as file:
             os.fsync(file.fileno())
-        copy.replace(earlier_path())
+        draft.replace(earlier_path())
 
 
 def delete() -> None:
@@ -166,7 +175,10 @@ def delete() -> None:
 
 @contextmanager
 def _opened(mode: str = "ro", file: Path | None = None) -> Iterator[sqlite3.Connection]:
-    """Open a catalog in an SQLite mode ("ro" or "rw"); turn SQLite's errors into `NoCatalog`."""
+    """Open a catalog in an SQLite mode ("ro" or "rw"); turn SQLite's errors into `NoCatalog`.
+
+    Without `file`, the present catalog is opened.
+    """
     address = f"{(file or path()).as_uri()}?mode={mode}"
     try:
         with closing(sqlite3.connect(address, uri=True)) as database:
@@ -227,7 +239,7 @@ def keys_from(bucket: str, first: str, count: int) -> list[list[ListedVersion]]:
         )
         for key, tag, size_bytes, version_id, is_delete, modified_ns in rows
     )
-    return [list(versions) for _, versions in groupby(listed, key=lambda one: one.key)]
+    return [list(versions) for _, versions in groupby(listed, key=lambda version: version.key)]
 
 
 def was_listed_earlier(bucket: str, version: ListedVersion, scanned_ms: int) -> bool | None:
@@ -240,8 +252,8 @@ def was_listed_earlier(bucket: str, version: ListedVersion, scanned_ms: int) -> 
         with _opened(file=earlier_path()) as database:
             if read_state(database).scanned_ms != scanned_ms:
                 return None
-            place = bucket, version.key, version.version_id
-            return database.execute(_ONE_VERSION, place).fetchone() is not None
+            primary_key = bucket, version.key, version.version_id
+            return database.execute(_ONE_VERSION, primary_key).fetchone() is not None
     except (NoCatalog, ValueError, msgspec.DecodeError):
         return None
 
@@ -250,11 +262,11 @@ def sizes() -> tuple[int, ...]:
     """Return the number of versions, and the bytes of inline, small and large objects.
 
     This region stores inline objects in its database, small objects as whole copies, and large
-    objects with erasure coding.
+    objects with erasure coding. The bytes of the small objects include `BLOCK_BYTES` for each.
     """
-    limits = (settings.RS3GW_INLINE_BODY_MAX_BYTES, CODED_BYTES_MIN, BLOCK_BYTES)
+    parameters = (settings.RS3GW_INLINE_BODY_MAX_BYTES, CODED_BYTES_MIN, BLOCK_BYTES)
     with _opened() as database:
-        return tuple(map(int, database.execute(_SIZES, limits).fetchone()))
+        return tuple(map(int, database.execute(_SIZES, parameters).fetchone()))
 
 
 def totals() -> tuple[int, int]:
@@ -294,7 +306,11 @@ def delete_remarks(kind: str) -> None:
 
 
 def _named(query: str, value: str, names_max: int = NAMED_MAX) -> Named:
-    """Count the rows of a query for bucket and key, and name the first rows as `bucket/key`."""
+    """Count the rows of a query, and name the first rows as `bucket/key`.
+
+    The query selects a bucket and a key, and has one parameter, `value`. A row with an empty key is
+    named by its bucket alone.
+    """
     with _opened() as database:
         [(count,)] = database.execute(f"SELECT COUNT(*) FROM ({query})", [value])  # noqa: S608
         rows = database.execute(f"{query} LIMIT {names_max}", [value]) if count else ()

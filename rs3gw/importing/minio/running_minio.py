@@ -22,11 +22,13 @@ from rs3gw.importing.s3_source.minio_admin_api import AdminApiUnavailable
 # The time for listing all buckets to add up their sizes. After that, the possibly outdated figures
 # of MinIO's background scanner are used.
 COUNT_SECONDS_MAX = 15.0
+# The errors of a request without a useful answer. `translate_errors` turns boto3's errors into
+# `PeerError` (MinIO accepts no requests now) and `EventRefused` (MinIO refuses this request).
 _NOT_ANSWERED = (AdminApiUnavailable, PeerError, EventRefused)
 
 
 class RunningMinio:
-    """A client of one MinIO, which signs with the key in the import's request."""
+    """A client of one MinIO, which signs with the key in the import's request, `spec`."""
 
     def __init__(self, spec: ImportRequest, endpoint: str) -> None:
         access = EndpointConfig(
@@ -37,6 +39,7 @@ class RunningMinio:
             secret_key=spec.secret_key,
         )
         self._endpoint, self._secret_key = endpoint, spec.secret_key
+        # This is a boto3 S3 client. The requests to the admin API use it too.
         self._client: Any = open_client(access)
 
     def bucket_names(self) -> set[str]:
@@ -46,6 +49,7 @@ class RunningMinio:
                 answer = self._client.list_buckets()
         except (PeerError, EventRefused) as error:
             raise ControlError(f"MinIO's buckets cannot be listed. {error.message}") from None
+        # A web server that is no S3 endpoint can answer with success, but without this field.
         if "Buckets" not in answer:
             raise ControlError(
                 f"{self._endpoint} is not an S3 endpoint. Use MinIO's API port, not its console."
@@ -69,12 +73,17 @@ class RunningMinio:
 
         A size may be too low if the bucket could not be listed completely in time.
         """
-        deadline, scanned = clock.monotonic() + COUNT_SECONDS_MAX, {}
+        # All buckets share this one deadline.
+        deadline = clock.monotonic() + COUNT_SECONDS_MAX
+        scanner_sizes = {}
         with suppress(*_NOT_ANSWERED):
-            scanned = minio_admin_api.read_sizes(self._client)
-        return {name: self._count(name, deadline, scanned.get(name, 0)) for name in sorted(buckets)}
+            scanner_sizes = minio_admin_api.read_sizes(self._client)
+        return {
+            bucket: self._size_of(bucket, deadline, scanner_sizes.get(bucket, 0))
+            for bucket in sorted(buckets)
+        }
 
-    def _count(self, bucket: str, deadline: float, scanned_bytes: int) -> int:
+    def _size_of(self, bucket: str, deadline: float, scanned_bytes: int) -> int:
         """Add up the sizes of a bucket's versions by listing them.
 
         If the listing fails or passes the deadline, return the larger of the sum so far and
@@ -84,7 +93,9 @@ class RunningMinio:
         pages = iter(self._client.get_paginator("list_object_versions").paginate(Bucket=bucket))
         with suppress(*_NOT_ANSWERED), translate_errors(self._endpoint):
             while clock.monotonic() < deadline:
-                if (page := next(pages, None)) is None:
+                page = next(pages, None)
+                if page is None:
+                    # The listing is complete, so the sum is exact.
                     return size_bytes
-                size_bytes += sum(row.get("Size", 0) for row in page.get("Versions", ()))
+                size_bytes += sum(version.get("Size", 0) for version in page.get("Versions", ()))
         return max(size_bytes, scanned_bytes)

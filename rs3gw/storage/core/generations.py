@@ -10,9 +10,10 @@ it gets a higher generation, in three durable steps:
 2. The disk gets the stamp.
 3. The index records the generation as `written`.
 
-Wherever the power fails, the disk's generation lies between `written` and `issued`. Any other
-generation proves that the disk or the database was replaced. A generation is the time in Unix
-seconds, unless that would not be higher than the last generation.
+Even if the power fails between two steps, the disk's generation is at least `written` and at most
+`issued`. Any other generation proves that the disk or the database was replaced. A new generation
+is the present time in Unix seconds. If the clock is not past the last generation, a higher number
+is used, so that generations always grow.
 
 This module has the pure comparison. `disks.disk_stamps` reads and writes the stamps.
 """
@@ -27,8 +28,8 @@ class Stamp:
     """The contents of a disk's stamp. The defaults stand for a disk without a stamp.
 
     Attributes:
-        is_alone: Whether the node was the only node of its region when it wrote the stamp. No
-            other node then has a copy of its index.
+        is_alone: Whether the node was the only node of its region (cluster) when it wrote the
+            stamp. No other node then has a copy of its index.
     """
 
     generation: int = 0
@@ -50,7 +51,9 @@ class Expected:
     Attributes:
         written: The last generation that is known to have reached the disk.
         issued: The last generation that the node has begun to write to the disk.
-        noticed: A generation from another index, to which the node has already reacted.
+        noticed: The highest generation that this index did not issue, but that the node has found
+            on a disk and already dealt with, for example after the restore of a backup. Stamps up
+            to it no longer count as newer. It is 0 if there is none.
         contents: A fingerprint of the disk's files at the time of the stamp. The disk needs a new
             stamp when its fingerprint differs.
     """
@@ -73,7 +76,10 @@ class Expected:
 
 
 def describe_newer_disks(paths: Sequence[str]) -> str:
-    """Return the message for the operator of a single node whose database is out of date."""
+    """Return the message for the operator of a single node whose database is out of date.
+
+    The message speaks of the node as "it". `paths` are the disks that are newer than the index.
+    """
     return (
         f"Its database is older than its disks {', '.join(paths)}. If you have a newer database or "
         "backup, stop the node and put that back. `rs3gw confirm --dry-run` says what the disks "
