@@ -1,9 +1,10 @@
 """Keeps the addresses of the region's other nodes in a file, so that they outlast the database.
 
-A node normally finds its region through its seeds, the addresses in its settings. The first node of
-a region has no seeds. If that node lost its database, it would take itself for a new and empty
-region, and would confirm writes alone. The file `last-members` in the data directory prevents this:
-the membership code keeps the file current, and a starting node reads it.
+A region is a cluster of nodes, its members. A node normally finds its region through its seeds, the
+addresses in its settings. The first node of a region has no seeds. If that node lost its database,
+it would take itself for a new and empty region, and would confirm writes alone. The file
+`last-members` in the data directory prevents this: the membership code keeps the file current, and
+a starting node reads it.
 """
 
 from collections.abc import Iterable
@@ -18,6 +19,8 @@ from rs3gw.common.private_file import write_durably
 FILE_NAME = "last-members"
 # A cache of the file's contents, so that an idle node does not touch its disk. It is empty before
 # the first call of `remember`, and afterwards has one element: the sorted list of addresses.
+# `resettable` returns the list unchanged, and registers it so that a reset of the process's state
+# empties it. That is why the list is changed in place.
 _stored: list[list[str]] = process_state.resettable([])
 
 
@@ -38,8 +41,10 @@ def remember(members: Iterable[str]) -> None:
 
     An error of the disk is ignored, and the next call tries again.
     """
-    wanted = sorted(members)
+    current = sorted(members)
+    if _stored == [current]:
+        return
     with suppress(OSError):
-        if _stored != [wanted] and addresses() != wanted:
-            write_durably(_path(), "\n".join(wanted))
-        _stored[:] = [wanted]
+        if addresses() != current:
+            write_durably(_path(), "\n".join(current))
+        _stored[:] = [current]

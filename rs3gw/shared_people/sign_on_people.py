@@ -5,12 +5,15 @@ node then publishes the user in a register, a small value that is replicated to 
 node keeps its own `User` row in step with the register. So the person's login and API tokens also
 work on nodes that the provider has never sent them to.
 
-A register is named by the person's sign-on ID, which is derived from the provider's name for the
-person. These registers stay in the region, which is one cluster of nodes.
+A register is named by the person's sign-on ID, a hash of the provider's address and its ID for the
+person. These registers stay in the region, which is one cluster of nodes. A person has three rows
+on a node: Django's `User`, this project's `Person`, and allauth's `SocialAccount`.
 
 Each login also writes a "confirmation" (see `sign_on_registers`), which has the person's groups at
-that time and a counter in the field `revoked`. Confirmations do reach other regions. They can only
-take rights away, so another region can never give a person any rights here.
+that time and a counter that tells which confirmation is the later one. The counter's field is named
+`revoked`, because confirmations are stored among the revocations of sessions. Confirmations do
+reach other regions. They can only take rights away, so another region can never give a person any
+rights here.
 """
 
 from collections.abc import Callable, Iterator
@@ -47,8 +50,8 @@ class SignOnPerson(TypedDict):
             the same text, because logins end when it changes.
         role: The person's role, or "" for none.
         groups: The person's groups at the provider.
-        confirmation: The counter of the last confirmation of the person's groups that the
-            publishing node knew. A later confirmation limits the role in this value.
+        confirmation: The counter of the latest confirmation that the publishing node knew. If a
+            node knows a later one, it lowers `role` to what that confirmation's groups allow.
     """
 
     subject: str
@@ -66,9 +69,13 @@ def publish(user: User) -> None:
     Nothing is written while registers cannot be replicated. `pending_changes` catches up later.
     """
     account = SocialAccount.objects.filter(user=user).select_related("user__person").first()
-    if account is None or account.user.has_usable_password() or not login_registers.can_share():
+    if account is None or account.user.has_usable_password():
         return
-    user, sign_on_id = account.user, sso_roles.id_of(account.uid)
+    if not login_registers.can_share():
+        return
+    # Go on with the freshly loaded user, because the caller's object may be out of date.
+    user = account.user
+    sign_on_id = sso_roles.id_of(account.uid)
     value = SignOnPerson(
         subject=account.uid,
         username=user.username,
@@ -88,19 +95,23 @@ def pending_changes() -> Iterator[Callable[[], None]]:
     Calling the function publishes the user. This catches up on what could not be published earlier,
     for example before the other nodes were upgraded.
     """
-    if not settings.RS3GW_OIDC_ISSUER or not login_registers.can_share():
+    has_provider = bool(settings.RS3GW_OIDC_ISSUER)
+    if not has_provider or not login_registers.can_share():
         return
     # The roles from the lowest to the highest, beginning with no role.
     ranks = ["", *Role]
     for account in SocialAccount.objects.select_related("user"):
-        known = SIGN_ON_PEOPLE.read(sso_roles.id_of(account.uid))
-        role = services.role_of(account.user) or ""
-        if known is None or ranks.index(role) < ranks.index(known["role"]):
+        published = SIGN_ON_PEOPLE.read(sso_roles.id_of(account.uid))
+        role_here = services.role_of(account.user) or ""
+        if published is None or ranks.index(role_here) < ranks.index(published["role"]):
             yield partial(publish, account.user)
 
 
 def publish_removal(sign_on_id: str) -> None:
-    """Empty a person's register, which deletes their user on all nodes."""
+    """Empty a person's register, which deletes their user on all nodes.
+
+    Nothing is written while registers cannot be replicated.
+    """
     if SIGN_ON_PEOPLE.read(sign_on_id) and login_registers.can_share():
         _write(sign_on_id, None)
 
@@ -135,6 +146,7 @@ def _apply(sign_on_id: str, value: SignOnPerson | None) -> None:
     if confirmation["revoked"] > value["confirmation"]:
         # The person has been confirmed again since the value was written, perhaps in fewer groups.
         sso_roles.limit_to_groups(user, confirmation.get("groups"))
+    # The person's API tokens may have arrived before the person, and get their rows only now.
     token_registers.apply_tokens_of_person(sign_on_id)
 
 
@@ -146,14 +158,19 @@ def _save_user(user: User | None, sign_on_id: str, value: SignOnPerson) -> User:
     account = SocialAccount.objects.filter(provider=PROVIDER, uid=value["subject"]).first()
     if user is None:
         user = account.user if account else User(is_active=not sources.is_blocked(sign_on_id))
-    user.username, user.password = _free_name(value["username"], user), value["no_password"]
+    user.username = _free_name(value["username"], user)
+    user.password = value["no_password"]
     for field in _PROFILE_FIELDS:
         setattr(user, field, value["profile"].get(field, ""))
     user.save()
     user.person, _ = Person.objects.update_or_create(user=user, defaults={"sign_on_id": sign_on_id})
-    services.store_role(user, Role(value["role"]) if value["role"] else None, sign_on_id)
+    role = Role(value["role"]) if value["role"] else None
+    services.store_role(user, role, member_id=sign_on_id)
     account = account or SocialAccount(user=user, provider=PROVIDER, uid=value["subject"])
-    if sso_roles.groups_of(sso_roles.claims_of(account)) != value["groups"] or not account.pk:
+    stored_groups = sso_roles.groups_of(sso_roles.claims_of(account))
+    is_new_account = not account.pk
+    if is_new_account or stored_groups != value["groups"]:
+        # Store the groups as if the provider had sent them, under the claim that the settings name.
         account.extra_data = {"userinfo": {settings.RS3GW_OIDC_CLAIM: value["groups"]}}
         account.save()
     return user

@@ -5,8 +5,11 @@ Each node owns an equal part of a shared limit, and lends what it does not use t
 demand and computes its loans. The result goes into the link report, the status of replication that
 gossip carries to the other nodes about once a second. `member_limits` reads their reports.
 
-A node's *demand* is how much of a limit it has recently used, and how much it asks for. A *loan* is
-what it leaves to one other node. Both are fractions of the whole limit.
+A node's *demand* is how much of a limit it has recently used (`used`), and how much it asks for
+(`need`). A *loan* is what it leaves to one other node. All are fractions of the whole limit. A
+limit's *peak* is the highest rate that all nodes together have reached under it. `Limits` is one
+node's report: a `ReportedLimit` for each limit, by name. A limit that is `per_node` is not shared,
+so it is reported with a rate but without a demand.
 
 Limits are named `scope/name`, such as `rule/photos`. While no node uses a limit, nothing is
 measured or sent.
@@ -42,7 +45,8 @@ class _Measured:
     Attributes:
         limits: This node's report for each limit, by name.
         is_watching: Whether any node is using a limit. If so, the result changes with time and must
-            be measured again. Otherwise it stays cached until a commit or a new report arrives.
+            be measured again. Otherwise it stays cached until the next database commit, or
+            until another node reports.
     """
 
     limits: Limits = field(default_factory=dict)
@@ -58,30 +62,36 @@ def _measure(_reports_version: bytes) -> _Measured:
     limits = throttling.all_limits()
     if not limits:
         return _Measured()
-    # Tell the cache around this function that the result depends on traffic. Sending commits to the
-    # database, and such a commit then makes the cache measure again.
+    # Sending data causes database commits, which the inner cache (see below) ignores by default.
+    # This call makes such a commit invalidate the cached result too.
     traffic_tables.record_use()
     rates = {name: rate for name, rate in recent_rates.rates().items() if name in limits}
-    others = member_limits.fresh_reports()
+    peer_reports = member_limits.fresh_reports()
     demands = _own_demands(limits, rates)
-    used_by_any_node = {*rates, *demands}.union(*others.values())
-    names = limits.keys() & used_by_any_node
-    recent_rates.raise_peaks({n: _highest_rate(n, rates.get(n, 0.0), others) for n in names})
-    reported = {
-        name: _report(name, rates.get(name, 0.0), demands.get(name, Demand()), others)
-        for name in sorted(names)
+    reported_by_peers = {name for report in peer_reports.values() for name in report}
+    names_in_use = limits.keys() & {*rates, *demands, *reported_by_peers}
+    recent_rates.raise_peaks(
+        {name: _highest_rate(name, rates.get(name, 0.0), peer_reports) for name in names_in_use}
+    )
+    own_reports = {
+        name: _report(name, rates.get(name, 0.0), demands.get(name, Demand()), peer_reports)
+        for name in sorted(names_in_use)
     }
-    noteworthy = [(name, one) for name, one in reported.items() if _is_noteworthy(one)]
-    return _Measured(dict(noteworthy[:LIMITS_MAX]), is_watching=bool(names or others))
+    noteworthy = [(name, report) for name, report in own_reports.items() if _is_noteworthy(report)]
+    # A link report has room for at most `LIMITS_MAX` limits.
+    return _Measured(dict(noteworthy[:LIMITS_MAX]), is_watching=bool(names_in_use or peer_reports))
 
 
 # `_measure` has two caches around it. The inner cache keeps an idle result until the next commit,
 # or until a change of `LIMITS_VERSION_FILE` shows that another node has reported. The outer
 # cache keeps any result for `MEASURE_SECONDS`.
-_measure_unless_idle = cached_while_quiet(_measure, is_lasting=lambda one: not one.is_watching)
+_measure_unless_idle = cached_while_quiet(
+    _measure, is_lasting=lambda result: not result.is_watching
+)
 
 
 def _measure_with_latest_reports() -> _Measured:
+    # The file is mapped into memory, and `[:]` copies its present bytes.
     reports_version = version_files.mapped(link_reports.LIMITS_VERSION_FILE)[:]
     return _measure_unless_idle(reports_version)
 
@@ -92,7 +102,7 @@ _measured = Expiring(_measure_with_latest_reports, MEASURE_SECONDS)
 def own_limits() -> Limits:
     """Return this node's report for each limit that it uses or lends, for the link report.
 
-    The result is empty while the region has a node whose release does not know such reports.
+    The result is empty while the region has a node of release 0.5.0, which knows no such reports.
     """
     measured = _measured.get()
     return measured.limits if measured.limits and not _has_older_member() else {}
@@ -100,7 +110,7 @@ def own_limits() -> Limits:
 
 @fallback_for(Level.V0_5_0)
 def _has_older_member() -> bool:
-    """Return whether a node runs a release that would refuse a link report that has limits."""
+    """Return whether a node runs release 0.5.0, which refuses a link report that has limits."""
     return bool(cluster_selectors.nodes_below(Level.V0_6_0))
 
 
@@ -113,41 +123,52 @@ def _own_demands(limits: Mapping[str, Limit], rates: Mapping[str, float]) -> dic
         rates: This node's recent bytes per second, by the name of the limit.
     """
     now = clock.now()
-    recent = limits.keys() & {*rates, *_readings}
-    # A bound is the rate that a limit allows this node at the moment. The paid bytes are all bytes
-    # that the limit has let pass on this node so far.
-    bounds = throttling.bounds_now({n: limits[n] for n in recent if not limits[n].per_node})
-    paid, before = throttling.meter.paid_bytes(bounds), dict(_readings)
+    recently_used = limits.keys() & {*rates, *_readings}
+    shared_limits = {name: limits[name] for name in recently_used if not limits[name].per_node}
+    # A bound is the rate that a limit allows this node at the moment. A limit that its schedule
+    # turns off at present has no bound.
+    bounds = throttling.bounds_now(shared_limits)
+    # The paid bytes are all bytes that a limit has let pass on this node so far.
+    paid_bytes = throttling.meter.paid_bytes(bounds)
+    previous_readings = dict(_readings)
     _readings.clear()
     demands = {}
     for bound in bounds:
+        name = bound.name
         reading = Reading(
             at=clock.monotonic(),
-            paid_bytes=paid[bound.name],
+            paid_bytes=paid_bytes[name],
             allowed_bytes_per_second=bound.bytes_per_second,
         )
-        readings = limit_lending.add_reading(before.get(bound.name, ()), reading)
-        demand = limit_lending.demand_of(readings, limits[bound.name].rate_at(now) or math.inf)
+        readings = limit_lending.add_reading(previous_readings.get(name, ()), reading)
+        # `rate_at` returns 0 for "unlimited".
+        whole_limit_rate = limits[name].rate_at(now) or math.inf
+        demand = limit_lending.demand_of(readings, whole_limit_rate)
         # Keep watching a limit that has no recent rate but still lets bytes pass. That happens
         # because `rates` counts a large batch at once, while sending it may take much longer.
-        if bound.name in rates or demand.used:
-            _readings[bound.name], demands[bound.name] = readings, demand
+        if name in rates or demand.used:
+            _readings[name] = readings
+            demands[name] = demand
     return demands
 
 
-def _report(name: str, rate: float, demand: Demand, others: Mapping[str, Limits]) -> ReportedLimit:
+def _report(
+    name: str, rate: float, demand: Demand, peer_reports: Mapping[str, Limits]
+) -> ReportedLimit:
     """Return this node's report for one limit: its rate, its demand and its loans.
 
     Args:
-        others: The latest reports of the other nodes, by node ID.
+        peer_reports: The latest reports of the other nodes, by node ID.
     """
     own_id = cluster_selectors.self_info().node_id
     demands = {
-        node_id: Demand(limits[name].used, limits[name].need)
-        for node_id, limits in others.items()
-        if name in limits
+        node_id: Demand(report[name].used, report[name].need)
+        for node_id, report in peer_reports.items()
+        if name in report
     }
-    loans = limit_lending.lend(own_id, {**demands, own_id: demand}, member_limits.sharing_nodes())
+    demands[own_id] = demand
+    node_count = member_limits.sharing_nodes()
+    loans = limit_lending.lend(own_id, demands, node_count)
     return ReportedLimit(
         rate_bytes_per_second=round(rate),
         peak_bytes_per_second=round(recent_rates.peaks().get(name, 0.0)),
@@ -168,13 +189,14 @@ def _is_noteworthy(limit: ReportedLimit) -> bool:
     A trickle such as the probes of an idle link is left out, because it must cause no gossip.
     """
     # `BUSY` is the fraction of its own part that a node must use to count as busy.
-    part = limit_lending.own_part(member_limits.sharing_nodes())
-    is_busy = limit.used >= limit_lending.BUSY * part
-    return bool(limit.loans) or is_busy or limit.rate_bytes_per_second >= RATE_MIN
+    node_count = member_limits.sharing_nodes()
+    is_busy = limit.used >= limit_lending.BUSY * limit_lending.own_part(node_count)
+    is_more_than_trickle = limit.rate_bytes_per_second >= RATE_MIN
+    return bool(limit.loans) or is_busy or is_more_than_trickle
 
 
-def _highest_rate(name: str, own_rate: float, others: Mapping[str, Limits]) -> float:
+def _highest_rate(name: str, own_rate: float, peer_reports: Mapping[str, Limits]) -> float:
     """Return the current rate of all nodes together under a limit, or a higher reported peak."""
-    told = [limits[name] for limits in others.values() if name in limits]
-    together = own_rate + sum(one.rate_bytes_per_second for one in told)
-    return max([together, *(one.peak_bytes_per_second for one in told)])
+    of_peers = [report[name] for report in peer_reports.values() if name in report]
+    total_rate = own_rate + sum(peer.rate_bytes_per_second for peer in of_peers)
+    return max([total_rate, *(peer.peak_bytes_per_second for peer in of_peers)])

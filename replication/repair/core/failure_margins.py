@@ -4,9 +4,12 @@ A body is the stored bytes of an object. Its files are whole copies (`k` = 1), o
 erasure code of which any `k` restore it. These pure functions take three inputs:
 
 - A `PiecePlan` has the wanted protection. A body should be lost only when `copies` disks or
-  `node_copies` nodes have failed.
+  `node_copies` nodes have failed. Its `machines` are the nodes with their disks, and its `scheme`
+  is the erasure code, if there is one.
 - A `Tally` has the counted files of all bodies, in groups of bodies that are on the same nodes.
-- `Sharing` names the nodes that share drives, whose files therefore fail together.
+- `Sharing` names the nodes that share drives, whose files therefore fail together. A *disk* is
+  a place where one node stores files, and a *drive* is the hardware under it. The disks of several
+  nodes can be on one drive, and a margin counts them as one disk.
 
 A body can have files with several values of `k` at once, such as copies and pieces. It is lost only
 when none of these forms can restore it. A *live* node is a node that is up and whose files were
@@ -16,7 +19,7 @@ counted.
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
-from itertools import accumulate, zip_longest
+from itertools import zip_longest
 
 from replication.repair.core.drive_sharing import Sharing
 from rs3gw.bodies.core import holdings, piece_room
@@ -51,12 +54,17 @@ def counted(tally: Tally, plan: PiecePlan, sharing: Sharing) -> Margin | None:
     # whole copies the files of a group are worth.
     by_disks = replace(tally, node_copies=0)
     fewest_copies = min([tally.wanted_copies, *map(by_disks.copies_of, tally.groups)])
-    # `perhaps_below` counts the bodies that may be worse off, because a node may have lost files
-    # that the tally still lists.
-    if not tally.is_counted or by_disks.perhaps_below(fewest_copies).bodies:
+    if not tally.is_counted:
         return None
-    bodies = [*map(holdings.counts_in, tally.groups), *_next_bodies(plan, sharing, tally.live)]
-    return _weakest(bodies, plan, sharing, tally.live)
+    # A node may have lost files that the tally still lists. These bodies would then have fewer
+    # copies than `fewest_copies`.
+    perhaps_weaker_bodies = by_disks.perhaps_below(fewest_copies).bodies
+    if perhaps_weaker_bodies:
+        return None
+    # The bodies of a group all have the same `Files`, so one entry stands for the whole group.
+    stored_bodies = [holdings.counts_in(group) for group in tally.groups]
+    new_bodies = _next_bodies(plan, sharing, tally.live)
+    return _weakest([*stored_bodies, *new_bodies], plan, sharing, tally.live)
 
 
 def expected(plan: PiecePlan, sharing: Sharing) -> Margin:
@@ -73,7 +81,7 @@ def _weakest(
     The result is at most the margin that the plan asks for, because files beyond the plan are about
     to be deleted.
     """
-    disks, nodes = plan.copies, plan.node_copies
+    fewest_fatal_disks, fewest_fatal_nodes = plan.copies, plan.node_copies
     for files in bodies:
         # How many disks, and how many nodes, must fail to destroy the body's most robust form.
         fatal_disks = fatal_nodes = 0
@@ -81,25 +89,31 @@ def _weakest(
             on_live = {node: count for node, count in counts.items() if node in live}
             fatal_disks = max(fatal_disks, _failures_to_lose(k, _per_drive(on_live, sharing)))
             fatal_nodes = max(fatal_nodes, _failures_to_lose(k, on_live.values()))
-        disks, nodes = min(disks, fatal_disks), min(nodes, fatal_nodes)
-    return Margin(max(0, disks - 1), max(0, nodes - 1))
+        fewest_fatal_disks = min(fewest_fatal_disks, fatal_disks)
+        fewest_fatal_nodes = min(fewest_fatal_nodes, fatal_nodes)
+    return Margin(disks=max(0, fewest_fatal_disks - 1), nodes=max(0, fewest_fatal_nodes - 1))
 
 
 def _failures_to_lose(k: int, files_per_unit: Iterable[int]) -> int:
     """Return the smallest number of disks or nodes whose loss leaves fewer than `k` files."""
-    # At worst the units with the most files fail first. Each running total below is the number of
-    # files that are left just before one such failure.
-    return sum(left >= k for left in accumulate(sorted(files_per_unit)))
+    # A unit is a disk or a node. At worst, the units with the most files fail first.
+    files_per_survivor = sorted(files_per_unit)
+    failures = 0
+    while sum(files_per_survivor) >= k:
+        files_per_survivor.pop()
+        failures += 1
+    return failures
 
 
-def _per_drive(files: Mapping[str, int], sharing: Sharing) -> Iterator[int]:
+def _per_drive(files_per_node: Mapping[str, int], sharing: Sharing) -> Iterator[int]:
     """Yield how many files of a body are on each drive, in the worst case.
 
     The worst case is that nodes that share drives have all put their files on the same drives.
     """
-    alone = set(files).difference(*sharing.drive_groups)
-    for nodes in (*sharing.drive_groups, *({name} for name in alone)):
-        counts = [files.get(name, 0) for name in nodes]
+    unshared = set(files_per_node).difference(*sharing.drive_groups)
+    node_groups = [*sharing.drive_groups, *({node} for node in unshared)]
+    for group in node_groups:
+        counts = [files_per_node.get(node, 0) for node in group]
         # The first drive has a file of each node, the second of each node with two, and so on.
         yield from (sum(count > drive for count in counts) for drive in range(max(counts)))
 
@@ -107,32 +121,40 @@ def _per_drive(files: Mapping[str, int], sharing: Sharing) -> Iterator[int]:
 def _next_bodies(plan: PiecePlan, sharing: Sharing, live: Collection[str]) -> Iterator[Files]:
     """Yield the files that a new small body and a new large body would get, in the worst case.
 
-    The worst case is that the nodes that share drives are chosen first.
+    The worst case is that the nodes that share drives are chosen first. A node's *seats* are the
+    number of files of one body that it can take.
     """
-    disks = {m.node_id: len(m.disks) for m in piece_room.working(plan) if m.node_id in live}
+    disk_counts = {
+        machine.node_id: len(machine.disks)
+        for machine in piece_room.working(plan)  # The machines without their failed disks.
+        if machine.node_id in live
+    }
     largest_first = sorted(sharing.drive_groups, key=len, reverse=True)
-    sharers = [name for group in largest_first for name in sorted(group) if name in disks]
-    order = [*sharers, *sorted(disks.keys() - sharers)]
-    # A small body is kept as whole copies. `BY_FACTOR` means that nobody has set a protection goal,
-    # and a node then keeps one copy, however many disks it has. `seats` is the number of files that
-    # each node can take.
-    copies_max = 1 if plan.goal is BY_FACTOR else plan.copies
-    seats = {name: min(copies_max, max(1, disks[name])) for name in order}
+    sharers = [node for group in largest_first for node in sorted(group) if node in disk_counts]
+    nodes_in_order = [*sharers, *sorted(disk_counts.keys() - sharers)]
+
+    # A small body is kept as whole copies. Until somebody sets a protection goal, a node keeps one
+    # copy, however many disks it has. A node that lists no disks still takes one copy.
+    is_goal_unset = plan.goal is BY_FACTOR
+    copies_per_node = 1 if is_goal_unset else plan.copies
+    seats = {node: min(copies_per_node, max(1, disk_counts[node])) for node in nodes_in_order}
     yield {1: _in_turns(seats, plan.copies)}
+
     # A large body is kept as pieces, if the plan has an erasure code and all its pieces find a
     # seat.
     if scheme := plan.scheme:
-        seats = {name: min(scheme.per_node, disks[name]) for name in order}
+        seats = {node: min(scheme.per_node, disk_counts[node]) for node in nodes_in_order}
         if sum(seats.values()) >= scheme.pieces:
             yield {scheme.k: _in_turns(seats, scheme.pieces)}
 
 
-def _in_turns(seats: Mapping[str, int], files: int) -> Counter[str]:
-    """Deal `files` files to the nodes in turn, and return how many files each node gets.
+def _in_turns(seats: Mapping[str, int], file_count: int) -> Counter[str]:
+    """Deal `file_count` files to the nodes in turn, and return how many files each node gets.
 
     Args:
         seats: How many files each node can take at most.
     """
     # For example, {"a": 2, "b": 1} gives the turns ("a", "b") and ("a", None).
-    turns = zip_longest(*([name] * count for name, count in seats.items()))
-    return Counter([name for turn in turns for name in turn if name][:files])
+    turns = zip_longest(*([node] * count for node, count in seats.items()))
+    receivers = [node for turn in turns for node in turn if node]
+    return Counter(receivers[:file_count])

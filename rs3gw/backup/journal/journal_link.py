@@ -1,8 +1,9 @@
 """Links a backup on a node's disk to the journal that continues the backup.
 
-A node can keep a backup of its database on its object disks, and a journal of the later changes.
-Each change has a position, a number that only grows. The link is stored in the backup's manifest
-(its table of contents), and tells a recovery from which position to replay the journal.
+A node can keep a backup of its database on the disks that store its objects, together with a
+journal of the later changes. Each change has a position, a number that only grows. The link is
+stored in the backup's manifest (its table of contents), and tells a recovery from which position to
+replay the journal.
 """
 
 from collections.abc import Mapping
@@ -17,17 +18,19 @@ from rs3gw.storage.disks.blind_periods import Period
 class JournalLink:
     """The section "journal" of a backup's manifest.
 
-    A backup from a build up to commit 6287348a has no journal, and gets the default values.
+    A manifest without this section gets the default values, which mean that the backup has no
+    journal. Builds up to commit 6287348a wrote such manifests.
 
     Attributes:
         after: The backup has all changes up to this position, so the replay begins after it.
         until: The backup may also have changes up to this position, which were made while it was
             written. A replay must get at least this far to give a consistent database.
-        copy_count: The number of disks that get the journal. They are among `working_disks`, but
-            may not always be the same disks.
+        copy_count: On how many disks the journal is kept. Which of the `working_disks` those are
+            can change over time.
         working_disks: The IDs of all disks that worked when the backup was made.
-        blind_periods: For each place of storage that had yet to be searched for files which the
-            database does not know, the time span in which such files may have been written.
+        blind_periods: The time spans in which files may have been written that the database does
+            not know, such as before a restore. Each place of storage (a disk, the S3 body store or
+            a storage class) has one entry until the node has searched it for such files.
     """
 
     after: int = 0

@@ -11,7 +11,11 @@ files. A further round reads the body again, and gives the files of a failed nod
 `Files` is a plan that lists the files of each node, and a `Holding` has the files that one node
 has, grouped by disk. A stream has a `Share` for each node, with the files that the node was `asked`
 to write, those that it is still writing (`pieces`), and its last answer (`result`). The `Terms` of
-a share tell the node how to choose its disks.
+a share tell the node how to choose its disks. A stream sends a body in parts, its *segments*.
+
+A *region* is the cluster of nodes. A write is *safe* once enough files are stored to acknowledge it
+to the client, which can be fewer than the final form. A body's `name` is its SHA-256, or a
+temporary name while the hash is not known yet.
 """
 
 import hashlib
@@ -59,23 +63,27 @@ class Placer:
 
     Attributes:
         need: What the write requires: how many nodes must have the body, and which can be reached.
-        own: The name of this node.
+        own: The ID of this node.
         stored: The files that each node has synced to its disks so far.
     """
 
     def __init__(self, need: Need, stored: holdings.Holdings | None = None) -> None:
-        self.need, self.own = need, identity.load().node_id
+        self.need = need
+        self.own = identity.load().node_id
         self.stored: dict[str, Holding] = dict(stored or {})
         # The nodes and disks that have failed or were full during this write.
-        self._learnt = Obstacles()
+        self._obstacles = Obstacles()
         # The files that were stored on this node, which still need their rows in the database.
         self._own_files: list[NewFiles] = []
+        # The last error of this node's own storage, which `refusal` may pass on to the client.
         self._own_error: OSError | BodyStoreDown | None = None
-        self._renewed_at, self._can_code = clock.monotonic(), True
+        # When the nodes last stored or confirmed their files; see `_renew_if_due`.
+        self._renewed_at = clock.monotonic()
+        self._can_code = True
 
     def planner(self, name: str, size_bytes: int) -> WritePlanner:
         """Return a planner that knows the region's state, and the failures of this write so far."""
-        planner = planners.for_body(name, size_bytes, self.need, self._learnt)
+        planner = planners.for_body(name, size_bytes, self.need, self._obstacles)
         if not self._can_code:
             planner.k = 1
         return planner
@@ -105,9 +113,14 @@ class Placer:
 
     def _may_keep_here(self, planner: WritePlanner) -> bool:
         """Return whether one copy on this node is enough for now, as for an asynchronous write."""
-        if self.need.waits or not planner.takes_copy(self.own) or planner.is_alone:
+        must_wait_for_other_nodes = self.need.waits
+        if must_wait_for_other_nodes or not planner.takes_copy(self.own):
             return False
-        return self.stored.keys() <= {self.own} and planners.has_ample_room(planner)
+        # If no other node takes bodies, the final form is on this node and is written at once.
+        if planner.is_alone:
+            return False
+        has_no_files_elsewhere = self.stored.keys() <= {self.own}
+        return has_no_files_elsewhere and planners.has_ample_room(planner)
 
     def complete(self, body: Body, read: Read) -> None:
         """Store the missing files of a body, and raise an error unless the write is then safe.
@@ -116,10 +129,12 @@ class Placer:
             RegionFull: The region has no room for the final form.
             TooFewHolders, StorageFull, BodyStoreDown: Too few nodes or disks work.
         """
-        planner = self.planner(*body)
+        sha256, size_bytes = body
+        planner = self.planner(sha256, size_bytes)
         for _ in range(ROUNDS_MAX):
-            self._renew_if_due(body[0])
-            if not (files := self.next_files(planner)):
+            self._renew_if_due(sha256)
+            files = self.next_files(planner)
+            if not files:
                 break
             try:
                 is_complete = self._store(files, planner, read)
@@ -127,20 +142,24 @@ class Placer:
                 self.give_up_coding(error)
                 is_complete = False
             except BodyMissing:
+                # The body cannot be read again, so the files stored so far have to be enough.
                 break
             # After a long round, the nodes may have deleted files again. One more round then asks
             # them what they still have.
             if is_complete and clock.monotonic() - self._renewed_at < RENEW_SECONDS:
                 break
-            planner = self.planner(*body)
+            planner = self.planner(sha256, size_bytes)
         if not planner.is_safe(self.stored):
             raise self.refusal(planner)
 
     def _store(self, files: Files, planner: WritePlanner, read: Read) -> bool:
         """Run one round: send the missing ones of these files, and return whether all exist now."""
         missing = file_sets.missing_from(files, self.stored)
-        if rest := {node: own for node, own in files.items() if node in missing}:
-            stream = self.open_stream(rest, planner, may_lose=planner.may_lose(files))
+        # Pass on the whole plan of each node that lacks a file. `open_stream` needs it to keep the
+        # new files off the disks of the existing ones.
+        unfinished = {node: planned for node, planned in files.items() if node in missing}
+        if unfinished:
+            stream = self.open_stream(unfinished, planner, may_lose=planner.may_lose(files))
             stream.send_all(self._renewing(planner.name, read()), planner.name)
             self.learn(stream)
         return file_sets.are_held(files, self.stored)
@@ -153,17 +172,18 @@ class Placer:
         """
         if not file_sets.missing_from(files, self.stored):
             return
-        stream = self.open_stream(files, self.planner(*body))
-        stream.send_all(chunks, body[0])
+        sha256, size_bytes = body
+        stream = self.open_stream(files, self.planner(sha256, size_bytes))
+        stream.send_all(chunks, sha256)
         self.learn(stream)
         for share in stream.shares:
-            if share.result.unreachable:
-                raise share.result.unreachable
+            if connection_error := share.result.unreachable:
+                raise connection_error
 
     def _give_up(self, node: str) -> None:
         """Leave a node that was too slow out of this write, and tell later writes to avoid it."""
         planners.record_overdue(node)
-        self._learnt.down.add(node)
+        self._obstacles.down.add(node)
 
     def open_stream(
         self,
@@ -177,6 +197,8 @@ class Placer:
     ) -> FileStream:
         """Return a stream that writes the missing ones of these files. Some must be missing.
 
+        It first commits the database rows of the files that this node has stored so far.
+
         Args:
             may_lose: How many files a node may abandon because their disks are slow.
             is_named: Whether `planner.name` is the body's real hash.
@@ -186,25 +208,26 @@ class Placer:
         self.record_own_files()
         missing = file_sets.missing_from(files, self.stored)
         # All files of a plan have the same `k`, and therefore the same size.
-        first_file = next(iter(missing.values()))[0]
-        file_bytes = Stripes(first_file.k, planner.size_bytes).file_bytes
+        any_file, *_ = next(iter(missing.values()))
+        file_bytes = Stripes(any_file.k, planner.size_bytes).file_bytes
         terms = {
             node: Terms(
                 name=planner.name,
                 file_bytes=file_bytes,
                 purpose=purpose,
                 # The new files must avoid the disks of the planned files that the node has.
-                apart_from=tuple(piece for piece in files[node] if piece not in own),
+                apart_from=tuple(piece for piece in files[node] if piece not in new_files),
                 may_lose=may_lose,
             )
-            for node, own in missing.items()
+            for node, new_files in missing.items()
         }
 
         def may_give_up(nodes: Collection[str]) -> bool:
             """Return whether the stream may go on without these slow nodes."""
-            is_readable = can_read_again or stream.file_count(nodes) >= stream.k
+            is_readable = can_read_again or stream.file_count(without=nodes) >= stream.k
             return is_readable and planner.can_do_without(nodes, self.stored)
 
+        # A patient write has no client waiting for it, and never gives up on a slow node.
         stream = FileStream(
             missing,
             terms,
@@ -224,12 +247,15 @@ class Placer:
             if share.is_overdue:
                 self._give_up(share.node_id)
             elif len(share.pieces) < len(share.asked):
+                # The node has finished or dropped some files. While it is still writing all of
+                # them, there is nothing to learn.
                 self._learn_from(share, stream.k)
 
     def _learn_from(self, share: Share, k: int) -> None:
         """Record which files a node has stored, and why it has taken fewer than it was asked to."""
         node, result = share.node_id, share.result
-        wanted = len(share.asked) + len(share.terms.apart_from)
+        # `apart_from` has the planned files that the node had before this stream.
+        planned_count = len(share.asked) + len(share.terms.apart_from)
         if result.holding:
             self.stored[node] = result.holding
         if result.new_files:
@@ -237,20 +263,21 @@ class Placer:
         if node == self.own:
             self._own_error = result.error or self._own_error
         # The node has taken the files that it has stored, and those that it is still writing.
-        taken = holdings.disks_with_code(self.stored.get(node, ()), k)
-        taken += len(share.pieces)
-        if taken >= wanted:
+        stored_count = holdings.disks_with_code(self.stored.get(node, ()), k)
+        taken_count = stored_count + len(share.pieces)
+        if taken_count >= planned_count:
             return
-        # Later rounds ask this node for no more files than it has taken. If it reports no full disk
-        # and has taken nothing, they treat it as down.
-        self._learnt.files_max[node, k] = taken
+        # Later rounds ask this node for no more files than it has taken.
+        self._obstacles.files_max[node, k] = taken_count
+        is_peer_without_files = node != self.own and not taken_count
         if result.full_disks:
-            self._learnt.full_disks[node, k] = result.full_disks
+            self._obstacles.full_disks[node, k] = result.full_disks
+            # The two `record_` calls warn later writes too.
             planners.record_full_disk(node)
-            if not taken and node != self.own:
-                write_room.record_refusal(node, max(1, share.terms.file_bytes))
-        elif not taken and node != self.own:
-            self._learnt.down.add(node)
+            if is_peer_without_files:
+                write_room.record_refusal(node, size_bytes=max(1, share.terms.file_bytes))
+        elif is_peer_without_files:
+            self._obstacles.down.add(node)
 
     def _renewing(self, sha256: str, chunks: Iterable[bytes]) -> Iterator[bytes]:
         """Pass the chunks of a body on, and call `_renew_if_due` before each chunk."""
@@ -266,7 +293,8 @@ class Placer:
         """
         if self.stored and clock.monotonic() - self._renewed_at >= RENEW_SECONDS:
             self.record_own_files()
-            self.stored = member_files.keep([sha256], self.stored.keys())[sha256]
+            confirmed_by_body = member_files.keep([sha256], self.stored.keys())
+            self.stored = confirmed_by_body[sha256]
             self._renewed_at = clock.monotonic()
 
     def read_stored(self, body: Body) -> Iterator[bytes]:
@@ -279,12 +307,14 @@ class Placer:
 
     def refusal(self, planner: WritePlanner) -> StorageError:
         """Return the error that best tells the client why the write could not be made safe."""
-        is_alone = not cluster_selectors.registered_peers() or self.need.rule.copies == 1
-        if is_alone and isinstance(self._own_error, BodyStoreDown):
+        # This node's own error explains the failure only if the write needed no second node.
+        needs_one_node = not cluster_selectors.registered_peers() or self.need.rule.copies == 1
+        if needs_one_node and isinstance(self._own_error, BodyStoreDown):
             return self._own_error
-        if planner.is_kept_out_by_room():
+        would_lack_room_with_all_nodes_up = planner.is_kept_out_by_room()
+        if would_lack_room_with_all_nodes_up:
             return RegionFull()
-        if is_alone and isinstance(self._own_error, OSError):
+        if needs_one_node and isinstance(self._own_error, OSError):
             return StorageFull.because("The body cannot be stored safely", self._own_error)
         return TooFewHolders.of(needed=self.need.rule.copies, taken=len(self.stored))
 
@@ -294,7 +324,10 @@ class Placer:
             files.record_in_transaction()
 
     def record_own_files(self) -> None:
-        """Commit the database rows of this node's new files, unless they are committed already."""
+        """Commit the database rows of this node's new files, unless they are committed already.
+
+        Errors of the database or the disk are ignored.
+        """
         for files in self._own_files:
             with body_locations.if_possible():
                 files.record()
@@ -302,9 +335,10 @@ class Placer:
 
 def read_checked(body: Body) -> Iterator[bytes]:
     """Yield a stored body; raise `BodyMismatch` at the end if the bytes do not match its hash."""
+    sha256, size_bytes = body
     digest = hashlib.sha256()
-    for chunk in body_reads.read_body_range(*body, 0, body[1]):
+    for chunk in body_reads.read_body_range(sha256, size_bytes, 0, size_bytes):
         digest.update(chunk)
         yield chunk
-    if digest.hexdigest() != body[0]:
+    if digest.hexdigest() != sha256:
         raise BodyMismatch("the bytes that were read do not match its hash")

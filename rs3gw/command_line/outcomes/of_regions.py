@@ -3,18 +3,24 @@
 After a change, a command tells a person at a terminal what is true now and what to do next. That
 message is an `Outcome`. `OUTCOMES` maps each command to its outcome, or to a function that builds
 the outcome from the "facts": the command's arguments together with the fields of its REST response.
-A `{name}` in the first two texts of an outcome is later replaced by the fact of that name.
 
-A region is a cluster of nodes at one site. A "rule" replicates one bucket to another region. A
-"mirror" is an agreement that a second region keeps a copy of everything; one region offers its
-terms, and the other accepts them. A "grant" lets an account make its own rules, and a "drill" is a
-test of a fail-over. A "held change" is a risky change from the other region that waits for
-approval. "Held deletes" are deletes from another region that can still be undone, or that wait for
-approval. An "instance" is one of several copies of a region, such as the original and a copy that
-was restored from a backup.
+The first text of an `Outcome` says what is true now, and the second text names the next step. In
+both, a `{name}` is later replaced by the fact of that name, formatted for a person. The lines in
+`details` follow the first text, and those in `to_copy` follow the second. Empty `warnings` are not
+shown. `more_facts` adds facts, and wins over a fact of the same name.
 
-The first text of an `Outcome` says what is true now, and the second text names the next step. The
-lines in `to_copy` are printed for the person to copy. Empty warnings are not shown.
+The terms in the messages:
+
+- A *region* is a cluster of nodes at one site.
+- A *rule* replicates one bucket to another region. A *grant* lets an account make its own rules.
+- A *mirror* is an agreement that a second region keeps a copy of everything. One region offers its
+  terms, and the other accepts them.
+- A *fail-over* makes the other region of a mirror the main region. A *drill* is a test of that.
+- A *held change* is a risky change from the other region that waits for approval.
+- *Held deletes* are deletes from another region that can still be undone, or that wait for
+  approval.
+- An *instance* is one of several copies of a region, such as the original and a copy that was
+  restored from a backup.
 """
 
 from collections.abc import Callable, Iterator
@@ -40,7 +46,8 @@ def _rule(rule: Facts) -> Outcome:
 
     That can differ from the rule's options, because a rule may be paused or have no effect.
     """
-    next_step, rate = _FOLLOW_RULE, rule["bandwidth_bytes_per_second"]
+    next_step = _FOLLOW_RULE
+    rate = rule["bandwidth_bytes_per_second"]
     prefix = rule["filter"].get("prefix")
     if rule.get("effect") == "none":
         sentence = "The rule {name} is saved, but copies nothing itself."
@@ -61,7 +68,8 @@ def _rule(rule: Facts) -> Outcome:
 def _running_rule_sentence(rule: Facts) -> str:
     """Return the sentence that says what a running rule copies, with `{fact}` left to fill in."""
     sentence = "The rule {name} copies the objects of {bucket}"
-    if rule["filter"].get("prefix") and len(rule["filter"]) == 1:
+    filters_only_by_prefix = rule["filter"].get("prefix") and len(rule["filter"]) == 1
+    if filters_only_by_prefix:
         sentence += " under {prefix}"
     elif rule["filter"]:
         sentence += " that match its filter"
@@ -77,17 +85,18 @@ def _running_rule_sentence(rule: Facts) -> str:
 
 
 def _rule_warnings(rule: Facts) -> Iterator[str]:
-    """Yield the node's warnings about a rule, and then the rule's `refusal`, which may be empty.
+    """Yield the node's warnings about a rule, and then why the other region refuses it, or "".
 
     The long warning about a bucket that has left its mirror is replaced by a summary. Any text that
     follows that warning's last phrase is kept.
     """
-    first_words, last_words = _LEFT_MIRROR_PHRASES
+    first_phrase, last_phrase = _LEFT_MIRROR_PHRASES
     for text in rule.get("warnings", ()):
-        if first_words in text and last_words in text:
+        if first_phrase in text and last_phrase in text:
+            _, _, following_text = text.partition(last_phrase)
             yield (
                 f"{rule['bucket']} has left the mirror. After a fail-over, {rule['region']} lacks "
-                f"what the rules leave out.{text.partition(last_words)[2]}"
+                f"what the rules leave out.{following_text}"
             )
         else:
             yield text
@@ -96,10 +105,11 @@ def _rule_warnings(rule: Facts) -> Iterator[str]:
 
 def _paused_region(region: Facts) -> Outcome:
     """Return the outcome of `regions pause`, with the node's description of a timed pause."""
+    has_end_time = bool(region["until"])
     return Outcome(
         "Replication to {name} is paused, and its changes wait.",
         "to send them, run `rs3gw regions resume {name}`.",
-        details=[format_cell(region["pause"])] if region["until"] else [],
+        details=[format_cell(region["pause"])] if has_end_time else [],
     )
 
 
@@ -126,16 +136,20 @@ def _mirror(sentence: str) -> Callable[[Facts], Outcome]:
     """
 
     def outcome(mirror: Facts) -> Outcome:
-        step, reasons = mirror["next_step"], mirror["buckets"]["reasons"]
+        # The node's `next_step` says how to accept an open offer, or that an offer was declined.
+        # It is "" if there is no offer.
+        has_next_step = bool(mirror["next_step"])
         # An active mirror can have an open offer of new terms too.
-        is_offered = mirror["state"] != "active" or bool(step and mirror["offer"])
+        has_open_offer = has_next_step and bool(mirror["offer"])
+        is_offered = mirror["state"] != "active" or has_open_offer
+        uncopied_buckets = mirror["buckets"]["reasons"]
         return Outcome(
             "The terms of the mirror with {region} are offered, and apply once they are accepted."
             if is_offered
             else sentence,
-            "{next_step}" if step else _FOLLOW_MIRROR,
+            "{next_step}" if has_next_step else _FOLLOW_MIRROR,
             warnings=[
-                *(f"{name} is not copied: {reason}" for name, reason in reasons.items()),
+                *(f"{bucket} is not copied: {why}" for bucket, why in uncopied_buckets.items()),
                 mirror["problem"],
             ],
         )
@@ -150,15 +164,15 @@ def _with_problem(sentence: str, next_step: str) -> Callable[[Facts], Outcome]:
 
 def _revoked_grant(revoked: Facts) -> Outcome:
     """Return the outcome of `grants revoke`, which names the rules that were turned off with it."""
-    rules = "; these rules are turned off: {turned_off}" if revoked["turned_off"] else ""
+    rules_clause = "; these rules are turned off: {turned_off}" if revoked["turned_off"] else ""
     return Outcome(
-        "{account} may no longer make rules to {region}" + rules + ".",
+        "{account} may no longer make rules to {region}" + rules_clause + ".",
         "see the other grants with `rs3gw grants`.",
     )
 
 
 def _promoted_region(plan: Facts) -> Outcome:
-    """Return the outcome of `failover promote`: ordered with `--no-wait`, and otherwise done."""
+    """Return the outcome of `failover promote`: only begun with `--no-wait`, otherwise done."""
     if plan["no_wait"]:
         return Outcome("The fail-over to {region} is ordered.", _FOLLOW_FAILOVER)
     return Outcome("The fail-over to {region} is done.", "point the clients at {region}.")
@@ -177,10 +191,10 @@ def _drill_schedule(schedule: Facts) -> Outcome:
 _ACTIVE_MIRROR = _mirror("The mirror with {region} is active; {main_region} is the main region.")
 
 OUTCOMES: Outcomes = {
-    "regions invite": lambda made: Outcome(
+    "regions invite": lambda invitation: Outcome(
         "The token for pairing works once.",
         "run this in the other region:",
-        to_copy=[f"rs3gw regions pair {made['token']}"],
+        to_copy=[f"rs3gw regions pair {invitation['token']}"],
     ),
     "regions pair": lambda region: Outcome(
         "Paired with {name} at {endpoints}.", _ADD_RULE, more_facts={"region": region["name"]}
@@ -192,7 +206,9 @@ OUTCOMES: Outcomes = {
     "regions remove": Outcome(
         "Removed the region {name}, whose objects stay.", "see the others with `rs3gw regions`."
     ),
-    **{f"rules {step}": _rule for step in ("create", "pause", "resume")},
+    "rules create": _rule,
+    "rules pause": _rule,
+    "rules resume": _rule,
     "rules delete": Outcome(
         "Deleted the rule {name}, whose copies stay.", "see the others with `rs3gw rules`."
     ),
@@ -206,7 +222,9 @@ OUTCOMES: Outcomes = {
         to_copy=[choice["command"]] if choice["command"] else [],
     ),
     "mirror invite": _mirror_invitation,
-    **{f"mirror {step}": _ACTIVE_MIRROR for step in ("join", "offer", "accept")},
+    "mirror join": _ACTIVE_MIRROR,
+    "mirror offer": _ACTIVE_MIRROR,
+    "mirror accept": _ACTIVE_MIRROR,
     "mirror change": _mirror("The mirror with {region} has the new terms."),
     "mirror leave-out": lambda mirror: Outcome(
         "The mirror with {region} leaves {bucket} out, and the copy there stays.",

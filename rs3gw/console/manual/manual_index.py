@@ -1,19 +1,20 @@
 """Reads the manual's navigation from docs/README.md, the one place that orders the pages.
 
-A heading of the second level is a tab, a heading of the third level is a group in that tab, and
-the link with which an item of a list begins is a page of that group.
+In that file, a `##` heading starts a tab, and a `###` heading starts a group in that tab. Each list
+item that begins with a link is a page of that group.
 
-The admin and the manual's site both use this module. The site is built in an environment without
-Django, so the module may import only the standard library.
+The web admin and the manual's own website both use this module. The website is built in an
+environment without Django, so the module may import only the standard library.
 """
 
 import posixpath
 import re
 from dataclasses import dataclass
 
-# Matches a list item such as `- [Title](guide/page.md): summary`.
+# Matches a list item such as `- [Title](guide/page.md): summary`, and captures the title, the
+# link's target and the summary. A link with a `#` points into a page, and does not match.
 ENTRY = re.compile(r"- \[([^]]+)\]\(([^)#]+)\):? *(.*)")
-# The searches leave out the pages of this tab, so that they stay out of a user's way.
+# A search of the manual leaves out the pages of this tab, which are not meant for users.
 TAB_FOR_MAINTAINERS = "Internals"
 
 
@@ -22,6 +23,7 @@ class Entry:
     """One page in the navigation. Its path is relative to the root of the repository."""
 
     tab: str
+    # This is "" for a page that comes before the first group of its tab.
     group: str
     title: str
     path: str
@@ -34,8 +36,8 @@ class Entry:
 
 
 def entries(index_text: str) -> list[Entry]:
-    """Return the pages that the manual's index lists, in their order."""
-    found = []
+    """Return the pages that the text of docs/README.md lists, in their order."""
+    pages = []
     tab = group = ""
     for line in index_text.splitlines():
         if line.startswith("## "):
@@ -44,5 +46,7 @@ def entries(index_text: str) -> list[Entry]:
             group = line.removeprefix("### ")
         elif link := ENTRY.match(line):
             title, target, summary = link.groups()
-            found.append(Entry(tab, group, title, posixpath.normpath(f"docs/{target}"), summary))
-    return found
+            # A link is relative to docs/, and may leave that directory with "../".
+            path = posixpath.normpath(f"docs/{target}")
+            pages.append(Entry(tab, group, title, path, summary))
+    return pages

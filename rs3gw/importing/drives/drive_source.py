@@ -12,6 +12,10 @@ entity tag, an additional checksum, or a cipher's authentication tags. Other ver
 A `ListedVersion` is a version as the catalog lists it, and `reader.opened` is the same version as
 the drives describe it. `reader.opened.object_key` is its encryption key (not its name), and is set
 only for an encrypted object. A `Pace` wraps a stream of chunks to keep it within a bandwidth limit.
+
+A *key* is the name of an object, and is often passed as the list of its versions. A *block* is the
+part of an object that MinIO encodes at a time. `EventRefused` is the error by which a source says
+that it cannot supply a version.
 """
 
 import threading
@@ -46,7 +50,7 @@ VERIFIED_FIRST_BYTES_MAX = 2**30
 # How many versions `_verified` may hold before it is emptied, to limit its memory.
 VERIFIED_KEPT_MAX = 10_000
 # The versions whose bytes this process has read whole without a mismatch, each with the CRC32 of
-# its blocks. Those take four bytes for each MiB.
+# its blocks. Those take four bytes for each MiB. The dictionary's key is (bucket, version).
 _verified: dict[tuple[str, ListedVersion], Sequence[int]] = process_state.resettable({})
 # Locks, chosen by the hash of a version. Clients fetch the ranges of an object at the same time,
 # and the lock lets only one of their threads verify the object.
@@ -57,47 +61,55 @@ class DriveSource:
     """One bucket on MinIO's drives. `import_source.Source` describes the common methods."""
 
     def __init__(self, bucket: str) -> None:
-        self._name, self._absent = bucket, AbsentVersions(bucket)
+        self._bucket = bucket
+        # Explains why a version of the catalog is not here: it never arrived, or was deleted.
+        self._absent = AbsentVersions(bucket)
         # Each thread's cache of the last key's versions. A key may have thousands of versions, and
         # all are in one file, which should not be parsed again for each of them.
         self._last_key = threading.local()
-        # Limits the number of parallel transfers from this source.
+        # Limits the number of parallel transfers from this source. The "" stands for a region's
+        # name, which the drives do not have.
         self.window = window_of("", is_upload=False)
 
     def keys_from(self, first: str, count: int) -> list[list[ListedVersion]]:
         """Return the versions of `count` keys from `first` on, as one list for each key.
 
-        The result has fewer keys only at the end of the bucket.
+        The result has fewer keys only at the end of the bucket. Versions that clients may have
+        deleted here are left out.
         """
         found: list[list[ListedVersion]] = []
         while len(found) < count:
-            keys = minio_catalog.keys_from(self._name, first, count - len(found))
+            keys = minio_catalog.keys_from(self._bucket, first, count - len(found))
             if not keys:
                 break
             found += self.without_deleted(keys)
             # Continue with the smallest possible name after the last key.
-            first = keys[-1][0].key + "\0"
+            first = _key_of(keys[-1]) + "\0"
         return found
 
     def without_deleted(self, keys: list[list[ListedVersion]]) -> list[list[ListedVersion]]:
         """Return the versions of these keys, without those that clients may have deleted here.
 
-        A version stays if it has an entry or a tombstone here, or is known never to have arrived. A
-        key with no remaining version is dropped.
+        A version stays if it has a row here (the version itself, or a tombstone that records its
+        deletion), or is known never to have arrived. A key with no remaining version is dropped.
         """
-        names = [versions[0].key for versions in keys]
+        names = [_key_of(versions) for versions in keys]
         # The import records what has become of each version. Without such records, and without an
         # import by release 0.5.0 (which kept none), nothing has arrived that could be deleted.
-        records = taken_versions.of_keys(self._name, names)
-        if not names or not (records or self._absent.earlier_import):
+        records = taken_versions.of_keys(self._bucket, names)
+        if not names:
             return keys
-        rows = ObjectVersion.objects.filter(bucket=selectors.find_bucket(self._name), key__in=names)
-        here = set(rows.values_list("key", "version_id"))
+        if not records and not self._absent.earlier_import:
+            return keys
+        rows = ObjectVersion.objects.filter(
+            bucket=selectors.find_bucket(self._bucket), key__in=names
+        )
+        versions_here = set(rows.values_list("key", "version_id"))
 
-        def is_offered(one: ListedVersion) -> bool:
-            if (one.key, one.version_id) in here:
+        def is_offered(version: ListedVersion) -> bool:
+            if (version.key, version.version_id) in versions_here:
                 return True
-            absence = self._absent.explain(one, taken_versions.record_of(records, one))
+            absence = self._absent.explain(version, taken_versions.record_of(records, version))
             return absence is Absence.NEVER_ARRIVED
 
         offered = (list(filter(is_offered, versions)) for versions in keys)
@@ -106,20 +118,29 @@ class DriveSource:
     def list_keys(
         self, after: str, *, has_versions: bool
     ) -> tuple[list[list[ListedVersion]], bool]:
-        """Return the next page of keys, each with all its versions, and whether it is the last."""
+        """Return the next page of keys, each with all its versions, and whether it is the last.
+
+        `has_versions=False` would allow a source to list only the newest versions, and is ignored.
+        """
         keys = self.keys_from(minio_catalog.position_after(after), LISTED_MAX)
         return keys, len(keys) < LISTED_MAX
 
     def versions_of(self, key: str) -> list[ListedVersion]:
         """Return the versions of one key, without those that clients may have deleted here."""
-        keys = [one for one in minio_catalog.keys_from(self._name, key, 1) if one[0].key == key]
-        return next(iter(self.without_deleted(keys)), [])
+        # The catalog answers with the next key if it does not have this one.
+        listed_keys = minio_catalog.keys_from(self._bucket, key, 1)
+        matching = [versions for versions in listed_keys if _key_of(versions) == key]
+        return next(iter(self.without_deleted(matching)), [])
 
     def is_on_drives(self, key: str) -> bool:
+        """Return whether the catalog has a version of this key that no client may have deleted."""
         return bool(self.versions_of(key))
 
     def keys_below(self, key: str) -> list[list[ListedVersion]]:
-        """Return no keys, because unlike MinIO's S3 listing, the catalog hides none."""
+        """Return the keys that the listing hides below an object, which here is always none.
+
+        MinIO's S3 listing omits a key such as `a/b` while an object `a` exists. The catalog has it.
+        """
         return []
 
     def head(self, key: str, version_id: str = "") -> SourceObject | None:
@@ -134,26 +155,32 @@ class DriveSource:
 
     def open(self, key: str, version_id: str = "") -> tuple[SourceObject, Iterator[bytes]]:
         """Return a version's headers, and an iterator over all its bytes."""
-        found = self._describe(key, version_id)
-        return found, self.read(found.listed, 0, found.listed.size_bytes)
+        headers = self._describe(key, version_id)
+        return headers, self.read(headers.listed, 0, headers.listed.size_bytes)
 
     def read(self, listed: ListedVersion, start: int, length: int) -> Iterator[bytes]:
         """Yield a range of a version for the import job, which verifies the bytes afterwards."""
         with _reading(listed.key):
-            reader = self._unchanged(listed)
+            reader = self._reader_if_unchanged(listed)
             yield from reader.read(start, length, is_strict=not reader.can_be_refuted)
 
     def verify(self, found: SourceObject, parts: Sequence[PartDigest], pace: Pace) -> bool:
         """Verify fetched bytes that do not match their entity tag; see `Source.verify`.
 
-        An encrypted object is already verified by its cipher. An object without any record to
-        compare is unverified. Any other object is read again and compared with its additional
-        checksum, and `BytesMismatch` is raised if the bytes contradict MinIO's records or the first
-        read.
+        Return True if something else verifies the bytes, and False if nothing can. An encrypted
+        object is already verified by its cipher. Any other object that can be refuted is read again
+        and compared with its additional checksum.
+
+        Args:
+            parts: The digests of the bytes that were fetched.
+
+        Raises:
+            BytesMismatch: The second read contradicts MinIO's records or the first read.
         """
         with _reading(found.listed.key):
-            reader = self._unchanged(found.listed)
-            if reader.opened.object_key:
+            reader = self._reader_if_unchanged(found.listed)
+            is_encrypted = bool(reader.opened.object_key)
+            if is_encrypted:
                 return True
             if not reader.can_be_refuted:
                 return False
@@ -165,43 +192,51 @@ class DriveSource:
     def judge(self, listed: ListedVersion, pace: Pace) -> Verdict:
         """Read a whole version; return its digests, and whether a record of MinIO verifies it."""
         with _reading(listed.key):
-            return self._unchanged(listed).verify(pace)
+            return self._reader_if_unchanged(listed).verify(pace)
 
     def read_for_client(self, listed: ListedVersion, start: int, length: int) -> Iterator[bytes]:
         """Yield a range of an object for a client, with the best check that is affordable.
 
-        An encrypted object is verified by its cipher. A whole object of one block, or of more than
-        `WHOLE_BYTES_MAX`, is verified while it streams. For other requests the whole object is
-        verified first. If it is too large for that, or cannot be refuted, only each block's shards
-        are checked.
+        The first of these cases that applies decides:
+
+        1. The object is encrypted, or cannot be refuted: the range is read with `is_strict`.
+        2. The whole object is requested, and it has one block or more than `WHOLE_BYTES_MAX` bytes:
+           it is verified while it streams.
+        3. The object has at most `VERIFIED_FIRST_BYTES_MAX` bytes: all of it is verified first.
+        4. Otherwise the range is read with `is_strict`, unless the import has failed to copy it.
         """
         with _reading(listed.key):
-            reader = self._unchanged(listed)
+            reader = self._reader_if_unchanged(listed)
             is_one_block = listed.size_bytes <= reader.opened.stored.block_bytes
-            if reader.opened.object_key or not reader.can_be_refuted:
+            is_whole_object = length == listed.size_bytes
+            is_encrypted = bool(reader.opened.object_key)
+            if is_encrypted or not reader.can_be_refuted:
                 yield from reader.read(start, length, is_strict=True)
-            elif length == listed.size_bytes and (is_one_block or length > WHOLE_BYTES_MAX):
+            elif is_whole_object and (is_one_block or length > WHOLE_BYTES_MAX):
                 yield from reader.read_and_verify()
             elif listed.size_bytes <= VERIFIED_FIRST_BYTES_MAX:
-                yield from reader.read_again(start, length, self._verify_once(reader))
+                block_sums = self._verify_once(reader)
+                yield from reader.read_again(start, length, block_sums)
             else:
                 self._require_no_failed_copy(listed)
                 yield from reader.read(start, length, is_strict=True)
 
     def _verify_once(self, reader: VersionReader) -> Sequence[int]:
         """Verify a whole version unless this process has done so; return its blocks' checksums."""
-        name = self._name, reader.opened.listed
-        with _verifying[hash(name) % len(_verifying)]:
-            if (block_sums := _verified.get(name)) is None:
+        cache_key = self._bucket, reader.opened.listed
+        with _verifying[hash(cache_key) % len(_verifying)]:
+            block_sums = _verified.get(cache_key)
+            if block_sums is None:
                 block_sums = reader.verify_blocks()
                 if len(_verified) >= VERIFIED_KEPT_MAX:
                     _verified.clear()
-                _verified[name] = block_sums
+                _verified[cache_key] = block_sums
         return block_sums
 
     def _require_no_failed_copy(self, listed: ListedVersion) -> None:
         """Raise `ValueError` if the import has recorded that it could not copy a version."""
-        record = taken_versions.record_of(taken_versions.of_keys(self._name, [listed.key]), listed)
+        records = taken_versions.of_keys(self._bucket, [listed.key])
+        record = taken_versions.record_of(records, listed)
         if record is not None and record.state == TakenState.MISSING:
             raise ValueError("its import has found it damaged")
 
@@ -210,7 +245,7 @@ class DriveSource:
         with _reading(key):
             return self._reader(key, version_id).opened.describe()
 
-    def _unchanged(self, listed: ListedVersion) -> VersionReader:
+    def _reader_if_unchanged(self, listed: ListedVersion) -> VersionReader:
         """Return the reader of a version; raise `ValueError` if it differs from the catalog's."""
         reader = self._reader(listed.key, listed.version_id)
         if reader.opened.listed != listed:
@@ -219,17 +254,24 @@ class DriveSource:
 
     def _reader(self, key: str, version_id: str) -> VersionReader:
         """Return a reader for a version. Each thread caches the metadata of its last key."""
+        # The volume is all of MinIO's drives together.
         volume = open_drives.volume()
         if getattr(self._last_key, "name", None) != key:
-            self._last_key.versions = volume.versions(self._name, key)
+            self._last_key.versions = volume.versions(self._bucket, key)
             self._last_key.name = key
         found: Found | None = self._last_key.versions.get(version_id)
+        # `held.version` is the version's metadata, and `stored` is its layout in parts and shards.
+        # A delete marker has no such layout.
         if found is None or found.held.version.stored is None:
             raise ValueError("too few drives have it")
         version = found.held.version
-        return VersionReader(
-            stored_objects.open_object(self._name, key, version, volume.master_key), found
-        )
+        opened = stored_objects.open_object(self._bucket, key, version, volume.master_key)
+        return VersionReader(opened, found)
+
+
+def _key_of(versions: list[ListedVersion]) -> str:
+    """Return the key that these versions all belong to."""
+    return versions[0].key
 
 
 @contextmanager

@@ -1,4 +1,4 @@
-"""Finds the keys that release 0.5.0 has imported from MinIO's drives with too many rights.
+"""Finds the access keys that release 0.5.0 has imported from MinIO with too many rights.
 
 A "takeover" imports the users, access keys and objects on the drives of a stopped MinIO. MinIO can
 lock keys out by means that rs3gw does not have, and `access_rules` describes each such case as a
@@ -9,9 +9,13 @@ This review applies today's rules to those keys, and to the buckets that the tak
 public. It stores a `Record` for each doubtful key or bucket. It turns nothing off, because clients
 may depend on the keys by now; `key_decisions` does that when a person asks.
 
-One more record, under the name `WHOLE_REVIEW`, stands for the review itself. Its `reason` says what
-could not be read, and is "" once a review was complete. `AUTHOR` is the author's name on all that
-the takeover has created. `Iam` is MinIO's users, groups, policies and keys.
+One more record, under the name `WHOLE_REVIEW`, stands for the review itself. Its `reason` lists the
+*gaps*, the parts of MinIO's settings that could not be read, and is "" once a review was complete.
+A takeover that applies today's rules itself writes that record too.
+
+`AUTHOR` is the author's name on all that the takeover has created. `Iam` is MinIO's users, groups,
+policies and keys. `ROOT` is the root account of rs3gw, and `root_user` is the name of MinIO's root
+user. "Here" means in rs3gw.
 """
 
 import os
@@ -49,8 +53,10 @@ _ONLY_SOME_VARIABLES = (
 
 def has_taken_over() -> bool:
     """Return whether this node has imported anything from MinIO's drives before."""
-    state = minio_catalog.state()
-    if takeover_status.jobs() or (state and state.report):
+    # The catalog is the result of a scan of the drives. It gets its `report` once MinIO's buckets
+    # and users are imported.
+    catalog = minio_catalog.state()
+    if takeover_status.jobs() or (catalog and catalog.report):
         return True
     return any(key.get("made_by") == AUTHOR for key in access_keys.KEYS.read_all().values())
 
@@ -65,32 +71,35 @@ def run(say: Callable[[str], None]) -> None:
     Args:
         say: Receives each line for the log.
     """
-    known = key_records.read_all()
-    earlier = known.get(WHOLE_REVIEW)
-    is_due = has_taken_over() if earlier is None else bool(earlier.reason)
+    stored_records = key_records.read_all()
+    last_review = stored_records.get(WHOLE_REVIEW)
+    is_due = has_taken_over() if last_review is None else bool(last_review.reason)
     if not is_due:
         return
     config, contents, gaps = _read_minio()
-    new = {name: record for name, record in _find(config, contents) if name not in known}
-    for (subject, name), record in new.items():
+    new_records = {
+        name: record for name, record in _find(config, contents) if name not in stored_records
+    }
+    # The subject is the kind of thing that a record is about: a key or a bucket.
+    for (subject, name), record in new_records.items():
         say(
             f"{subject} {name} (open to clients): {record.reason} To turn it off, run "
             "`rs3gw takeover turn-off-keys`."
         )
-    whole = replace(earlier or Record(), reason=" ".join(gaps))
+    review = replace(last_review or Record(), reason=" ".join(gaps))
     # Stop warning about the gaps once a person has made a decision about them.
-    if gaps and not whole.decided_by:
-        say(f"It is unknown whether MinIO had locked out keys that work here. {whole.reason}")
+    if gaps and not review.decided_by:
+        say(f"It is unknown whether MinIO had locked out keys that work here. {review.reason}")
     # This record is written last, so that an interrupted review is repeated.
-    if whole != earlier:
-        new[WHOLE_REVIEW] = whole
-    key_records.save(new, author=AUTHOR)
+    if review != last_review:
+        new_records[WHOLE_REVIEW] = review
+    key_records.save(new_records, author=AUTHOR)
 
 
 def _read_minio() -> tuple[ServerConfig, Contents, list[str]]:
     """Return as much as can be read of MinIO's settings, and a sentence for each missing part."""
     # These values stay if the drives cannot be read: only what the environment says.
-    config = ServerConfig(minio_variables.current(), {})
+    config = ServerConfig(variables=minio_variables.current(), sections={})
     iam, buckets, gaps = Iam(), {}, []
     try:
         stored = StoredSettings(open_volume(settings.RS3GW_MINIO_DRIVES))
@@ -106,7 +115,7 @@ def _read_minio() -> tuple[ServerConfig, Contents, list[str]]:
     # This variable is set if the process has all of MinIO's variables, and not only a copied few.
     if minio_variables.ARE_COMPLETE not in os.environ:
         gaps.append(_ONLY_SOME_VARIABLES)
-    return config, Contents(buckets, {}, iam), gaps
+    return config, Contents(buckets=buckets, sizes={}, iam=iam), gaps
 
 
 def _find(config: ServerConfig, contents: Contents) -> Iterator[tuple[Name, Record]]:
@@ -115,16 +124,20 @@ def _find(config: ServerConfig, contents: Contents) -> Iterator[tuple[Name, Reco
     if services.is_silo(config, contents):
         restrictions += _rights_that_silo_withheld(contents.iam)
     root_user = minio_drives.variable(_ROOT_USER_VARIABLE)
+    # A key is reported with the first restriction that concerns it, so the order matters.
     restrictions = [*_replaced_root_key(root_user), *restrictions]
     keys = _imported_keys(root_user, contents.iam)
     restricted = access_rules.restricted_keys(restrictions, keys, contents.iam, root_user)
-    for name, one in restricted.items():
-        yield (Subject.KEY, name), Record(reason=one.reason, is_certain=one.is_certain)
+    for key_id, cause in restricted.items():
+        yield (Subject.KEY, key_id), Record(reason=cause.reason, is_certain=cause.is_certain)
     for bucket in selectors.list_buckets(ROOT):
         # A bucket counts only if its present policy is still the one that the takeover has set.
-        policy = registers.settings_of(bucket).last_write("policy")
+        policy_write = registers.settings_of(bucket).last_write("policy")
+        has_imported_policy = (
+            policy_write and not policy_write.is_deleted and policy_write.author == AUTHOR
+        )
         restriction = access_rules.restriction_of_anonymous(restrictions, bucket.name)
-        if restriction and policy and not policy.is_deleted and policy.author == AUTHOR:
+        if restriction and has_imported_policy:
             yield (Subject.BUCKET, bucket.name), Record(reason=restriction.reason)
 
 
@@ -133,15 +146,19 @@ def _imported_keys(root_user: str, iam: Iam) -> dict[str, Key]:
 
     Each key names its user as MinIO did, so keys of the account `root` belong to `root_user`.
     """
-    # The second name is the environment's root user, if MinIO's file of variables has replaced it.
-    root_keys = {root_user, os.environ.get(minio_variables.REPLACED_ROOT_USER)}
-    found = {}
-    for name, key in access_keys.KEYS.read_all().items():
-        if key.get("made_by") == AUTHOR or (name in root_keys and key["name"] == FIRST_KEY):
+    # The ID of a root key is the root user's name. There can be two such names, because MinIO's
+    # file of variables may have replaced the root user that the environment gave.
+    root_key_ids = {root_user, os.environ.get(minio_variables.REPLACED_ROOT_USER)}
+    imported = {}
+    for key_id, key in access_keys.KEYS.read_all().items():
+        # The key's field "name" is only a label.
+        is_minio_root_key = key_id in root_key_ids and key["name"] == FIRST_KEY
+        if key.get("made_by") == AUTHOR or is_minio_root_key:
             user = root_user if key["owner"] == ROOT else key["owner"]
-            policy = iam.keys[name].policy if name in iam.keys else None
-            found[name] = Key(user, "", is_enabled=key["is_enabled"], policy=policy)
-    return found
+            # Without a policy of its own, a key has all rights of its user.
+            policy = iam.keys[key_id].policy if key_id in iam.keys else None
+            imported[key_id] = Key(user, secret="", is_enabled=key["is_enabled"], policy=policy)
+    return imported
 
 
 def _replaced_root_key(root_user: str) -> Iterator[Restriction]:
@@ -150,16 +167,17 @@ def _replaced_root_key(root_user: str) -> Iterator[Restriction]:
     This happens if the key was imported from the environment, while the file in
     `MINIO_CONFIG_ENV_FILE` gave MinIO another root user or password.
     """
-    name = os.environ.get(minio_variables.REPLACED_ROOT_USER, "")
-    if (key := access_keys.find_key(name)) is None:
+    replaced_user = os.environ.get(minio_variables.REPLACED_ROOT_USER, "")
+    key = access_keys.find_key(replaced_user)
+    if key is None:
         return
     root_password = minio_drives.variable(_ROOT_PASSWORD_VARIABLE)
-    if (name, access_keys.decrypt_secret(key)) != (root_user, root_password):
+    if (replaced_user, access_keys.decrypt_secret(key)) != (root_user, root_password):
         reason = (
             f"MinIO refused this key, because {minio_variables.CONFIG_FILE} named another root "
             "user or password. If that root key is missing here, create it under Access keys."
         )
-        yield Restriction(Scope.KEY, name, reason, is_certain=True)
+        yield Restriction(Scope.KEY, replaced_user, reason, is_certain=True)
 
 
 def _rights_that_silo_withheld(iam: Iam) -> Iterator[Restriction]:
@@ -171,14 +189,18 @@ def _rights_that_silo_withheld(iam: Iam) -> Iterator[Restriction]:
         if key.policy is not None and _allows_less_in_silo(key.policy):
             yield Restriction(Scope.KEY, name, f"The policy of {name} allowed less in Silo.")
     for name, user in iam.users.items():
-        if (here := users.USERS.read(name)) is None:
+        user_here = users.USERS.read(name)
+        if user_here is None:
             continue
-        granted = [*here.get("groups", ()), *here.get("attached_policies", ())]
-        at_silo = {*user.groups, *user.policies}
+        grants_here = [*user_here.get("groups", ()), *user_here.get("attached_policies", ())]
+        grants_in_silo = {*user.groups, *user.policies}
         # The takeover may have put a prefix before the name of a group or a policy.
-        if any(
-            {one, one.removeprefix(services.TAKEOVER_PREFIX)}.isdisjoint(at_silo) for one in granted
-        ):
+        has_extra_grant = any(
+            grant not in grants_in_silo
+            and grant.removeprefix(services.TAKEOVER_PREFIX) not in grants_in_silo
+            for grant in grants_here
+        )
+        if has_extra_grant:
             reason = f"The user {name} has groups or policies here that it did not have in Silo."
             yield Restriction(Scope.USER, name, reason)
 
@@ -187,6 +209,6 @@ def _allows_less_in_silo(document: object) -> bool:
     """Return whether Silo's stricter rules change the result of converting a policy."""
     # A policy that cannot be converted was not imported.
     with suppress(Rs3gwError):
-        as_in_silo = policy_conversion.convert(document, [], is_silo=True)
-        return as_in_silo != policy_conversion.convert(document, [])
+        as_in_silo = policy_conversion.convert(document, notes=[], is_silo=True)
+        return as_in_silo != policy_conversion.convert(document, notes=[])
     return False

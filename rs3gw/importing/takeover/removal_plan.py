@@ -5,6 +5,9 @@ each version a `TakenVersion` record. The removal then deletes the files of thos
 versions are all "settled": verified, repaired, or replaced by a client. The catalog
 (`minio_catalog`) lists what is on the drives, and MinIO's "traces" are file times that show whether
 it has run again.
+
+A region is a cluster of nodes, and a key is the name of an object. `minio_catalog.state()` has the
+catalog's general facts, and is None if there is no usable catalog.
 """
 
 from dataclasses import dataclass
@@ -69,14 +72,15 @@ def current() -> RemovalPlan:
     records = TakenVersion.objects.filter(is_removed=False)
     # One file describes all versions of a key, so leave out each key with an unsettled version.
     for state in _UNSETTLED_STATES:
-        of_key = taken_versions.in_state(state).filter(
+        unsettled_of_same_key = taken_versions.in_state(state).filter(
             bucket=OuterRef("bucket"), key=OuterRef("key")
         )
-        records = records.exclude(Exists(of_key))
+        records = records.exclude(Exists(unsettled_of_same_key))
+    # These two states are unsettled, and mean that no copy of the version is here.
     never_here = (TakenState.MISSING, TakenState.UNEXPLAINED)
-    imported = [job.bucket for job in takeover_status.jobs()]
+    imported_buckets = [job.bucket for job in takeover_status.jobs()]
     totals = (
-        records.filter(bucket__in=imported)
+        records.filter(bucket__in=imported_buckets)
         .exclude(state__in=never_here)
         .aggregate(
             versions=Count("pk"),
@@ -92,15 +96,18 @@ def current() -> RemovalPlan:
 
 def why_not_now() -> str:
     """Return the reason why MinIO's files may not be removed now; "" if they may."""
-    takeover, state = takeover_status.current(), minio_catalog.state()
-    # The status may be a few seconds old, so the drives are read again for traces of MinIO.
-    now = traces.read(open_drives.answering())
-    if takeover is None or not now:
+    takeover = takeover_status.current()
+    catalog = minio_catalog.state()
+    # The status may be a few seconds old, so the drives are read again for traces of MinIO. There
+    # are no traces if no drive that answers has MinIO's files.
+    present_traces = traces.read(open_drives.answering())
+    if takeover is None or not present_traces:
         return NO_FILES
-    if state is not None and traces.have_changed(state.traces, now):
+    if catalog is not None and traces.have_changed(catalog.traces, present_traces):
         return "MinIO has run on these drives. Stop it, and restart the node."
-    if state is None or not takeover.may_remove:
+    if catalog is None or not takeover.may_remove:
         return f"{takeover.headline}. {takeover.advice}"
+    # The number is None while the objects' copies are not counted yet, which is an obstacle too.
     if protection_status.current().degraded_objects != 0:
         return "Some objects lack their protection. The page Protection says what is missing."
     return ""
@@ -108,21 +115,25 @@ def why_not_now() -> str:
 
 def may_delete() -> bool:
     """Return whether this process may delete in MinIO's buckets on every drive that answers."""
-    state = minio_catalog.state()
-    reads = [
-        (drive, partial(file_deletion.may_delete, drive, state.buckets if state else []))
+    catalog = minio_catalog.state()
+    buckets = catalog.buckets if catalog else []
+    checks = [
+        (drive, partial(file_deletion.may_delete, drive, buckets))
         for drive in open_drives.answering()
     ]
-    # A drive that hangs gives None, which is no refusal.
-    return False not in drive_reads.read_all(reads)
+    # `read_all` runs each check. A drive that hangs gives None, which is no refusal.
+    return False not in drive_reads.read_all(checks)
 
 
 def _describe_protection() -> str:
     """Return how many drives may fail after the removal, with advice if MinIO tolerated more."""
-    state, survived = minio_catalog.state(), region_answers.expected_margin().disks
+    catalog = minio_catalog.state()
+    tolerated_failures = region_answers.expected_margin().disks
+    # `expected_text` is a clause such as "2 disks may fail".
     text = f"Afterwards, {region_answers.expected_text()}."
-    if state is not None and survived < state.parity:
-        text += f" Under MinIO, {state.parity} could: raise that with `rs3gw protection set`."
+    # MinIO's parity is the number of drives that could fail under MinIO.
+    if catalog is not None and tolerated_failures < catalog.parity:
+        text += f" Under MinIO, {catalog.parity} could: raise that with `rs3gw protection set`."
     return text
 
 
@@ -131,19 +142,21 @@ def _what_stays() -> list[str]:
     if minio_catalog.state() is None:
         return []
     # Each value is a `Named`: a count with the first few names, which formats itself as text.
-    named = {
-        f"Keys with versions that {one.label}": taken_versions.named(one)
-        for one in _UNSETTLED_STATES
+    # A state's label continues the sentence, as in "could not be copied".
+    left_by_heading = {
+        f"Keys with versions that {state.label}": taken_versions.named(state)
+        for state in _UNSETTLED_STATES
     }
-    named |= {text: minio_catalog.with_remark(kind) for kind, text in _REMARKS.items()}
-    stays = [f"{text}: {keys}." for text, keys in named.items() if keys.count]
-    if absent := open_drives.volume().absent:
-        stays.append(f"Everything on the drives that cannot be read: {', '.join(absent)}.")
+    for remark_kind, heading in _REMARKS.items():
+        left_by_heading[heading] = minio_catalog.with_remark(remark_kind)
+    stays = [f"{heading}: {left}." for heading, left in left_by_heading.items() if left.count]
+    if absent_drives := open_drives.volume().absent:
+        stays.append(f"Everything on the drives that cannot be read: {', '.join(absent_drives)}.")
     return [*stays, f"MinIO's users, settings and incomplete uploads, in {SYSTEM_FOLDER}."]
 
 
 def files_left() -> minio_catalog.Named:
     """Return the count and the first paths of the files that the last removal has left."""
     if minio_catalog.state() is None:
-        return minio_catalog.Named(0, [])
+        return minio_catalog.Named(count=0, names=[])
     return minio_catalog.with_remark(minio_catalog.NOT_REMOVED, LEFT_NAMED_MAX)

@@ -3,7 +3,12 @@
 A body is the stored bytes of an object, named by their SHA-256. Its files are whole copies (`k` =
 1), or pieces of an erasure code of which any `k` restore it. For the code, the body is cut into
 *stripes* of `k` blocks. A piece's file has a header, and then one block of each stripe, each
-followed by a checksum. `docs/internals/piece-format.md` describes the format.
+followed by a checksum. `docs/internals/piece-format.md` describes the format. The type `Piece`
+identifies any file of a body, even a whole copy. The type `Block` is just bytes or a `memoryview`.
+
+A piece's checksums start from a *seed*, which is computed from the file's name and the body's size.
+If the hash or the size is known only at the body's end, the writer uses a provisional seed, and
+finally overwrites the header with one from which a reader can work out that seed.
 
 A write never holds a large body in memory. A `Gatherer` collects about 2 MiB of arriving chunks,
 and a `Cutter` turns them into a `Segment`: the next bytes of each file. This module does no I/O.
@@ -63,13 +68,19 @@ class Cutter:
     """
 
     def __init__(self, files: Collection[Piece], name: str, expected_bytes: int) -> None:
-        self.files, self.k = sorted(files), min(files).k
+        self.files = sorted(files)
+        self.k = min(files).k
         self._expected_bytes = expected_bytes
-        coded = self.files if self.k > 1 else ()
-        self._seeds = {one: pieces.seed_of(one.file_name(name), expected_bytes) for one in coded}
+        coded_pieces = self.files if self.k > 1 else ()
+        self._seeds = {
+            piece: pieces.seed_of(piece.file_name(name), expected_bytes) for piece in coded_pieces
+        }
         self._copy_sums = BlockHasher()
         self._stripes = StripeBuffer(self.k)
-        self._offset = self._body_bytes = self._stripe_count = 0
+        # How far the cutter has got: in each file, in the body, and in stripes.
+        self._offset = 0
+        self._body_bytes = 0
+        self._stripe_count = 0
 
     def cut(self, chunks: Sequence[Block], sha256: str = "") -> Segment:
         """Return the segment for the body's next chunks. Pass `sha256` with the last chunks.
@@ -78,10 +89,14 @@ class Cutter:
             CodeBroken: The computed parity would not restore these bytes.
         """
         self._body_bytes += sum(map(len, chunks))
-        data = self._copy(chunks) if self.k == 1 else self._code(chunks, is_last=bool(sha256))
-        offset, size_bytes = self._offset, sum(map(len, data[self.files[0]]))
+        is_last = bool(sha256)
+        data = self._copy(chunks) if self.k == 1 else self._code(chunks, is_last=is_last)
+        # All files get the same number of bytes, so any of them tells the segment's size.
+        any_file = self.files[0]
+        size_bytes = sum(map(len, data[any_file]))
+        offset = self._offset
         self._offset += size_bytes
-        return Segment(offset, size_bytes, data, self._ending(sha256) if sha256 else None)
+        return Segment(offset, size_bytes, data, self._ending(sha256) if is_last else None)
 
     def _copy(self, chunks: Sequence[Block]) -> Mapping[Piece, Sequence[Block]]:
         """Return the chunks as the data of every whole copy, and add them to its checksums."""
@@ -92,11 +107,11 @@ class Cutter:
     def _code(self, chunks: Sequence[Block], *, is_last: bool) -> Mapping[Piece, Sequence[Block]]:
         """Encode the complete stripes, and return each piece's blocks with their checksums."""
         # Only the first segment begins with the header.
-        start = [] if self._offset else [self._plain_header]
-        data: dict[Piece, list[Block]] = {piece: [*start] for piece in self.files}
-        numbers = [piece.number for piece in self.files]
+        header = [self._initial_header] if self._offset == 0 else []
+        data: dict[Piece, list[Block]] = {piece: [*header] for piece in self.files}
+        piece_numbers = [piece.number for piece in self.files]
         for stripe in self._stripes.take(chunks, is_last=is_last):
-            blocks = erasure_code.encode_checked(self.k, stripe, numbers)
+            blocks = erasure_code.encode_checked(self.k, stripe, piece_numbers)
             for piece, seed in self._seeds.items():
                 block = blocks[piece.number]
                 data[piece] += [block, pieces.block_sum(seed, self._stripe_count, block)]
@@ -104,7 +119,7 @@ class Cutter:
         return data
 
     @property
-    def _plain_header(self) -> bytes:
+    def _initial_header(self) -> bytes:
         """The header with which each piece begins. It is final if hash and size were known."""
         return pieces.HEADER.pack(pieces.MAGIC, self._expected_bytes)
 
@@ -112,19 +127,26 @@ class Cutter:
         """Return the ending: the checksums of a whole copy, or the changed headers of pieces."""
         if self.k == 1:
             return Ending(sha256, sums=self._copy_sums.result())
-        headers = {
+        final_headers = {
             piece: pieces.header_for(piece.file_name(sha256), self._body_bytes, seed)
             for piece, seed in self._seeds.items()
         }
-        return Ending(sha256, {p: one for p, one in headers.items() if one != self._plain_header})
+        changed_headers = {
+            piece: header
+            for piece, header in final_headers.items()
+            if header != self._initial_header
+        }
+        return Ending(sha256, headers=changed_headers)
 
 
 class StripeBuffer:
     """Regroups chunks of any size into stripes of `k` blocks each."""
 
     def __init__(self, k: int) -> None:
-        self._stripe_bytes = self._missing_bytes = k * BLOCK_BYTES
+        self._stripe_bytes = k * BLOCK_BYTES
+        # The bytes of the unfinished stripe, and how many bytes that stripe still lacks.
         self._parts: list[memoryview] = []
+        self._missing_bytes = self._stripe_bytes
 
     def take(self, chunks: Iterable[Block], *, is_last: bool) -> Iterator[bytes]:
         """Yield each stripe that these chunks complete, and keep the rest for the next call.
@@ -158,23 +180,27 @@ class Gatherer:
     """
 
     def __init__(self, bytes_max: int = SEGMENT_BYTES) -> None:
-        self._bytes_max, self._rest_bytes = bytes_max, 0
+        self._bytes_max = bytes_max
         self.rest: list[Block] = []
+        self._rest_bytes = 0
         self.size_bytes = 0
 
     def add(self, chunk: bytes) -> Iterator[list[Block]]:
         """Add a chunk, and yield each group of chunks that is now full."""
         self.size_bytes += len(chunk)
-        starts = range(0, len(chunk), SEGMENT_BYTES)
-        for part in (memoryview(chunk)[start : start + SEGMENT_BYTES] for start in starts):
+        # A chunk that is larger than a segment is split, without copying it.
+        for start in range(0, len(chunk), SEGMENT_BYTES):
+            part = memoryview(chunk)[start : start + SEGMENT_BYTES]
             if self.rest and self._rest_bytes + len(part) > self._bytes_max:
                 yield self._take()
             self.rest.append(part)
             self._rest_bytes += len(part)
+        # With a small `bytes_max`, even a single part can be too much to hold.
         if self._rest_bytes > self._bytes_max:
             yield self._take()
 
     def _take(self) -> list[Block]:
         """Remove and return the chunks that were collected so far."""
-        taken, self.rest, self._rest_bytes = self.rest, [], 0
+        taken = self.rest
+        self.rest, self._rest_bytes = [], 0
         return taken
