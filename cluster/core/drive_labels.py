@@ -1,13 +1,17 @@
 """Encodes and parses the label in which a node describes its machine and its physical drives.
 
+A node is one server process, and a region is a cluster of nodes. A "folder" is a directory in which
+a node stores objects, and a "drive" is a physical device beneath a folder's file system. In this
+module, the working folders of a node that share a drive count as one "disk", because they fail
+together. The node's data directory has its database.
+
 A label is a short text in the membership table, which every node of the region has. By comparing
-labels, the nodes find out that two of them run on the same machine, or that two of their disks (the
-directories that store objects) lie on the same drive and would fail together.
+labels, the nodes find out that two of them run on the same machine or use the same drive.
 
 The label is a list of words, separated by spaces: the machine, the data directory, and then each
-disk that fails on its own. Every word but the first has the form `file systems/drives`, such as
-`Xk3f/9bQa,Lm0p`. Each name in a word is a short hash, and can be compared only with names from the
-same machine.
+disk. Every word but the first has the form `file systems/drives`. For example, `Xk3f/9bQa,Lm0p` is
+one file system on two drives. Each name in such a word is a short hash, and can be compared only
+with names from the same machine.
 """
 
 import base64
@@ -29,7 +33,7 @@ _WORD_CHARS_MAX = 12 * (_PART_CHARS + 1) - 1
 
 @dataclass(frozen=True, slots=True)
 class Hardware:
-    """The names of the file systems and the drives beneath one disk."""
+    """The names of the file systems and the drives beneath a disk or a data directory."""
 
     file_systems: frozenset[str]
     drives: frozenset[str] = frozenset()
@@ -67,7 +71,7 @@ def machine_name(boot_id: str) -> str:
 
 
 def file_system_name(device: int) -> str:
-    """Return the short name of the file system that has this device number."""
+    """Return the short name of the file system that has this device number (`st_dev`)."""
     return _hash(f"file system {device}", _PART_CHARS)
 
 
@@ -79,23 +83,30 @@ def drive_name(key: str) -> str:
 def to_label(hardware: NodeHardware) -> str:
     """Encode a node's hardware as a label for the membership table.
 
-    The label has room for about 23 disks, and leaves out the others.
+    A label has at most `TEXT_CHARS_MAX` characters, which is enough for about 23 disks. The disks
+    that do not fit are left out.
     """
-    label = f"{hardware.machine} {_to_word(hardware.data_directory)[:_WORD_CHARS_MAX]}"
-    for word in sorted(_to_word(disk)[:_WORD_CHARS_MAX] for disk in hardware.disks):
-        if len(label) + 1 + len(word) <= TEXT_CHARS_MAX:
+    data_directory_word = _to_word(hardware.data_directory)[:_WORD_CHARS_MAX]
+    disk_words = sorted(_to_word(disk)[:_WORD_CHARS_MAX] for disk in hardware.disks)
+    label = f"{hardware.machine} {data_directory_word}"
+    for word in disk_words:
+        if len(label) + len(" ") + len(word) <= TEXT_CHARS_MAX:
             label = f"{label} {word}"
     return label
 
 
 @lru_cache(maxsize=256)
 def parse(label: str) -> NodeHardware | None:
-    """Decode a label that `to_label` has made. Return None if the label is empty or incomplete."""
+    """Decode a label that `to_label` has made. Return None if it has fewer than two words."""
     words = label.split()
     if len(words) < 2:
         return None
-    disks = tuple(map(_from_word, words[2:]))
-    return NodeHardware(words[0], _from_word(words[1]), disks)
+    machine, data_directory_word, *disk_words = words
+    return NodeHardware(
+        machine=machine,
+        data_directory=_from_word(data_directory_word),
+        disks=tuple(map(_from_word, disk_words)),
+    )
 
 
 def _to_word(hardware: Hardware) -> str:

@@ -4,6 +4,10 @@ In a takeover, the node keeps its own files in a hidden folder on each drive, se
 from MinIO's files, and copies them in the background. `Choices` are what the operator has given to
 `rs3gw setup`. This module redirects their disks to the hidden folders, and adds the settings and
 MinIO's variables that a takeover needs.
+
+A "disk" is a folder in which the node is to store objects. A "drive" is such a folder as the
+operator has named it, which may be the top folder of one of MinIO's drives. `minio_drives.SETTING`
+is the name `RS3GW_MINIO_DRIVES`: that setting lists the drives, and only a takeover has it.
 """
 
 import os
@@ -35,26 +39,30 @@ def adapt(choices: Choices, survived_disks: int | None, *, is_new: bool) -> Choi
 
     Raises:
         SetupError: A drive hangs, MinIO could erase a chosen folder, or a takeover is asked for
-            with a join token or without MinIO's root user.
+            with a token for joining a region, or without MinIO's root credentials.
     """
     drives = list(map(Path, choices.disks))
-    if silent := silent_drives.find(choices.disks, silent_drives.try_writing):
+    if hanging := silent_drives.find(choices.disks, silent_drives.try_writing):
         raise SetupError(
-            f"{silent_drives.describe(silent)} Nothing was changed. Bring that drive back or "
+            f"{silent_drives.describe(hanging)} Nothing was changed. Bring that drive back or "
             "unmount it, and run this again."
         )
+    are_minio_drives = bool(drives) and drive_layout.survey(drives).is_beside_minio
     # Ordinary disks stay as they were chosen. But a new node must not use a folder that MinIO could
     # erase.
-    if not drives or not drive_layout.survey(drives).is_beside_minio:
-        if is_new and (reasons := minio_drives.why_any_is_unsafe(drives)):
-            raise SetupError(reasons[0])
+    if not are_minio_drives:
+        unsafe_reasons = minio_drives.why_any_is_unsafe(drives) if is_new else []
+        if unsafe_reasons:
+            raise SetupError(unsafe_reasons[0])
         return choices
     # On MinIO's drives, the node's own files always go into the hidden folder.
     choices = replace(
         choices, disks=tuple(str(drive / minio_drives.OWN_FOLDER) for drive in drives)
     )
-    has_objects = any(os.access(drive / minio_drives.SYSTEM_FOLDER, os.F_OK) for drive in drives)
-    if not (is_new and has_objects):
+    # `SYSTEM_FOLDER` is MinIO's `.minio.sys`. Without it, there is nothing left to take over.
+    has_minio_data = any(os.access(drive / minio_drives.SYSTEM_FOLDER, os.F_OK) for drive in drives)
+    begins_takeover = is_new and has_minio_data
+    if not begins_takeover:
         return choices
     if choices.token:
         raise SetupError(
@@ -72,33 +80,38 @@ def _takeover_settings(
     Raises:
         SetupError: Neither MinIO's root user nor its password is given.
     """
-    wanted = _variables_of_minio()
+    from_minio = _variables_of_minio()
     # `ROOT_KEY` has the names of the variables for the root user and the password. Only the start
     # of a name is compared, so that a variant such as `MINIO_ROOT_USER_FILE` counts too.
-    if not any(name.startswith(minio_drives.ROOT_KEY) for name in {**wanted, **choices.settings}):
+    given_names = {*from_minio, *choices.settings}
+    if not any(name.startswith(minio_drives.ROOT_KEY) for name in given_names):
         raise SetupError(
             "These disks have MinIO's objects. To take them over, run this with MinIO's variables, "
             "at least MINIO_ROOT_USER and MINIO_ROOT_PASSWORD: `set -a; . /etc/default/minio`. To "
             f"leave MinIO alone, give --disks {','.join(choices.disks)}."
         )
-    wanted |= {**_TAKEOVER_DEFAULTS, minio_drives.SETTING: ",".join(map(str, drives))}
-    if origins := wanted.get("MINIO_API_CORS_ALLOW_ORIGIN"):
-        wanted["RS3GW_CORS_ORIGINS"] = origins
+    settings = {**from_minio, **_TAKEOVER_DEFAULTS}
+    settings[minio_drives.SETTING] = ",".join(map(str, drives))
+    if origins := from_minio.get("MINIO_API_CORS_ALLOW_ORIGIN"):
+        settings["RS3GW_CORS_ORIGINS"] = origins
     if minio_variables.wants_encryption():
-        wanted["RS3GW_ENCRYPT_NEW_OBJECTS"] = "true"
+        settings["RS3GW_ENCRYPT_NEW_OBJECTS"] = "true"
     if survived_disks is not None:
-        wanted["RS3GW_INIT_PROTECTION_DISKS"] = str(survived_disks)
-    return {**wanted, **choices.settings}
+        settings["RS3GW_INIT_PROTECTION_DISKS"] = str(survived_disks)
+    settings.update(choices.settings)
+    return settings
 
 
 def after_recovery(data_dir: Path, given: Mapping[str, str]) -> dict[str, str]:
     """Return the settings with which a recovered node goes on with its takeover, if it has one.
 
+    The result is empty for a node without a takeover. The settings that the recovery has restored
+    into `data_dir` override MinIO's variables.
+
     Args:
-        given: The settings from the command line, which win.
+        given: The settings from the command line, which override both.
     """
     restored = restored_settings.load(data_dir)
-    # `minio_drives.SETTING` is `RS3GW_MINIO_DRIVES`, which only a node with a takeover has.
     if minio_drives.SETTING not in restored:
         return {}
     return {**_variables_of_minio(), **restored, **given}
@@ -106,14 +119,14 @@ def after_recovery(data_dir: Path, given: Mapping[str, str]) -> dict[str, str]:
 
 def _variables_of_minio() -> dict[str, str]:
     """Return those of MinIO's environment variables that the node's takeover reads."""
-    # First apply MinIO's file of variables and its older variable names, as MinIO does at its
-    # start.
+    # This changes `os.environ` as MinIO does at its start: it loads MinIO's file of variables, and
+    # copies the values of deprecated variable names to the current names.
     minio_variables.resolve()
     found = {}
     for name, value in minio_variables.current().items():
         if value and name.isidentifier() and known_settings.is_read_by_takeover(name):
-            # Replace the value of an unknown variable: only its name matters, and the value may be
-            # a secret.
+            # For a variable that rs3gw does not know, it matters only that it is set. Its value may
+            # be a secret, so the word "set" is stored instead.
             is_unknown = known_settings.look_up_variable(name) is known_settings.Treatment.UNKNOWN
             found[name] = "set" if is_unknown else value
     return found

@@ -1,8 +1,8 @@
 """Searches a folder for the files of an object store, so that no new node is created over them.
 
-A start calls `find` for each folder that has neither the identity nor the disk marker of a node. A
-trace is one file or folder whose name is typical of rs3gw, MinIO or another store. The search is
-limited, so that it is quick even in a large folder of unrelated files.
+When a node (an rs3gw server) starts, it calls `find` for each of its folders that is not marked as
+belonging to a node. A trace is one file or folder whose name is typical of rs3gw, MinIO or another
+store. The search is limited, so that it is quick even in a large folder of unrelated files.
 """
 
 import os
@@ -14,7 +14,8 @@ from pathlib import Path
 from rs3gw.start.core.evidence import Trace
 from rs3gw.start.core.new_nodes import MINIO, OUR_STORE
 
-# The names of files and folders that identify a store, at any depth below the searched folder.
+# The names of files and folders that identify a store, at any depth below the searched folder. Each
+# value is the store's name in messages; `OUR_STORE` stands for rs3gw.
 _STORE_BY_NAME = {
     ".minio.sys": MINIO,
     "xl.meta": MINIO,
@@ -29,7 +30,8 @@ _STORE_BY_NAME = {
 # A glob pattern for a file whose name begins with a SHA-256, in a folder of two characters.
 _HASHED_FILE = "??/" + "?" * 64 + "*"
 # Glob patterns, relative to the searched folder, for files that only rs3gw makes: the contents of
-# objects, which are named by their SHA-256, and a file of a data directory one level down.
+# objects, which are named by their SHA-256, and `location.anchor`, which shows that a direct
+# subfolder is a node's data directory.
 _OUR_PATTERNS = (
     f"blobs/{_HASHED_FILE}",
     f"pieces/{_HASHED_FILE}",
@@ -38,7 +40,8 @@ _OUR_PATTERNS = (
     "*/location.anchor",
 )
 # Folders that file systems and network storage make, by name and by prefix. They are skipped,
-# because their snapshots and recycle bins hold no live store.
+# because their snapshots and recycle bins hold no live store. A skipped folder such as `.minio.sys`
+# is not entered, but its own name still counts as a trace.
 _SYSTEM_NAMES = frozenset({"lost+found", "System Volume Information"})
 _SYSTEM_PREFIXES = (".", "@", "#", "$")
 # The limits of the search: the subfolders of the searched folder, the folders visited below each of
@@ -53,22 +56,24 @@ def find(folder: Path, own_folders: Collection[Path]) -> Trace | None:
     """Return a file that shows that a store has data in this folder, or None if none is found.
 
     The search looks at the folder's own names, then for rs3gw's patterns, and last at the names
-    below each of the folder's direct subfolders (`tops`).
+    below each of the folder's direct subfolders.
 
     Args:
         own_folders: The node's other folders. They may lie inside `folder`, and are not searched.
     """
-    names, tops = _list(folder)
-    if trace := _trace_among(folder, names):
+    direct_names, subfolders = _list(folder)
+    if trace := _trace_among(folder, direct_names):
         return trace
+    searched_subfolders = [path for path in subfolders if path not in own_folders]
     for pattern in _OUR_PATTERNS:
         for file in folder.glob(pattern):
-            top = folder / file.relative_to(folder).parts[0]
-            if top in tops and top not in own_folders:
+            subfolder_name, *_ = file.relative_to(folder).parts
+            # `glob` also looks into the subfolders that the search must skip.
+            if folder / subfolder_name in searched_subfolders:
                 return Trace(store=OUR_STORE, file=str(file))
-    for top in [path for path in tops if path not in own_folders][:TOP_FOLDERS_MAX]:
-        for below, names in islice(_walk(top), FOLDERS_BELOW_EACH_MAX):
-            if trace := _trace_among(below, names):
+    for subfolder in searched_subfolders[:TOP_FOLDERS_MAX]:
+        for visited, names in islice(_walk(subfolder), FOLDERS_BELOW_EACH_MAX):
+            if trace := _trace_among(visited, names):
                 return trace
     return None
 
@@ -78,22 +83,25 @@ def _walk(top: Path) -> Iterator[tuple[Path, list[str]]]:
     waiting = [top]
     while waiting:
         folder = waiting.pop()
-        names, below = _list(folder)
+        names, subfolders = _list(folder)
         yield folder, names
-        waiting += below
+        waiting += subfolders
 
 
 def _list(folder: Path) -> tuple[list[str], list[Path]]:
-    """Return the first names in a folder and the subfolders to search; nothing after an error."""
+    """Return the first names in a folder and the subfolders to search; nothing after an error.
+
+    Symbolic links and the folders of the system are not searched.
+    """
     with suppress(OSError), os.scandir(folder) as scan:
         entries = list(islice(scan, NAMES_IN_FOLDER_MAX))
-        folders = [entry.name for entry in entries if entry.is_dir(follow_symlinks=False)]
-        searched = [folder / name for name in sorted(folders) if not _is_of_system(name)]
-        return [entry.name for entry in entries], searched
+        folder_names = [entry.name for entry in entries if entry.is_dir(follow_symlinks=False)]
+        subfolders = [folder / name for name in sorted(folder_names) if not _is_system_folder(name)]
+        return [entry.name for entry in entries], subfolders
     return [], []
 
 
-def _is_of_system(name: str) -> bool:
+def _is_system_folder(name: str) -> bool:
     return name in _SYSTEM_NAMES or name.startswith(_SYSTEM_PREFIXES)
 
 

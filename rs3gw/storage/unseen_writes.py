@@ -1,14 +1,16 @@
 """Recognises writes of this node that its database has forgotten by going back to an older state.
 
 Each write has the ID of its writer (`actor`), a sequence number, and a timestamp of the hybrid
-logical clock (`hlc`). When regions compare their objects, a write whose number this node has
-already issued, but whose object it lacks, normally counts as deleted here. That conclusion is wrong
-after the database was replaced by an older copy, because such a database issues the same numbers
-again.
+logical clock (`hlc`), which is an integer that grows with the time.
+
+Regions (clusters that replicate to each other) compare their objects. Suppose that another region
+has a write whose number this node has already issued, but this node lacks the object. Normally the
+object was deleted here. But if the database was replaced by an older copy, the write may just be
+forgotten, because such a database issues the same numbers again.
 
 The timestamps tell the two cases apart. At each start the node records a *gap*: the time from the
 newest change in its database to the start. A forgotten write has a timestamp within such a gap.
-After an ordinary restart, no write has.
+After an ordinary restart, no write falls into the gap.
 
 The gaps are kept in a file, so that they outlast a database that is replaced again.
 """
@@ -44,20 +46,26 @@ def record_gap() -> None:
 
     Call this when the node starts, before anything is written.
     """
+    # `pack` converts Unix milliseconds to a timestamp of the hybrid logical clock.
     now_hlc = hlc.pack(clock.now_ms())
     # The node's log of changes has several shards. Each has its own actor and its newest timestamp.
-    newest = set(ClockShard.objects.filter(hlc__lt=now_hlc).values_list("actor", "hlc"))
+    # A shard whose timestamp is not in the past has no gap.
+    gap_starts = set(ClockShard.objects.filter(hlc__lt=now_hlc).values_list("actor", "hlc"))
     try:
         with locked_directory(_path().parent):
             # Map the start of each gap, a pair of actor and timestamp, to its end. If nothing was
             # written since the last start, the gap from that start is extended.
             ends = {(gap.actor, gap.after_hlc): gap.before_hlc for gap in _read()}
-            ends |= {start: max(now_hlc, ends.get(start, 0)) for start in newest}
-            gaps = [_Gap(*start, end) for start, end in ends.items()]
+            for start in gap_starts:
+                ends[start] = max(now_hlc, ends.get(start, 0))
+            gaps = [
+                _Gap(actor, after_hlc, before_hlc)
+                for (actor, after_hlc), before_hlc in ends.items()
+            ]
             gaps.sort(key=lambda gap: gap.before_hlc - gap.after_hlc, reverse=True)
             write_durably(_path(), json.dumps(gaps[:GAPS_MAX]), mode=0o644)
     except OSError as error:
-        # A node must start on a full disk.
+        # The node must be able to start even on a full disk, so this is only a warning.
         logger.warning("%s cannot be written: %s", _path(), error.strerror)
 
 
@@ -79,7 +87,10 @@ def _read() -> tuple[_Gap, ...]:
 @process_state.resettable
 @lru_cache(maxsize=1)
 def _parse(stored: bytes) -> tuple[_Gap, ...]:
-    """Parse the contents of the file. The last result is cached."""
+    """Parse the contents of the file. The last result is cached.
+
+    `resettable` only registers the cache, so that it is cleared with the process's other state.
+    """
     return tuple(_Gap(*row) for row in json.loads(stored))
 
 

@@ -11,6 +11,8 @@ one of these is true:
 - It has sent a proof, which is an HMAC of the bytes.
 - An object version with these bytes is already shared between the two regions.
 
+The empty body always counts as shown.
+
 The body arrives before the object that refers to it. In between, a "mark" records that the body was
 shown. A mark is a small file on the member that saw the evidence (see `shown_bodies`), and the
 other members can ask for it. The functions with `@serve` answer requests of other nodes.
@@ -53,20 +55,25 @@ def with_bodies_to_show(
     bodies and listed as `provable`: a proof will do in place of its bytes. A region that runs 0.5.0
     knows no proofs, and sends these bodies like the other wanted ones.
 
+    Each stored body that the region has already shown gets a mark.
+
     Args:
+        region: The name of the sending region.
         sizes: The size in bytes of each offered body, by its hash.
         answer: The answer so far, whose `wanted` lists the bodies that are not stored here.
     """
-    present = sizes.keys() - answer["wanted"]
+    stored_here = sizes.keys() - answer["wanted"]
+    stored_bodies = [(sha256, sizes[sha256]) for sha256 in stored_here]
     # A member that hangs must not hold up the other region. At worst, a body is proven twice.
-    provable = not_shown(region, [(name, sizes[name]) for name in present], OVERDUE_SECONDS)
-    for sha256 in present - provable:
+    provable = not_shown(region, stored_bodies, seconds_max=OVERDUE_SECONDS)
+    for sha256 in stored_here - provable:
         # The body may count as shown only because of a shared version. That version could be
         # deleted before the new object arrives, so the body gets a mark now.
         shown_bodies.add(region, sha256)
     if not provable:
         return answer
-    to_show = {name: sizes[name] for name in sorted(provable)}
+    to_show = {sha256: sizes[sha256] for sha256 in sorted(provable)}
+    # This adds the bodies to `wanted`, and chooses the member that is to receive each of them.
     extended = body_receivers.add_stored_bodies(to_show, answer, region)
     return {**extended, "provable": list(to_show)}
 
@@ -89,12 +96,13 @@ def not_shown(region: str, bodies: Collection[Body], seconds_max: float | None =
     if not unmarked:
         return set()
     shared = region_hooks.bodies_shared_with(region, unmarked)
-    unknown = {sha256 for sha256, size_bytes in unmarked if (sha256, size_bytes) not in shared}
-    return unknown - _marked_at_members(region, unknown, seconds_max)
+    unshared = {sha256 for sha256, size_bytes in unmarked if (sha256, size_bytes) not in shared}
+    return unshared - _marked_at_members(region, unshared, seconds_max)
 
 
 def _marked_at_members(region: str, hashes: set[str], seconds_max: float | None) -> set[str]:
     """Ask the other nodes of this region, and return the hashes for which any has a mark."""
+    # The routable nodes are those that are up. A node that runs 0.5.0 keeps no marks.
     members = [
         node
         for node in cluster_selectors.routable()
@@ -103,18 +111,20 @@ def _marked_at_members(region: str, hashes: set[str], seconds_max: float | None)
     if not hashes or not members:
         return set()
 
-    def named_in(answers: Mapping[str, list[str]]) -> set[str]:
+    def marked_hashes(answers: Mapping[str, list[str]]) -> set[str]:
         return {sha256 for answer in answers.values() for sha256 in answer}
 
+    # Return this thread's database connection to the pool before waiting for the network.
     database.release_connections()
     replies = call_many(
         members,
         SHOWN_BODIES,
         ShownQuery(region=region, hashes=sorted(hashes)),
-        until=lambda answers: hashes <= named_in(answers),
+        # Stop waiting as soon as every hash has a mark at some member.
+        until=lambda answers: hashes <= marked_hashes(answers),
         timeout_seconds=seconds_max,
     )
-    return named_in(replies.answers)
+    return marked_hashes(replies.answers)
 
 
 def remove_used_marks(region: str, delivered: Iterable[ReplicationEvent]) -> None:
@@ -136,16 +146,19 @@ def remove_used_marks(region: str, delivered: Iterable[ReplicationEvent]) -> Non
 def handle_proofs(caller: Caller, proofs: list[BodyProof]) -> list[str]:
     """Verify a region's proofs against the bodies here, and return the hashes that match.
 
-    Each matching body is marked as shown by the calling region.
+    Each matching body is marked as shown by the calling region. Proofs beyond the limit for one
+    request are ignored.
     """
     accepted = []
-    for one in proofs[: body_proofs.REQUEST_BODIES_MAX]:
-        sha256, size_bytes = one["body"]
-        # A read with a wrong size would report intact files as damaged.
+    for claim in proofs[: body_proofs.REQUEST_BODIES_MAX]:
+        sha256, size_bytes = claim["body"]
+        # Computing the proof reads the body. With a wrong size, that read would report intact files
+        # as damaged.
         if not is_hash(sha256) or size_bytes != _recorded_size(sha256):
             continue
-        expected = body_proofs.compute(caller.region, one["body"])
-        if expected and hmac.compare_digest(expected.encode(), one["proof"].encode()):
+        # The expected proof is "" if the body cannot be read here.
+        expected = body_proofs.compute(caller.region, claim["body"])
+        if expected and hmac.compare_digest(expected.encode(), claim["proof"].encode()):
             shown_bodies.add(caller.region, sha256)
             accepted.append(sha256)
     return accepted
@@ -154,12 +167,14 @@ def handle_proofs(caller: Caller, proofs: list[BodyProof]) -> list[str]:
 def _recorded_size(sha256: str) -> int | None:
     """Return the size in bytes that is recorded here for a body, or None if there is no record.
 
-    The sources are this node's file, the index of objects, and the census, which is the table of
-    all bodies in the region.
+    The first of these sources that knows the body wins: this node's own copy, the objects and
+    uploads that refer to the body, and `RegionBody`, the table of all bodies in the region.
     """
-    counted = RegionBody.objects.filter(pk=sha256).values_list("size_bytes", flat=True)
+    sizes_in_table = RegionBody.objects.filter(pk=sha256).values_list("size_bytes", flat=True)
     return (
-        blobs.confirmed_size(sha256) or indexed_sizes.read([sha256]).get(sha256) or counted.first()
+        blobs.confirmed_size(sha256)
+        or indexed_sizes.read([sha256]).get(sha256)
+        or sizes_in_table.first()
     )
 
 

@@ -6,7 +6,8 @@ into account. This module does no I/O.
 
 A "disk" is a directory in which a node stores objects, and a "drive" is a physical device beneath a
 disk. Each node announces its `NodeHardware`, in which the `parts` of a disk are the names of its
-file systems and drives. Such a name is unique only on one machine.
+file systems and drives. Such a name is unique only on one machine. A node's data directory has its
+database, which is also called its "index".
 """
 
 from collections import defaultdict
@@ -27,11 +28,13 @@ class Sharing:
     Attributes:
         drive_groups: Nodes that store objects on a common drive, directly or through a third node
             that shares a drive with each of them.
-        index_groups: The same for the drives of their data directories, which have the databases.
+        index_groups: Nodes whose data directories are on a common drive, directly or likewise
+            through a third node.
         machine_groups: Nodes that run on the same machine.
         file_systems: By node and then by file system, all nodes that use that file system.
-        shared_disk_count: How many separate disks the nodes in `drive_groups` have together.
-        assumed: Nodes of release 0.5.0, which announce no drives, so that these are guessed.
+        shared_disk_count: How many disks the nodes in `drive_groups` have together. Disks with a
+            common part count as one.
+        assumed: Nodes of release 0.5.0, whose hardware is a guess because they do not announce it.
     """
 
     drive_groups: tuple[Nodes, ...] = ()
@@ -44,20 +47,26 @@ class Sharing:
     def share_of(self, node_id: str, among: Collection[str], file_system: str = "") -> float:
         """Return a node's fraction of a file system that it shares evenly with other nodes.
 
+        The result is 1.0 if no file system of the node is known.
+
         Args:
             among: Only these other nodes count as users of the file system.
             file_system: The file system's name. If it is not given or not known, the result is the
                 average over all file systems of the node.
         """
-        own = self.file_systems.get(node_id, {})
-        groups = [own[file_system]] if file_system in own else own.values()
-        shares = [1 / len({node_id, *users.intersection(among)}) for users in groups]
+        users_by_file_system = self.file_systems.get(node_id, {})
+        user_groups = (
+            [users_by_file_system[file_system]]
+            if file_system in users_by_file_system
+            else users_by_file_system.values()
+        )
+        shares = [1 / len({node_id, *users.intersection(among)}) for users in user_groups]
         return sum(shares) / len(shares) if shares else 1.0
 
     def neighbours_of(self, node_id: str) -> Nodes:
         """Return the other nodes that share a file system, and so free space, with this node."""
-        groups = self.file_systems.get(node_id, {}).values()
-        return frozenset(node for users in groups for node in users if node != node_id)
+        user_groups = self.file_systems.get(node_id, {}).values()
+        return frozenset(node for users in user_groups for node in users if node != node_id)
 
 
 @lru_cache(maxsize=8)
@@ -65,43 +74,43 @@ def find_sharing(nodes: tuple[tuple[str, NodeHardware], ...], assumed: Nodes) ->
     """Work out which machines, drives and file systems the nodes share.
 
     Args:
-        nodes: The name and the hardware of each node.
+        nodes: The ID and the hardware of each node.
         assumed: The nodes whose hardware is only a guess.
     """
-    # By machine and part: the nodes that store objects on the part, and the nodes that have their
-    # data directory on the part.
-    users: dict[tuple[str, str], set[str]] = defaultdict(set)
+    # By machine and part: the nodes that store objects on the part.
+    disk_users: dict[tuple[str, str], set[str]] = defaultdict(set)
+    # By machine and part: the nodes that have their data directory on the part.
     index_users: dict[tuple[str, str], set[str]] = defaultdict(set)
-    machines: dict[str, set[str]] = defaultdict(set)
-    for name, hardware in nodes:
-        machines[hardware.machine].add(name)
+    nodes_by_machine: dict[str, set[str]] = defaultdict(set)
+    for node_id, hardware in nodes:
+        nodes_by_machine[hardware.machine].add(node_id)
         for part in hardware.data_directory.parts:
-            index_users[hardware.machine, part].add(name)
+            index_users[hardware.machine, part].add(node_id)
         for disk in hardware.disks:
             for part in disk.parts:
-                users[hardware.machine, part].add(name)
+                disk_users[hardware.machine, part].add(node_id)
     file_systems = {
-        name: {
-            one: frozenset(users[hardware.machine, one])
+        node_id: {
+            file_system: frozenset(disk_users[hardware.machine, file_system])
             for disk in hardware.disks
-            for one in disk.file_systems
+            for file_system in disk.file_systems
         }
-        for name, hardware in nodes
+        for node_id, hardware in nodes
     }
-    drive_groups = _with_several(users.values())
+    drive_groups = _sharing_groups(disk_users.values())
     # Each disk of the nodes in those groups, as the set of its parts. Disks with a common part fail
     # together, so they are merged before they are counted.
     shared_disks = [
         {f"{hardware.machine} {part}" for part in disk.parts}
-        for name, hardware in nodes
+        for node_id, hardware in nodes
         for disk in hardware.disks
-        if any(name in group for group in drive_groups)
+        if any(node_id in group for group in drive_groups)
     ]
     return Sharing(
         drive_groups=drive_groups,
-        shared_disk_count=len(_joined(shared_disks)),
-        index_groups=_with_several(index_users.values()),
-        machine_groups=_with_several(machines.values()),
+        shared_disk_count=len(_merge_overlapping(shared_disks)),
+        index_groups=_sharing_groups(index_users.values()),
+        machine_groups=_sharing_groups(nodes_by_machine.values()),
         file_systems=file_systems,
         assumed=assumed,
     )
@@ -116,6 +125,7 @@ def remarks(sharing: Sharing) -> Iterator[str]:
         )
     for group in sharing.machine_groups:
         if group in sharing.drive_groups:
+            # These nodes have had their sentence above.
             continue
         when = "it stops"
         if group in sharing.index_groups:
@@ -133,15 +143,17 @@ def unknown(sharing: Sharing) -> str:
     )
 
 
-def _with_several(groups: Collection[Collection[str]]) -> tuple[Nodes, ...]:
+def _sharing_groups(groups: Collection[Collection[str]]) -> tuple[Nodes, ...]:
     """Drop the groups of a single node, and merge the remaining groups where they overlap."""
-    return _joined([group for group in groups if len(group) > 1])
+    return _merge_overlapping([group for group in groups if len(group) > 1])
 
 
-def _joined(groups: Collection[Collection[str]]) -> tuple[frozenset[str], ...]:
+def _merge_overlapping(groups: Collection[Collection[str]]) -> tuple[frozenset[str], ...]:
     """Merge the groups that have a member in common, and return the merged groups in order."""
-    found: list[frozenset[str]] = []
+    merged: list[frozenset[str]] = []
     for group in map(frozenset, groups):
-        overlapping = [one for one in found if one & group]
-        found = [one for one in found if not one & group] + [group.union(*overlapping)]
-    return tuple(sorted(found, key=sorted))
+        overlapping = [other for other in merged if other & group]
+        separate = [other for other in merged if other.isdisjoint(group)]
+        merged = [*separate, group.union(*overlapping)]
+    # The groups are ordered by the sorted lists of their members.
+    return tuple(sorted(merged, key=sorted))

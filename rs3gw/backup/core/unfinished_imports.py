@@ -3,9 +3,9 @@
 An import copies a bucket from another S3 store or from MinIO's drives. A backup that begins during
 an import lacks the objects that were not copied yet, and the operator must be told so.
 
-The backup's manifest, its table of contents, names those buckets. A backup from a release before
-0.6.0 lacks that field, so the buckets are derived from the import jobs among the backup's database
-rows (its index).
+The backup's manifest, its table of contents, lists those buckets under the key `IMPORTING`. A
+backup from a release before 0.6.0 lacks that key, so the buckets are derived from the backup's
+database rows: those of the tables `JOBS` and `BUCKETS`. A `Row` maps column names to values.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -33,10 +33,11 @@ def buckets_by_rows(jobs: Iterable[Row], buckets: Iterable[Row]) -> list[str]:
     Buckets that were deleted before the backup are left out.
     """
     imports = (_progress_of(row) for row in jobs if row["kind"] == "import")
-    lacking = import_gaps.buckets_lacking_objects(imports)
-    if not lacking:
+    incomplete_buckets = import_gaps.buckets_lacking_objects(imports)
+    if not incomplete_buckets:
         return []
-    return sorted(lacking & {row["name"] for row in buckets if row["state"] in _SERVED_STATES})
+    served_buckets = {row["name"] for row in buckets if row["state"] in _SERVED_STATES}
+    return sorted(incomplete_buckets & served_buckets)
 
 
 def _progress_of(job: Row) -> import_gaps.ImportProgress:
@@ -45,6 +46,7 @@ def _progress_of(job: Row) -> import_gaps.ImportProgress:
         bucket=job["bucket"],
         state=job["state"],
         phase=job.get("phase", ""),
+        # The number of objects that the import could not copy.
         left=job["left"],
         is_from_drives=bool(job.get("options", {}).get("is_from_drives")),
         started_at=datetime.fromisoformat(job["started_at"]).timestamp(),
@@ -54,8 +56,9 @@ def _progress_of(job: Row) -> import_gaps.ImportProgress:
 class ImportFinder(Consumer):
     """Wraps the consumer of a node's backup file, and finds the backup's unfinished imports.
 
-    All records are passed on unchanged. If the manifest does not name the imports, the finder also
-    keeps the rows of jobs and buckets, from which `buckets` derives the imports.
+    A `Consumer` receives the contents of a backup through its `on_...` methods, beginning with the
+    manifest. The finder passes everything on unchanged. If the manifest lacks the key `IMPORTING`,
+    it also keeps the rows of jobs and buckets, from which `buckets` derives the imports.
     """
 
     def __init__(self, consumer: Consumer) -> None:
@@ -75,5 +78,8 @@ class ImportFinder(Consumer):
         self._consumer.on_body(sha256, chunks)
 
     def buckets(self) -> list[str]:
-        """Return the buckets with an unfinished import, according to the rows read so far."""
+        """Return the buckets with an unfinished import, according to the rows read so far.
+
+        The list is empty if the manifest has the key `IMPORTING`. Use `buckets_in` in that case.
+        """
         return buckets_by_rows(self._rows[JOBS], self._rows[BUCKETS])

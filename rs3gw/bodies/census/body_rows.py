@@ -9,6 +9,10 @@ of hashes:
 - the files of the body on this node,
 - the result of the previous count (`Count`),
 - the body's entry in the repair queue (`Item`).
+
+A small body is stored "inline", which means in the database and not in a file. A storage class is
+an external S3 endpoint to which bodies can move. A body is "kept" if something refers to it, but
+wants no files of it on the nodes.
 """
 
 from collections.abc import Mapping, Sequence
@@ -40,7 +44,8 @@ class Count(NamedTuple):
     """The result of counting a body: its row of `RegionBody`, without its hash, size and time.
 
     Attributes:
-        nodes: The files that count towards the body's protection, as one word for each file.
+        nodes: The files that count towards the body's protection, as text with one node's name for
+            each file.
         holdings: The exact files of each node, as text; "" if no node has more than one whole copy.
         is_needed: Whether an object or an upload needs the body on the region's disks.
         is_settled: Whether the body needs no repair and no move.
@@ -95,7 +100,8 @@ class Facts(NamedTuple):
     Attributes:
         use: Whether the body is needed on the disks, only kept, or unused.
         has_object: Whether a version of an object refers to the body now.
-        is_small: Whether the body is so small that it belongs in the database of every node.
+        is_small: Whether the body is so small that it belongs in the database of every node. It is
+            set only if no file, report or count gives the body's size; see `_fill_in_sizes`.
         is_in_database: Whether this node has the body in its database.
         is_marked: Whether a file of the body on this node is marked as about to be deleted.
         was_protected: Whether the body has had all its copies, or is too old to be a new write.
@@ -139,13 +145,16 @@ class _BodyColumns(NamedTuple):
     Attributes:
         object_bytes: The size of an object with this body; 0 if the body is a part of an object,
             and None if no object refers to the body.
+        has_upload: Whether the body is a part of an unfinished multipart upload.
         is_kept: Whether the body is listed as kept, although it may have no object.
+        is_marked: Whether a file of the body on this node is marked as about to be deleted.
         has_classes: Whether the region has any storage class, to which bodies can move.
         inline_bytes: The body's size if it is stored in this node's database.
         disk: The disk of this node's first whole copy, if it has one.
         file_bytes: The size of that copy.
         has_further_files: Whether this node has files of the body besides that copy.
         counted_bytes: The size in the census's row; None if the census has no row.
+        since_ms: Since when that row has applied, in Unix milliseconds; None without a row.
     """
 
     sha256: str
@@ -186,7 +195,8 @@ _ROWS = (
     "EXISTS (SELECT 1 FROM replication_storageclass), "
     # inline_bytes, disk and file_bytes
     "(SELECT length(data) FROM storage_inlinebody WHERE sha256 = column1), l.disk, l.size_bytes, "
-    # has_further_files: whether the next name in the table of files belongs to this body too
+    # has_further_files: the name of each further file is the hash plus a suffix, so this tests
+    # whether the next name in the table of files still begins with the hash
     "(SELECT MIN(sha256) FROM storage_bodylocation WHERE sha256 > column1) "
     f"< {pieces.sql_after_files_of('column1')}, "
     # counted_bytes and since_ms, and then the fields of `Count` and of `Item`
@@ -206,7 +216,9 @@ _ITEM_START = _COUNT_START + len(Count._fields)
 def _split(values: Sequence[Any]) -> _Row:
     """Name the columns of a row of `_ROWS`. A count or an item that is all NULL becomes None."""
     body = _BodyColumns._make(values[:_COUNT_START])
-    has_count, has_item = body.counted_bytes is not None, values[_ITEM_START] is not None
+    item_id = values[_ITEM_START]
+    has_count = body.counted_bytes is not None
+    has_item = item_id is not None
     return _Row(
         body,
         Count._make(values[_COUNT_START:_ITEM_START]) if has_count else None,
@@ -223,21 +235,24 @@ def read(names: Sequence[str], reported: Reported | None = None) -> list[Body]:
         reported: New reports of members, which the database does not contain yet.
     """
     # The names come from the database, where a damaged row may contain any text.
-    batches = body_queue.batches([name for name in names if is_hash(name) and name != EMPTY_SHA256])
-    selected = (values for some in batches for values in database.fetch_for_each(_ROWS, some, ()))
-    rows = {row.body.sha256: row for row in map(_split, selected)}
+    hashes = [name for name in names if is_hash(name) and name != EMPTY_SHA256]
+    rows: dict[str, _Row] = {}
+    for batch in body_queue.batches(hashes):
+        for values in database.fetch_for_each(_ROWS, batch, ()):
+            row = _split(values)
+            rows[row.body.sha256] = row
 
     # The query gives only this node's first whole copy. Look up any further files separately.
-    with_further_files = [name for name, row in rows.items() if row.body.has_further_files]
-    disks: dict[str, dict[Piece, str]] = {}
-    for some in body_queue.batches(with_further_files):
-        disks |= body_locations.files_of(some)
+    with_further_files = [sha256 for sha256, row in rows.items() if row.body.has_further_files]
+    disks_by_hash: dict[str, dict[Piece, str]] = {}
+    for batch in body_queue.batches(with_further_files):
+        disks_by_hash |= body_locations.files_of(batch)
 
     reported = reported or {}
     old_before_ms = clock.now_ms() - NEW_BODY_MS_MAX
     bodies = {
-        name: _body_of(row, reported.get(name, {}), disks.get(name), old_before_ms)
-        for name, row in rows.items()
+        sha256: _body_of(row, reported.get(sha256, {}), disks_by_hash.get(sha256), old_before_ms)
+        for sha256, row in rows.items()
     }
     _fill_in_sizes(bodies)
     return list(bodies.values())
@@ -246,24 +261,23 @@ def read(names: Sequence[str], reported: Reported | None = None) -> list[Body]:
 def _fill_in_sizes(bodies: dict[str, Body]) -> None:
     """Give the used bodies that have no size yet the size that their objects record.
 
-    `is_small` is set here too, and stays False for all other bodies.
+    `bodies` is changed in place. `is_small` is set here too, and stays False for all other bodies.
     """
     unsized = [
-        name
-        for name, body in bodies.items()
+        sha256
+        for sha256, body in bodies.items()
         if not body.size_bytes and body.facts.use is not Use.UNUSED
     ]
-    for name, size_bytes in indexed_sizes.read(unsized).items():
+    for sha256, size_bytes in indexed_sizes.read(unsized).items():
         is_small = 0 < size_bytes <= settings.RS3GW_INLINE_BODY_MAX_BYTES
-        facts = bodies[name].facts._replace(is_small=is_small)
-        bodies[name] = bodies[name]._replace(size_bytes=size_bytes, facts=facts)
+        facts = bodies[sha256].facts._replace(is_small=is_small)
+        bodies[sha256] = bodies[sha256]._replace(size_bytes=size_bytes, facts=facts)
 
 
 def _use_of(body: _BodyColumns) -> Use:
     """Return whether a body is needed on the region's disks, only kept, or unused.
 
-    A body that its objects need only in a storage class, which is an external S3 endpoint, counts
-    as kept.
+    A body that its objects need only in a storage class counts as kept.
     """
     if body.object_bytes is not None or body.has_upload:
         is_only_in_class = body.has_classes and not tiered_bodies.is_needed_on_disk(body.sha256)
@@ -293,9 +307,9 @@ def _body_of(
     use = _use_of(body)
     reported, reported_bytes = [], 0
     for node, report in reports.items():
-        size_bytes, holding = holdings.from_report(report)
+        bytes_in_report, holding = holdings.from_report(report)
         reported.append((node, holding))
-        reported_bytes = max(reported_bytes, size_bytes)
+        reported_bytes = max(reported_bytes, bytes_in_report)
 
     size_bytes = body.file_bytes or body.inline_bytes or reported_bytes or body.counted_bytes or 0
     if all_disks is not None:
@@ -305,7 +319,8 @@ def _body_of(
         object_bytes = body.object_bytes or 0
         if not size_bytes and object_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES:
             # The object's size is near enough until a member reports the body's size, because
-            # encryption adds little.
+            # encryption adds little. A small body stays without a size here, so that
+            # `_fill_in_sizes` looks up its exact size and sets `is_small`.
             size_bytes = object_bytes
 
     facts = Facts(

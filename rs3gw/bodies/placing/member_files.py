@@ -9,6 +9,9 @@ so that they are not deleted as garbage before a new object refers to them.
 
 A `Holding` is the files that one node has of a body, and a `Report` is its form on the wire. A
 *patient* write resends its segment while the member is unreachable.
+
+A member collects a body's segments in temporary files. The `Result` of a write lists these in
+`files`. After the last segment, it lists the finished files in `holding` instead.
 """
 
 import logging
@@ -18,7 +21,6 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import partial
 
 from cluster import round_trips, transport
 from cluster import selectors as cluster_selectors
@@ -66,6 +68,7 @@ class _Write:
 
 
 # By the member's name, the writes that wait to share the next request to that member.
+# `resettable` returns the dict unchanged, and registers it to be cleared with the process's state.
 _queues: dict[str, MemberQueue[_Write]] = process_state.resettable({})
 # A child process has none of the threads that send its parent's batches.
 os.register_at_fork(after_in_child=_queues.clear)
@@ -77,7 +80,8 @@ def start_write(node_id: str, request: SegmentWrite, *, is_patient: bool) -> Fut
     The future never raises. After a failure, its result has no files.
 
     Bodies of a single segment share a request if they are ready at the same time. That does not
-    apply to a far member, where the wait for an earlier request would cost a long round trip.
+    apply to background writes, such as repairs. Nor does it apply to a far member, where the wait
+    for an earlier request would cost a long round trip.
 
     Args:
         is_patient: Resend the segment while the member is unreachable, so that the body's earlier
@@ -106,8 +110,10 @@ def _start_with_others(node_id: str, write: _Write) -> None:
             results = _results_of(node_id, writes)
         _hand_over(node_id, writes, results)
 
-    # `submit` returns False if no thread takes the work. The batch's writes then fail.
-    if not peer_threads.threads.submit((node_id, WRITE_FILES.path, "write"), send_batch):
+    # Each key has its own threads and its own queue. If that queue is full, the writes fail.
+    threads_key = (node_id, WRITE_FILES.path, "write")
+    is_queued = peer_threads.threads.submit(threads_key, send_batch)
+    if not is_queued:
         for refused in queue.close(batch):
             refused.future.set_result(Result())
 
@@ -119,7 +125,9 @@ def _start_alone(node_id: str, write: _Write) -> None:
         _hand_over(node_id, [write], _results_of(node_id, [write]))
 
     kind = "repair" if write.request.is_background else "write"
-    if not peer_threads.threads.submit((node_id, WRITE_FILES.path, kind), send):
+    threads_key = (node_id, WRITE_FILES.path, kind)
+    is_queued = peer_threads.threads.submit(threads_key, send)
+    if not is_queued:
         write.future.set_result(Result())
 
 
@@ -129,8 +137,11 @@ def _hand_over(node_id: str, writes: Sequence[_Write], results: Sequence[Result]
     The cause of such a failure may be another body in that request, or a slow disk that the member
     did not wait for.
     """
+    was_sent_alone = len(writes) == 1
     for write, result in zip(writes, results, strict=True):
-        if len(writes) == 1 or result.holding or result.full_disks or result.unreachable:
+        is_stored = bool(result.holding)
+        would_fail_again = bool(result.full_disks or result.unreachable)
+        if was_sent_alone or is_stored or would_fail_again:
             write.future.set_result(result)
         else:
             _start_alone(node_id, write)
@@ -138,9 +149,11 @@ def _hand_over(node_id: str, writes: Sequence[_Write], results: Sequence[Result]
 
 def _results_of(node_id: str, writes: Sequence[_Write]) -> list[Result]:
     """Send one request, and return a result for each of its segments; never raises."""
-    requests, unreachable = [write.request for write in writes], None
+    requests = [write.request for write in writes]
+    unreachable = None
     try:
-        # Patience pays only after the first segment, when the member has temporary files.
+        # Patience pays only after the first segment, when the member has temporary files. Such a
+        # segment never shares its request, so the first write is then the only one.
         if writes[0].is_patient and requests[0].files:
             return _write_patiently(_client(node_id), requests)
         return write_together(node_id, requests)
@@ -161,6 +174,7 @@ def _write_patiently(
         with suppress(PeerUnreachable):
             return _write(client, requests)
         clock.sleep(RESEND_PAUSE_SECONDS)
+    # The last attempt lets `PeerUnreachable` through to the caller.
     return _write(client, requests)
 
 
@@ -180,7 +194,9 @@ def _write(client: transport.PeerClient, requests: Sequence[SegmentWrite]) -> li
 def _result_of(answer: WriteAnswer) -> Result:
     """Convert a member's answer from its wire format to a `Result`."""
     files = {Piece.parse(piece): TemporaryFile(*file) for piece, file in answer["files"].items()}
-    return Result(files, answer["full_disks"], _holding_in(answer["holding"]))
+    return Result(
+        files=files, full_disks=answer["full_disks"], holding=_holding_in(answer["holding"])
+    )
 
 
 def _holding_in(report: Report) -> Holding:
@@ -190,7 +206,10 @@ def _holding_in(report: Report) -> Holding:
 
 
 def is_near(node_id: str) -> bool:
-    """Return whether the round trip to a member is as short as within one site."""
+    """Return whether the round trip to a member is as short as within one site.
+
+    An unknown member counts as near. A write to it fails either way.
+    """
     node = cluster_selectors.member(node_id)
     return node is None or round_trips.least_seconds_to(node.address) <= NEAR_SECONDS_MAX
 
@@ -217,7 +236,8 @@ def discard(node_id: str, files: Iterable[TemporaryFile]) -> None:
     A member that misses the request deletes the files by itself when they are old.
     """
     if node := cluster_selectors.member(node_id):
-        start_calls(file_endpoints.DISCARD_FILES, [(node, [(f.disk, f.name) for f in files])])
+        request = [(file.disk, file.name) for file in files]
+        start_calls(file_endpoints.DISCARD_FILES, [(node, request)])
 
 
 def keep(
@@ -228,25 +248,31 @@ def keep(
 ) -> Found:
     """Have this node and some members keep their files of up to 200 bodies; return those files.
 
-    Members that do not answer in time are left out of the result.
+    Members that are down or do not answer in time are left out of the result.
 
     Args:
         node_ids: The members to ask.
         until: Gets the files found so far, and returns True if further answers are not needed.
         seconds_max: The longest wait for the answers.
     """
-    own = own_files.keep(hashes)
-    nodes = [n for n in cluster_selectors.routable() if n.node_id in node_ids and not n.is_self]
+    own_holdings = own_files.keep(hashes)
+    members = [
+        node
+        for node in cluster_selectors.routable()
+        if node.node_id in node_ids and not node.is_self
+    ]
 
-    found_by = partial(_by_body, hashes, own)
+    def found_with(answers: Mapping[str, Mapping[str, Report]]) -> Found:
+        return _by_body(hashes, own_holdings, answers)
+
     database.release_connections()
-    if until(found_by({})):
+    if until(found_with(answers={})):
         # This node's own files are enough, so no member is asked.
-        return found_by({})
+        return found_with(answers={})
     request = list(hashes)
-    calls = start_calls(KEEP_FILES, [(node, request) for node in nodes])
-    replies = calls.wait(until=lambda answers: until(found_by(answers)), seconds_max=seconds_max)
-    return found_by(replies.answers)
+    calls = start_calls(KEEP_FILES, [(node, request) for node in members])
+    replies = calls.wait(until=lambda answers: until(found_with(answers)), seconds_max=seconds_max)
+    return found_with(replies.answers)
 
 
 def keep_at(node_id: str, hashes: Sequence[str]) -> Found:
@@ -255,20 +281,25 @@ def keep_at(node_id: str, hashes: Sequence[str]) -> Found:
     Raises:
         PeerError: The member does not answer.
     """
-    own = own_files.keep(hashes)
+    own_holdings = own_files.keep(hashes)
     answer = call(_client(node_id), KEEP_FILES, list(hashes))
-    return _by_body(hashes, own, {node_id: answer})
+    return _by_body(hashes, own_holdings, {node_id: answer})
 
 
 def _by_body(
-    hashes: Sequence[str], own: Mapping[str, Holding], answers: Mapping[str, Mapping[str, Report]]
+    hashes: Sequence[str],
+    own_holdings: Mapping[str, Holding],
+    answers: Mapping[str, Mapping[str, Report]],
 ) -> Found:
     """Merge this node's files and the members' answers into one mapping by the body's hash."""
-    by_node = {identity.load().node_id: own} | {
-        node: {name: _holding_in(report) for name, report in answer.items()}
-        for node, answer in answers.items()
-    }
+    by_node = {identity.load().node_id: own_holdings}
+    for node_id, answer in answers.items():
+        by_node[node_id] = {sha256: _holding_in(report) for sha256, report in answer.items()}
     return {
-        sha256: {node: held[sha256] for node, held in by_node.items() if held.get(sha256)}
+        sha256: {
+            node_id: holding_by_hash[sha256]
+            for node_id, holding_by_hash in by_node.items()
+            if holding_by_hash.get(sha256)
+        }
         for sha256 in hashes
     }

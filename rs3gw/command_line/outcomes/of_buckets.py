@@ -3,8 +3,12 @@
 After a change, a command tells a person at a terminal what is true now and what to do next. That
 message is an `Outcome`. `OUTCOMES` maps each command to its outcome, or to a function that builds
 the outcome from the "facts": the command's arguments together with the fields of its REST response.
-A `{name}` in the first two texts of an outcome is later replaced by the fact of that name, or by
-the value in the outcome's `more_facts`.
+
+The first two arguments of an `Outcome` are the sentence about what is true now and the next step,
+which is printed after "Next:". Both are templates: a `{name}` in them is later replaced by the
+value of that name in the outcome's `more_facts`, or else by the fact of that name. `details` are
+lines below the sentence, and empty `warnings` are not printed. `format_cell` turns a value into one
+printable line.
 """
 
 from collections.abc import Callable
@@ -30,11 +34,11 @@ def _history(history: Facts) -> Outcome:
     )
 
 
-def _storage_class(changed: Facts) -> Outcome:
+def _storage_class(storage_class: Facts) -> Outcome:
     """Return the outcome of `storage-classes change`: whether objects stay at the S3 endpoint."""
     return Outcome(
         "The objects of the storage class {name} now return to the nodes."
-        if changed["brings_back"]
+        if storage_class["brings_back"]
         else "The storage class {name} keeps its objects at {endpoint}.",
         _LIST_CLASSES,
     )
@@ -43,11 +47,11 @@ def _storage_class(changed: Facts) -> Outcome:
 def _state_of(job: Facts) -> Facts:
     """Return the value for the placeholder `{state}` of a job.
 
-    A job can end in the state `done` without having achieved its aim. Its field `outcome` then says
-    how it has ended, and is shown in place of the state.
+    A job can end in the state `done` without having achieved its aim. Its field `outcome`, which
+    has nothing to do with the class `Outcome`, then says how it has ended and is shown instead.
     """
-    outcome = job.get("outcome") or "complete"
-    return {"state": job["state"] if outcome == "complete" else outcome.replace("_", " ")}
+    ending = job.get("outcome") or "complete"
+    return {"state": job["state"] if ending == "complete" else ending.replace("_", " ")}
 
 
 def _job(job: Facts) -> Outcome:
@@ -62,7 +66,10 @@ def _job(job: Facts) -> Outcome:
 
 
 def _import(job: Facts) -> Outcome:
-    """Return the outcome of starting, pausing, resuming, cancelling or finishing an import."""
+    """Return the outcome of starting, pausing, resuming, cancelling or finishing an import.
+
+    The fact `region` is the name of the store from which the bucket is imported.
+    """
     is_paused = job["state"] == "paused"
     return Outcome(
         "The import of {bucket} from {region} is {state}.",
@@ -93,6 +100,7 @@ def _resolved_conflicts(result: Facts) -> Outcome:
 
     A conflict is a pair of concurrent writes to the same key.
     """
+    # `conflict` is the command's argument, which is "" if no single conflict was named.
     if result["conflict"]:
         return Outcome("{bucket}/{key} is the write {kept_write} now.", _LIST_CONFLICTS)
     return Outcome(
@@ -100,11 +108,13 @@ def _resolved_conflicts(result: Facts) -> Outcome:
         "run the command again, because more are waiting."
         if result["has_more"]
         else _LIST_CONFLICTS,
-        warnings=[f"{one['key']} is not settled: {one['reason']}" for one in result["failed"]],
+        warnings=[
+            f"{failure['key']} is not settled: {failure['reason']}" for failure in result["failed"]
+        ],
     )
 
 
-def _backups(lead: str) -> Callable[[Facts], Outcome]:
+def _backup_outcome_builder(lead: str) -> Callable[[Facts], Outcome]:
     """Return a function that builds the outcome of a command that starts a backup on each node.
 
     `lead` is the beginning of the sentence, such as "The". The function completes the sentence with
@@ -113,11 +123,12 @@ def _backups(lead: str) -> Callable[[Facts], Outcome]:
 
     def outcome(backups: Facts) -> Outcome:
         nodes = backups["nodes"]
-        is_whole = all(node["state"] == "done" and not node["problem"] for node in nodes)
+        are_all_done = all(node["state"] == "done" and not node["problem"] for node in nodes)
         files = [node["last_file"] for node in nodes]
+        # `no_wait` is the command's option to return before the work has ended.
         if backups["no_wait"]:
             state = "backup is made in the background"
-        elif nodes and is_whole:
+        elif nodes and are_all_done:
             # `{files}` is a placeholder, which is later filled in from `more_facts`.
             state = "new backup is written and checked: {files}"
         else:
@@ -138,14 +149,17 @@ def _backups(lead: str) -> Callable[[Facts], Outcome]:
 
 
 def _restored_objects(job: Facts) -> Outcome:
-    """Return the outcome of `backup restore-objects`, with a warning for each reported key."""
+    """Return the outcome of `backup restore-objects`.
+
+    The job's `sample` lists some of the keys that had a problem. Each of them becomes a warning.
+    """
     if job["no_wait"]:
         return Outcome("The restore into {bucket} has started.", _FOLLOW_JOB)
     return Outcome(
         "Objects restored: {sent_objects}.",
         "list them with `rs3gw buckets find {bucket}`.",
         details=[format_cell(job["explanation"])] if job["explanation"] else [],
-        warnings=[f"{one['key']}: {one['cause']}" for one in job["sample"]],
+        warnings=[f"{problem['key']}: {problem['cause']}" for problem in job["sample"]],
     )
 
 
@@ -182,9 +196,11 @@ OUTCOMES: Outcomes = {
         "Closed the conflict, and {bucket}/{key} stays as it is.", _LIST_CONFLICTS
     ),
     "conflicts resolve": _resolved_conflicts,
-    "backup schedule": _backups("The schedule {name} is saved, and its"),
-    "backup now": _backups("The"),
-    "backup take-over": _backups("This instance has taken over the schedule {name}, and its"),
+    "backup schedule": _backup_outcome_builder("The schedule {name} is saved, and its"),
+    "backup now": _backup_outcome_builder("The"),
+    "backup take-over": _backup_outcome_builder(
+        "This instance has taken over the schedule {name}, and its"
+    ),
     "backup stop": Outcome(
         "Running backups stop, and the next ones come as scheduled.", _BACKUP_STATUS
     ),

@@ -3,6 +3,10 @@
 In a takeover, a node runs on MinIO's drives, and copies and checks MinIO's objects in the
 background. A finding is one occurrence of a problem that is declared in `declared`; the overview
 page, the REST API, the metrics and the alerts all show the findings.
+
+A folder of the node is "unsafe" if it lies on one of MinIO's drives and is not hidden. A MinIO that
+is started again shows such a folder as an empty bucket, and removing that bucket erases the folder.
+The setting `RS3GW_MINIO_DRIVES` lists the drives that this node takes over, if any.
 """
 
 from collections.abc import Iterator
@@ -29,12 +33,12 @@ takeover_findings: Slot[[], Iterator[Finding]] = Slot()
 
 def _why_folders_are_unsafe() -> list[str]:
     """Return a warning for each of the node's folders that MinIO would take for a bucket."""
-    disks = [disk.path for disk in disk_list.all_disks() if disk.is_working]
-    return minio_drives.why_any_is_unsafe([settings.RS3GW_DATA_DIR, *disks])
+    disk_folders = [disk.path for disk in disk_list.all_disks() if disk.is_working]
+    return minio_drives.why_any_is_unsafe([settings.RS3GW_DATA_DIR, *disk_folders])
 
 
 # `Expiring.get()` calls the function, and reuses its result for the given number of seconds.
-_unsafe_folders = Expiring(_why_folders_are_unsafe, FRESH_SECONDS)
+_unsafe_folder_warnings = Expiring(_why_folders_are_unsafe, FRESH_SECONDS)
 # Whether any bucket came from a takeover. Even a node without MinIO's drives can have such buckets:
 # if it has replaced the node that had the drives, it carries on checking the copied objects.
 # `prepared_exists` turns the query into a function that returns whether there is any row.
@@ -43,8 +47,9 @@ _has_taken_buckets = Expiring(prepared_exists(TakenBucket.objects.all()), FRESH_
 
 def minio_findings() -> Iterator[Finding]:
     """Yield the findings about unsafe folders, MinIO's access keys and the takeover's progress."""
-    if reasons := _unsafe_folders.get():
-        yield declared.FOLDER_IN_MINIO.finding(detail=reasons[0], value=len(reasons))
+    if warnings := _unsafe_folder_warnings.get():
+        # One finding stands for all unsafe folders: it describes the first, and counts them all.
+        yield declared.FOLDER_IN_MINIO.finding(detail=warnings[0], value=len(warnings))
     if settings.RS3GW_MINIO_DRIVES:
         yield from key_findings()
     if settings.RS3GW_MINIO_DRIVES or _has_taken_buckets.get():

@@ -2,12 +2,15 @@
 
 When a node takes over the drives of a stopped MinIO, it imports MinIO's access keys and bucket
 policies. MinIO may have refused some of them by means that rs3gw does not have, such as an
-authorization plugin. Such keys are now imported ("arrive") turned off, but release 0.5.0 of rs3gw
-imported them turned on.
+authorization plugin. Release 0.6.0 of rs3gw imports such keys turned off (they "arrive off"), but
+0.5.0 imported them turned on.
 
 `key_records` has a `Record` with the reason for each such key or public bucket. This module
 combines the records with the present state of the keys and buckets into the "review". `AUTHOR` is
 the author name of the takeover's own writes, which tells them from a person's changes.
+
+A record is stored under a pair of a `Subject` (key or bucket) and a name. `turn_off`, `turn_on` and
+`keep` record their `author` as the person who has decided, and return the review after the change.
 """
 
 from dataclasses import dataclass, replace
@@ -86,7 +89,7 @@ def current() -> KeyReview:
     """Return the recorded keys and buckets that still exist, each with its present state."""
     records = key_records.read_all()
     # One special record is about the review as a whole, and not about a key or a bucket.
-    whole = records.pop(WHOLE_REVIEW, Record())
+    overall_record = records.pop(WHOLE_REVIEW, Record())
     keys = {key.access_key_id: key for key in AccessKey.objects.all()} if records else {}
     items = []
     for (subject, name), record in records.items():
@@ -100,16 +103,19 @@ def current() -> KeyReview:
         items=items,
         to_review=sum(item.state is State.TO_REVIEW for item in items),
         held=sum(item.state is State.HELD for item in items),
-        unknown=whole.reason,
-        unknown_accepted_by=whole.decided_by,
+        unknown=overall_record.reason,
+        unknown_accepted_by=overall_record.decided_by,
     )
 
 
 def _key_item(key: AccessKey, record: Record) -> ReviewedItem:
     """Return a key's entry in the review, with the state that follows from key and record."""
+    is_decided = bool(record.decided_by)
+    might_have_been_admitted = not record.is_certain
     if key.is_enabled:
-        state = State.ON if record.decided_by or record.has_arrived_off else State.TO_REVIEW
-    elif record.has_arrived_off and not (record.decided_by or record.is_certain):
+        # A key that arrived off and is on now was turned on deliberately.
+        state = State.ON if is_decided or record.has_arrived_off else State.TO_REVIEW
+    elif record.has_arrived_off and might_have_been_admitted and not is_decided:
         state = State.OFF if _was_changed_by_person(key) else State.HELD
     else:
         state = State.OFF
@@ -139,11 +145,14 @@ def _bucket_item(name: str, record: Record) -> ReviewedItem | None:
     if (bucket := selectors.find_bucket(name)) is None:
         return None
     # The last write of a replicated setting tells who made the change, and whether it was a delete.
-    policy = registers.settings_of(bucket).last_write("policy")
-    if policy is None or policy.is_deleted:
+    policy_write = registers.settings_of(bucket).last_write("policy")
+    if policy_write is None or policy_write.is_deleted:
         state = State.OFF
+    elif policy_write.author == AUTHOR and not record.decided_by:
+        # The policy is still the one that the takeover has imported.
+        state = State.TO_REVIEW
     else:
-        state = State.TO_REVIEW if policy.author == AUTHOR and not record.decided_by else State.ON
+        state = State.ON
     return ReviewedItem(
         kind=Subject.BUCKET,
         name=name,
@@ -161,28 +170,28 @@ def turn_off(*, author: str) -> KeyReview:
     """
     records = key_records.read_all()
     for item in _items_in(State.TO_REVIEW):
-        name = (item.kind, item.name)
+        record_id = (item.kind, item.name)
         if item.kind is Subject.BUCKET:
             bucket = selectors.get_bucket(item.name)
             policy = bucket_settings.for_bucket(bucket).texts["policy"]
-            records[name] = replace(records[name], removed_policy=policy)
+            records[record_id] = replace(records[record_id], removed_policy=policy)
             # The only copy of the policy is saved before the policy is removed.
-            key_records.save({name: records[name]}, author=author)
+            key_records.save({record_id: records[record_id]}, author=author)
             bucket_writes.delete_bucket_setting(bucket=bucket, name="policy", author=author)
         elif key := access_keys.find_key(item.name):
             access_keys.disable_access_key(key, author=author)
-        key_records.save({name: _decided(records[name], author)}, author=author)
+        key_records.save({record_id: _decided(records[record_id], author)}, author=author)
     return current()
 
 
 def turn_on(*, author: str) -> KeyReview:
-    """Turn on the keys that arrived turned off, unless MinIO is known to have refused them."""
+    """Turn on the keys in the state `HELD`. Keys that MinIO is known to have refused stay off."""
     records = key_records.read_all()
     for item in _items_in(State.HELD):
-        name = (item.kind, item.name)
+        record_id = (item.kind, item.name)
         if key := access_keys.find_key(item.name):
             access_keys.enable_access_key(key, author=author)
-        key_records.save({name: _decided(records[name], author)}, author=author)
+        key_records.save({record_id: _decided(records[record_id], author)}, author=author)
     return current()
 
 
@@ -192,10 +201,13 @@ def keep(*, author: str) -> KeyReview:
     If the review is incomplete, the author also accepts that.
     """
     records = key_records.read_all()
-    names = [(item.kind, item.name) for item in _items_in(State.TO_REVIEW, State.HELD)]
-    if records.get(WHOLE_REVIEW, Record()).reason:
-        names.append(WHOLE_REVIEW)
-    key_records.save({name: _decided(records[name], author) for name in names}, author=author)
+    record_ids = [(item.kind, item.name) for item in _items_in(State.TO_REVIEW, State.HELD)]
+    why_incomplete = records.get(WHOLE_REVIEW, Record()).reason
+    if why_incomplete:
+        record_ids.append(WHOLE_REVIEW)
+    key_records.save(
+        {record_id: _decided(records[record_id], author) for record_id in record_ids}, author=author
+    )
     return current()
 
 
@@ -204,5 +216,8 @@ def _items_in(*states: State) -> list[ReviewedItem]:
 
 
 def _decided(record: Record, author: str) -> Record:
-    """Return a copy of a record that names who has decided about it."""
+    """Return a copy of a record that names who has decided about it.
+
+    An empty `author` is replaced, because an empty `decided_by` would mean "undecided".
+    """
     return replace(record, decided_by=author or "a command on the node")

@@ -1,4 +1,4 @@
-"""Resends corrected versions to the paired regions that ran 0.5.0 when the check repaired them.
+"""Resends corrected versions to the paired regions that ran 0.5.0 when the versions were repaired.
 
 The "check" (`recheck`) is the job that repairs objects which were copied wrongly from MinIO's
 drives. A repair writes the version again, and the replication log sends that write to the paired
@@ -6,8 +6,9 @@ regions, which are other rs3gw clusters. `fallback_for` marks code that is neede
 0.5.0 may still run somewhere.
 
 Release 0.5.0 refuses new bytes for a version that a lock or a bucket's history protects. The check
-repairs this region without waiting for the older regions. Its job then stays open until all paired
-regions are upgraded and the corrections are sent again.
+repairs this region without waiting for the regions on 0.5.0. Its job then stays open until all
+paired regions are upgraded and the corrections are sent again. A "correction" is the check's write
+of a version: it repairs the version, or marks it as wrong so that it is not served.
 
 The check is stored as a `HealingJob`, and a worker runs it in time slices, each called a `Turn`. A
 `TakenVersion` is the check's record of one version from MinIO's drives.
@@ -43,6 +44,7 @@ _MUST_SEND_AGAIN = 1
 # They are being sent again. The job's cursor is the id of the last `TakenVersion` that was sent.
 _SENDING_AGAIN = 2
 # The records of the versions that the check has rewritten: repaired, or marked as wrong.
+# The query set is lazy: each `exists` or `filter` on it asks the database anew.
 _corrected = TakenVersion.objects.filter(state__in=(TakenState.REPAIRED, TakenState.WRONG))
 
 
@@ -50,7 +52,7 @@ _corrected = TakenVersion.objects.filter(state__in=(TakenState.REPAIRED, TakenSt
 def note_before_repairs(job: HealingJob) -> None:
     """Note in the check's job that corrections must be resent, if a region may refuse them now.
 
-    Call this before the check repairs any version.
+    Call this before the check repairs any version. It changes `job`, but does not save it.
     """
     if job.phase == _ALL_ACCEPT and _refusing_regions():
         job.phase = _MUST_SEND_AGAIN
@@ -76,7 +78,8 @@ def send_again(turn: Turn[HealingJob]) -> bool:
     """Rewrite the corrected versions so that the log resends them; return whether that is done.
 
     Nothing is rewritten if all regions accepted corrections from the start. While a region still
-    refuses them, the job's error names the region and the result is False.
+    refuses them, the job's error names the region and the result is False. The result is also False
+    if the turn ends first. The next turn then continues at the job's cursor.
     """
     job = turn.job
     if job.phase == _ALL_ACCEPT or not _corrected.exists():
@@ -94,34 +97,41 @@ def send_again(turn: Turn[HealingJob]) -> bool:
         refused = Delivery.objects.filter(state=DeliveryState.PARKED, cause=Cause.LOCKED.value)
         operator_actions.retry_all(refused)
     while turn.should_continue():
-        records = list(
-            _corrected.filter(pk__gt=int(job.cursor or 0)).order_by("pk")[:KEYS_PER_STEP]
-        )
+        last_sent_id = int(job.cursor or 0)
+        records = list(_corrected.filter(pk__gt=last_sent_id).order_by("pk")[:KEYS_PER_STEP])
         if not records:
             return True
         for record in records:
-            bucket = selectors.find_bucket(record.bucket)
-            if bucket is None:
-                continue
-            entry = selectors.find_entry(bucket, record.key, record.version_id)
-            # Another entity tag shows that a client has overwritten the version since.
-            if entry and entry.etag == record.etag and not turn.is_halted():
-                version_corrections.write_again(bucket, entry)
+            _resend_version(turn, record)
+        # A halted turn (paused, cancelled or stopping) may have skipped records, so the cursor
+        # stays and the batch is repeated.
         if not turn.is_halted():
             job.cursor = str(records[-1].pk)
     return False
 
 
+def _resend_version(turn: Turn[HealingJob], record: TakenVersion) -> None:
+    """Rewrite a corrected version unchanged, unless it is gone or the turn is halted."""
+    bucket = selectors.find_bucket(record.bucket)
+    if bucket is None:
+        return
+    version = selectors.find_entry(bucket, record.key, record.version_id)
+    # Another entity tag shows that a client has overwritten the version since.
+    if version and version.etag == record.etag and not turn.is_halted():
+        version_corrections.write_again(bucket, version)
+
+
 def _refusing_regions() -> list[str]:
-    """Return the paired regions that are not known to accept corrections."""
-    # A region without a pairing key is not paired, and is left out.
-    paired = ReplicationRegion.objects.filter(kind=RegionKind.RS3GW, is_enabled=True)
-    return [region.name for region in paired.exclude(sealed_pairing_key="") if not _accepts(region)]
+    """Return the names of the enabled, paired regions that are not known to accept corrections."""
+    enabled = ReplicationRegion.objects.filter(kind=RegionKind.RS3GW, is_enabled=True)
+    paired = enabled.exclude(sealed_pairing_key="")
+    return [region.name for region in paired if not _accepts(region)]
 
 
 def _accepts(region: ReplicationRegion) -> bool:
     """Ask a region whether it accepts corrections. No answer counts as a refusal."""
     try:
+        # A peer group lets the nodes of a region be called like a single peer.
         peer = event_transport.peer_group(region_routes.region_destination(region))
         return call(peer, ACCEPTS_CORRECTIONS, None).get("accepts", False)
     except PeerError:

@@ -4,11 +4,13 @@ The import rebuilds each object from erasure-coded shards on several drives. Min
 to three things that can verify the result: the cipher's authentication tags if the object is
 encrypted, the entity tag if it is an MD5, and an additional checksum such as a CRC32.
 
-The shards' own checksums and a spare shard cannot verify the bytes. They show that each shard is
-intact, but not that the right shards were put together in the right order.
+MinIO also keeps a checksum of each shard, and more shards than a read needs. Neither can verify the
+bytes: they show that each shard is intact, but not that the right shards were put together in the
+right order.
 
-An `OpenedObject` is one version on MinIO's drives. Its `object_key` is the encryption key, which is
-empty if the object is not encrypted, and `listed.tag` is its entity tag (ETag).
+An `OpenedObject` is one version of an object on MinIO's drives. Its `object_key` is the encryption
+key (not the S3 key), which is empty if the object is not encrypted. Its `listed.tag` is the entity
+tag (ETag). A "part" is a part of a multipart upload; any other object has a single part.
 """
 
 import base64
@@ -25,7 +27,7 @@ class Mismatch(ValueError):
 
 
 class Verdict(NamedTuple):
-    """The result of comparing a version's bytes with MinIO's records, unless that is a `Mismatch`.
+    """The result of comparing a version's bytes with MinIO's records, if none contradicts them.
 
     Attributes:
         is_verified: True if a record matches the bytes, False if no record can be compared.
@@ -43,8 +45,19 @@ def can_be_refuted(opened: OpenedObject, *, has_random_etags: bool) -> bool:
     `has_random_etags` says that MinIO ran with `--no-compat`, where entity tags look like MD5s but
     are random.
     """
+    is_encrypted = bool(opened.object_key)
+    # A comparable entity tag looks like an MD5 over as many parts as the object has.
     has_digest_as_etag = opened.has_comparable_etag and not has_random_etags
-    return bool(opened.object_key) or has_digest_as_etag or opened.checksum is not None
+    return is_encrypted or has_digest_as_etag or opened.checksum is not None
+
+
+class _Hashed(NamedTuple):
+    """The result of `Digests.finish`: hashes in hex, and checksums in base64 by their algorithm."""
+
+    size_bytes: int
+    md5: str
+    sha256: str
+    checksums: dict[str, str]
 
 
 class Comparison:
@@ -58,43 +71,57 @@ class Comparison:
         checksum = opened.checksum
         # The additional checksum covers either the whole object, or each part if it has a
         # `part_count`. These two lists name the algorithms to compute for each case.
-        of_whole = [checksum.algorithm] if checksum and not checksum.part_count else []
-        self._of_parts = [checksum.algorithm] if checksum and checksum.part_count else []
+        whole_algorithms = [checksum.algorithm] if checksum and not checksum.part_count else []
+        self._part_algorithms = [checksum.algorithm] if checksum and checksum.part_count else []
         # The entity tag of a multipart upload is made from the MD5 of each part.
-        self._has_md5_of_parts = bool(part_count_of(opened.listed.tag))
-        self._whole = Digests(of_whole, also=() if self._has_md5_of_parts else ("md5",))
+        self._has_multipart_etag = bool(part_count_of(opened.listed.tag))
+        # `Digests` computes the given checksums, and in addition the hashes named in `also`.
+        self._whole = Digests(whole_algorithms, also=() if self._has_multipart_etag else ("md5",))
         self._parts: list[Digests] = []
 
     def begin_part(self) -> None:
-        self._parts.append(Digests(self._of_parts, also=("md5",) if self._has_md5_of_parts else ()))
+        part_hashes = ("md5",) if self._has_multipart_etag else ()
+        self._parts.append(Digests(self._part_algorithms, also=part_hashes))
 
     def update(self, data: bytes) -> None:
         self._whole.update(data)
         self._parts[-1].update(data)
 
     def finish(self) -> Verdict:
-        """Return whether a record verifies the bytes, or raise `Mismatch`."""
+        """Return whether a record verifies the bytes. One matching record is enough.
+
+        Raises:
+            Mismatch: No record matches, although MinIO has one that should.
+        """
         opened = self._opened
-        # `Digests.finish` returns the size, the MD5, the SHA-256, and the checksums by algorithm.
-        whole = self._whole.finish()
-        parts = [part.finish() for part in self._parts]
-        hashed = parts if self._has_md5_of_parts else [whole]
-        digests = [PartDigest(size_bytes, md5) for size_bytes, md5, _, _ in hashed]
+        whole = _Hashed(*self._whole.finish())
+        parts = [_Hashed(*part.finish()) for part in self._parts]
+        etag_inputs = parts if self._has_multipart_etag else [whole]
+        digests = [PartDigest(hashed.size_bytes, hashed.md5) for hashed in etag_inputs]
+        md5s = [digest.md5 for digest in digests]
         # Decryption has already checked the authentication tags of an encrypted object.
-        if opened.object_key or gives_etag([one.md5 for one in digests], opened.listed.tag):
+        is_encrypted = bool(opened.object_key)
+        if (
+            is_encrypted
+            or gives_etag(md5s, opened.listed.tag)
+            or self._matches_checksum(whole, parts)
+        ):
             return Verdict(is_verified=True, digests=digests)
-        if checksum := opened.checksum:
-            name = checksum.algorithm
-            if checksum.part_count:
-                # A checksum of parts is the checksum of the parts' checksums, joined together.
-                of_parts = (base64.b64decode(checksums[name]) for *_, checksums in parts)
-                computed = checksum_of(name, b"".join(of_parts))
-            else:
-                *_, checksums_of_whole = whole
-                computed = checksums_of_whole[name]
-            if base64.b64decode(computed) == checksum.digest:
-                return Verdict(is_verified=True, digests=digests)
         # Nothing has matched. That is an error only if some record should have matched.
         if can_be_refuted(opened, has_random_etags=self._has_random_etags):
             raise Mismatch("its bytes do not match its entity tag or its checksum")
         return Verdict(is_verified=False, digests=digests)
+
+    def _matches_checksum(self, whole: _Hashed, parts: Sequence[_Hashed]) -> bool:
+        """Return whether MinIO has recorded an additional checksum, and the bytes match it."""
+        recorded = self._opened.checksum
+        if not recorded:
+            return False
+        algorithm = recorded.algorithm
+        if recorded.part_count:
+            # A checksum of parts is the checksum of the parts' checksums, joined together.
+            part_checksums = (base64.b64decode(part.checksums[algorithm]) for part in parts)
+            computed = checksum_of(algorithm, b"".join(part_checksums))
+        else:
+            computed = whole.checksums[algorithm]
+        return base64.b64decode(computed) == recorded.digest
