@@ -27,7 +27,7 @@ class Mismatch(ValueError):
 
 
 class Verdict(NamedTuple):
-    """The result of comparing a version's bytes with MinIO's records, if none contradicts them.
+    """The result of comparing a version's bytes with MinIO's records. A mismatch raises instead.
 
     Attributes:
         is_verified: True if a record matches the bytes, False if no record can be compared.
