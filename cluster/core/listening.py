@@ -52,8 +52,9 @@ class Listening:
         bound: The listening address from the settings. The node does not start if it cannot bind
             this address.
         added: Further listening addresses: those of this machine that `advertised` resolves to.
-            The list is empty if a bind address is set. The node starts even if binding them fails.
-        is_bind_set: Whether the operator has set a bind address.
+            The node starts even if binding them fails. There are none if `is_bind_set` is true.
+        is_bind_set: Whether the operator has chosen `bound`, by setting `RS3GW_BIND_ADDR` or
+            `RS3GW_CLUSTER_BIND_ADDR`. Otherwise `bound` is the default.
     """
 
     advertised: Address
@@ -81,7 +82,8 @@ class Listening:
         if self.is_bind_set:
             reason = "RS3GW_BIND_ADDR or RS3GW_CLUSTER_BIND_ADDR says so"
         elif self.added:
-            reason = f"that name resolves to {self.added[0].host} here"
+            resolved_host = self.added[0].host
+            reason = f"that name resolves to {resolved_host} here"
         else:
             reason = "that is no address of this machine"
         return (
@@ -96,8 +98,8 @@ class Listening:
         addresses, because a container does that and often has its port published under another
         number.
         """
-        is_open = any(address.port == self.advertised.port for address in self.addresses)
-        if is_open or is_wildcard(self.bound.host):
+        listening_ports = {address.port for address in self.addresses}
+        if self.advertised.port in listening_ports or is_wildcard(self.bound.host):
             return ""
         return (
             f"This node advertises the port {self.advertised.port}, but its cluster port is "
@@ -106,7 +108,8 @@ class Listening:
 
     def advice(self) -> str:
         """Return a sentence that says how to open the advertised port on all addresses."""
-        wildcard = "::" if ":" in self.advertised.host else "0.0.0.0"  # noqa: S104  (only advised)
+        is_ipv6 = ":" in self.advertised.host
+        wildcard = "::" if is_ipv6 else "0.0.0.0"  # noqa: S104  (nothing is bound here)
         return (
             "Unless a proxy or tunnel forwards to it, set "
             f"RS3GW_CLUSTER_BIND_ADDR={Address(wildcard, self.advertised.port)} and restart."

@@ -1,4 +1,6 @@
-"""Replicates the records of browser logins to all nodes of a region, but not to paired regions.
+"""Replicates the records of browser logins to all nodes of a region (one cluster).
+
+The records are not sent to the other regions with which this one is paired.
 
 A browser's session cookie is valid only together with a login record
 (`rs3gw.people.login_records`). So that the login works on every node, the record is stored in a
@@ -58,12 +60,15 @@ class LoginValue(TypedDict):
 def can_share() -> bool:
     """Return whether logins can be replicated now.
 
-    That needs a node in a cluster that accepts changes, and a release on all other nodes that knows
-    these registers.
+    This node must be in a cluster and accept writes. All other nodes must run release 0.6.0 or
+    later, because release 0.5.0 does not know these registers.
     """
     if not settings.RS3GW_CLUSTER_ENABLED:
         return False
-    return not cluster.write_refusal_reason() and not cluster.nodes_below(Level.V0_6_0)
+    if cluster.write_refusal_reason():
+        return False
+    outdated_nodes = cluster.nodes_below(Level.V0_6_0)
+    return not outdated_nodes
 
 
 def create(record: LoginRecord) -> str:
@@ -85,6 +90,7 @@ def create(record: LoginRecord) -> str:
         turn = max(former["turn"] + 1 if former else 0, now_ms)
         _write(register, LoginValue(turn=turn, expires_ms=expires_ms, record=record))
         return f"{register}/{turn}"
+    # The write was refused.
     return ""
 
 
@@ -94,17 +100,21 @@ def _free_register(username: str) -> str:
     If the person has reached `LOGINS_PER_PERSON_MAX`, it is the register of their oldest login.
     """
     prefix = f"{identity.load().node_id}/"
-    used, of_person = set(), []
+    used_registers = set()
+    logins_of_person = []
+    # `current` returns the latest write of each register, with the register's name and value.
     for write in LOGINS.current(name__startswith=prefix):
-        value = write.value
-        if value and (record := _valid_record(value)):
-            used.add(write.name)
+        register, value = write.name, write.value
+        record = _valid_record(value) if value else None
+        if value and record:
+            used_registers.add(register)
             if record["username"] == username:
-                of_person.append((value["turn"], write.name))
-    if len(of_person) >= LOGINS_PER_PERSON_MAX:
-        _, oldest_register = min(of_person)
+                logins_of_person.append((value["turn"], register))
+    if len(logins_of_person) >= LOGINS_PER_PERSON_MAX:
+        _, oldest_register = min(logins_of_person)
         return oldest_register
-    return next(name for number in count() if (name := f"{prefix}{number}") not in used)
+    all_registers = (f"{prefix}{number}" for number in count())
+    return next(register for register in all_registers if register not in used_registers)
 
 
 def _valid_record(value: LoginValue) -> LoginRecord | None:
@@ -115,20 +125,27 @@ def _valid_record(value: LoginValue) -> LoginRecord | None:
 def read(name: str) -> LoginRecord | None:
     """Return the login record with this name, or None if it is unknown or no longer valid."""
     _, value = _find(name)
-    if value is None or value["turn"] < _restored_ms() or sources.has_ended([_source_of(name)]):
+    if value is None:
         return None
-    return _valid_record(value)
+    # The turn is also the time of the login.
+    if value["turn"] < _restored_ms():
+        return None
+    is_revoked = sources.has_ended([_source_of(name)])
+    return None if is_revoked else _valid_record(value)
 
 
 def _restored_ms() -> float:
     """Return when this node or its region was last restored from a backup, in Unix milliseconds.
 
     Logins from before that time are refused, because the backup lacks the later logouts.
+    The result is 0 if no restore is noted.
     """
-    # A restored node is marked as unconfirmed, with the time in seconds. The time of a whole
-    # region's restore is kept with the list of its removed members.
+    # A restored node is marked as unconfirmed, with the time in seconds.
     mark = node_confirmation.unconfirmed_mark()
-    return max(cluster.snapshot().removals.restored_ms, 1000 * mark.since if mark else 0)
+    node_restored_ms = 1000 * mark.since if mark else 0
+    # The time of a whole region's restore is kept with the list of its removed members.
+    region_restored_ms = cluster.snapshot().removals.restored_ms
+    return max(region_restored_ms, node_restored_ms)
 
 
 def update(name: str, record: LoginRecord) -> None:
@@ -146,6 +163,7 @@ def end(name: str) -> None:
         with suppress(WriteRefused):
             if value["record"]:
                 _write(register, {**value, "record": None})
+            # The register is empty now, or an earlier logout has emptied it.
             return
     # This node has not heard of the login, or the write was refused. So revoke the login's ID. The
     # other nodes hear of that as soon as this node reaches them.
@@ -159,7 +177,9 @@ def _find(name: str) -> tuple[str, LoginValue | None]:
     """
     register, _, turn = name.rpartition("/")
     value = LOGINS.read(register)
-    return register, value if value and str(value["turn"]) == turn else None
+    if value and str(value["turn"]) == turn:
+        return register, value
+    return register, None
 
 
 def _source_of(name: str) -> str:
@@ -180,11 +200,14 @@ def _keeps(current: LoginValue | None, other: LoginValue | None) -> bool:
     """Return whether the stored value of a login's register wins over a concurrent one.
 
     The higher turn wins. Within one turn, a logout (a value without a record) wins over the login,
-    whatever the clocks say.
+    whatever the clocks say. The result is False for a tie, and if either value is absent.
     """
     if current is None or other is None:
         return False
-    return (current["turn"], not current["record"]) > (other["turn"], not other["record"])
+    if current["turn"] != other["turn"]:
+        return current["turn"] > other["turn"]
+    is_current_logout, is_other_logout = not current["record"], not other["record"]
+    return is_current_logout and not is_other_logout
 
 
 # Declares the registers of logins, and reads them. Their history keeps no former values, and the

@@ -5,7 +5,7 @@ copies or erasure-coded pieces, according to the region's placement plan. This m
 facts, and `room_answer` does the calculation. The module also tells how fast the stored data grows.
 
 The other nodes (members, or peers) are asked for their figures. For a member that does not answer,
-the coarser values that it has last spread by gossip are used.
+the coarser values that it has last spread by gossip (the nodes' regular status messages) are used.
 """
 
 from collections.abc import Mapping
@@ -32,8 +32,8 @@ from rs3gw.usage.core.capacity import daily_growth
 from rs3gw.usage.member_figures import Answer, SpaceFigures
 from rs3gw.usage.models import SIZES, UsageDay
 
-# The least amount of stored data from which the share of large, erasure-coded objects is estimated.
-# Fewer bytes say little about the sizes of the objects to come.
+# The least amount of data from which the fraction of large, erasure-coded objects is estimated.
+# Fewer bytes say little about the objects to come, so the missing bytes are counted as large.
 SAMPLE_BYTES_MIN = 2**28
 # The number of past days from which the growth is calculated.
 GROWTH_DAYS = 7
@@ -46,19 +46,24 @@ def current() -> RoomLeft:
 
     The members are asked for their space, so that every node gives the same answer.
     """
-    return room_answer.answer(_facts(member_figures.latest_peer_figures(cluster.peers())))
+    answers = member_figures.latest_peer_figures(cluster.peers())
+    return room_answer.answer(_facts(answers))
 
 
 def free_bytes() -> int | None:
     """Return the bytes that clients can still write, by the members' last answers.
 
-    No member is asked, so that the worker of an idle node can call this.
+    The result is None if no limit is known. No member is asked, so that an idle node's background
+    worker can call this without causing traffic.
     """
     return room_answer.writable_bytes(_facts(member_figures.known_peer_figures()))
 
 
 def capacity_bytes() -> int | None:
-    """Return how many bytes of objects would fit if all disks were empty. No member is asked."""
+    """Return how many bytes of objects would fit if all disks were empty.
+
+    The result is None if no limit is known. No member is asked.
+    """
     return room_answer.capacity_bytes(_facts(member_figures.known_peer_figures()))
 
 
@@ -66,28 +71,31 @@ def _facts(answers: Mapping[str, Answer]) -> RoomFacts:
     """Return the input of the calculation, from the members' `answers` and this node's state."""
     plan, peers = body_holders.current_plan(), cluster.peers()
     silent = frozenset(
-        peer.node_id
-        for peer in peers
-        if peer.liveness == Liveness.FAILED
-        or not (peer.node_id in answers and answers[peer.node_id].is_fresh)
+        peer.node_id for peer in peers if _is_silent(peer, answers.get(peer.node_id))
     )
     spaces = {cluster.self_info().node_id: _space_in(member_figures.local_space())}
     for peer in peers:
         answer = answers.get(peer.node_id)
         # An old answer of a silent member is used only if gossip has no figures of that member.
-        is_usable = peer.node_id not in silent or peer.disk_total_bytes is None
-        disk = answer.figures["disk"] if answer and is_usable else None
-        spaces[peer.node_id] = _space_in(disk) if disk else _space_from_gossip(peer)
+        has_gossiped_space = peer.disk_total_bytes is not None
+        prefers_gossip = peer.node_id in silent and has_gossiped_space
+        figures = answer.figures["disk"] if answer and not prefers_gossip else None
+        spaces[peer.node_id] = _space_in(figures) if figures else _space_from_gossip(peer)
     return RoomFacts(
         plan=plan,
         replication_factor=body_holders.replication_factor(plan),
         spaces=spaces,
+        # Which members are on the same machine or drive, and so must not count its space twice.
         sharing=member_drives.current(),
         working_disks=_working_disks(),
+        # The fraction of the bytes that is in objects large enough for erasure coding. `pieces` is
+        # None until a person has set the region's protection. Until then the fraction is unused.
         large_share=copy_counts.large_share(SAMPLE_BYTES_MIN) if plan.pieces else 1.0,
+        # Less room than this is reported as none.
         full_bytes=FULL_BYTES,
         silent_nodes=silent,
-        # These members have disks, but how much room is left on them is not known.
+        # These members have disks (`size_bytes` is their sum), but have not reported the room on
+        # them, which therefore appears as `UNLIMITED`.
         unreported_nodes=frozenset(
             peer.node_id
             for peer in peers
@@ -96,12 +104,22 @@ def _facts(answers: Mapping[str, Answer]) -> RoomFacts:
     )
 
 
-def _space_in(disk: SpaceFigures | None) -> NodeSpace:
-    """Convert a node's figures. None, for objects at an S3 endpoint, means unlimited room."""
-    if disk is None:
+def _is_silent(peer: NodeInfo, answer: Answer | None) -> bool:
+    """Return whether a member has failed, has never answered, or has not answered recently."""
+    return peer.liveness == Liveness.FAILED or answer is None or not answer.is_fresh
+
+
+def _space_in(figures: SpaceFigures | None) -> NodeSpace:
+    """Convert the figures of all disks of a node to the form that the calculation takes.
+
+    A node that keeps its objects at an S3 endpoint has None for its figures, and unlimited room.
+    """
+    if figures is None:
         return NodeSpace(UNLIMITED)
-    room = Room(disk.get("room_bytes", disk["free_bytes"]), disk["total_bytes"])
-    return NodeSpace(room, disk["free_bytes"], disk.get("file_systems", ()))
+    # `room_bytes` is the free space less the node's reserve. Not every answer has that field.
+    room_bytes = figures.get("room_bytes", figures["free_bytes"])
+    room = Room(room_bytes, figures["total_bytes"])
+    return NodeSpace(room, figures["free_bytes"], figures.get("file_systems", ()))
 
 
 def _space_from_gossip(peer: NodeInfo) -> NodeSpace:
@@ -110,7 +128,8 @@ def _space_from_gossip(peer: NodeInfo) -> NodeSpace:
 
 
 def _working_disks() -> dict[str, int]:
-    """Count the working disks of each node that has announced any; a failed disk's size is < 0."""
+    """Return the number of working disks of each node that has announced its disks."""
+    # `node.disks` has the size of each disk, which is negative if the disk has failed.
     return {
         node.node_id: sum(size > 0 for size in node.disks)
         for node in body_holders.current_inputs().nodes
@@ -126,8 +145,9 @@ def _growth_by_day(today: date) -> QuerySet[UsageDay, Any]:
     The decorators run the query and cache its rows, so a caller gets a list. The rows with the
     source `SIZES` record the sizes of buckets, and the other rows record traffic.
     """
-    days = today - timedelta(GROWTH_DAYS + 1), today
-    rows = UsageDay.objects.filter(source=SIZES, day__range=days).values_list("day")
+    # One more day is read, because `daily_growth` leaves out the first day.
+    first_day = today - timedelta(days=GROWTH_DAYS + 1)
+    rows = UsageDay.objects.filter(source=SIZES, day__range=(first_day, today)).values_list("day")
     return rows.annotate(Sum("growth_bytes"))
 
 

@@ -4,6 +4,9 @@ A limit caps the bytes per second that replication sends to other regions. It is
 `BandwidthLimit` or a part of a replication rule; this module presents both in the same form for the
 admin and the REST API. A shared limit applies to all nodes together, and any other limit applies to
 each node.
+
+A region is one cluster of nodes. A limit's `key` is "scope/name", such as "rule/nightly". Its
+`schedule` sets other rates for certain hours, and an operator can *lift* (suspend) it for a while.
 """
 
 from collections.abc import Sequence
@@ -27,6 +30,8 @@ class LimitInUse:
     Attributes:
         row: The limit. For a rule's limit, this is a row with the rule's values, not to be saved.
         rule: The rule in which the limit is set, if any.
+        current_bytes_per_second: What the nodes really send now; 0 until `read` has filled it in.
+        peak_bytes_per_second: The highest such rate that this node knows of.
     """
 
     row: BandwidthLimit
@@ -40,8 +45,9 @@ class LimitInUse:
 
         A limit for a bucket that has since got another owner does not apply.
         """
-        is_void = is_limit_for_former_owner(self.row)
-        return 0 if is_void else self.row.to_limit().rate_at(clock.now())
+        if is_limit_for_former_owner(self.row):
+            return 0
+        return self.row.to_limit().rate_at(clock.now())
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -57,15 +63,16 @@ def read() -> LimitOverview:
     limits = list_limits()
     if not limits:
         return LimitOverview(limits=[], warnings=[])
-    traffic, peaks = region_traffic.read(), recent_rates.peaks()
+    traffic = region_traffic.read()
+    peaks_by_key = recent_rates.peaks()
     measured = []
-    for one in limits:
-        rate = traffic.rates.get(one.row.key, 0.0)
-        peak = max(rate, peaks.get(one.row.key, 0.0))
-        measured.append(replace(one, current_bytes_per_second=rate, peak_bytes_per_second=peak))
+    for limit in limits:
+        rate = traffic.rates.get(limit.row.key, 0.0)
+        peak = max(rate, peaks_by_key.get(limit.row.key, 0.0))
+        measured.append(replace(limit, current_bytes_per_second=rate, peak_bytes_per_second=peak))
     # `traffic.unknown` has a sentence for each node whose rates are missing from the sums.
     warnings = list(traffic.unknown)
-    if any(one.row.is_shared for one in limits):
+    if any(limit.row.is_shared for limit in limits):
         warnings += sharing_warnings()
     return LimitOverview(limits=measured, warnings=warnings)
 
@@ -74,24 +81,28 @@ def list_limits() -> list[LimitInUse]:
     """Return all limits without their rates: first the stored limits, then those set in rules."""
     stored = {row.key: row for row in BandwidthLimit.objects.all()}
     rules = BucketReplicationConfig.objects.select_related("region").order_by("name")
-    of_rules = []
-    for rule in rules.filter(Q(bandwidth_bytes_per_second__gt=0) | ~Q(schedule=[])):
-        # An operator can lift (suspend) a rule's limit for a while. The rule then also has a stored
-        # row, which only says until when. Take that row out of `stored`, so it is listed once.
+    has_rate, has_schedule = Q(bandwidth_bytes_per_second__gt=0), ~Q(schedule=[])
+    rule_limits = []
+    for rule in rules.filter(has_rate | has_schedule):
+        # A rule whose limit was lifted also has a stored row, which only says until when. Take that
+        # row out of `stored`, so that the limit is listed once.
         row = stored.pop(f"rule/{rule.name}", BandwidthLimit(scope=LimitScope.RULE, name=rule.name))
         row.bytes_per_second, row.schedule = rule.bandwidth_bytes_per_second, rule.schedule
         row.per_node = rule.limit_per_node
-        of_rules.append(LimitInUse(row=row, rule=rule))
-    return [LimitInUse(row=row) for row in stored.values()] + of_rules
+        rule_limits.append(LimitInUse(row=row, rule=rule))
+    return [LimitInUse(row=row) for row in stored.values()] + rule_limits
 
 
+# The decorator changes nothing. It marks code that is needed only while nodes may run 0.5.0.
 @fallback_for(Level.V0_5_0)
 def sharing_warnings() -> list[str]:
     """Return a warning if some nodes run a release that cannot share limits; else an empty list."""
-    if not (older := cluster_selectors.nodes_below(Level.V0_6_0)):
+    outdated_node_ids = cluster_selectors.nodes_below(Level.V0_6_0)
+    if not outdated_node_ids:
         return []
+    names = ", ".join(outdated_node_ids)
     return [
-        f"A shared limit can be exceeded until you upgrade {', '.join(older)}: a node of 0.5.0 may "
+        f"A shared limit can be exceeded until you upgrade {names}: a node of 0.5.0 may "
         "send as much as the whole limit. Meanwhile each upgraded node keeps to its equal part. "
         "A limit that is saved or lifted at a node of 0.5.0 becomes a limit for each node."
     ]

@@ -1,8 +1,8 @@
 """Writes the sentences that tell an operator which disks of this node fail together.
 
 A *disk* is a folder in which the node stores objects, and a *drive* is the hardware beneath it.
-Disks that share a drive or a file system count as one disk for the protection of objects. This
-module is pure.
+One disk can span several drives, as on RAID. Disks that share a drive or a file system fail
+together, so they count as one disk for the protection of objects. This module does no I/O.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -11,33 +11,45 @@ from rs3gw.storage.core.disk_states import Disk, DiskUse, by_drive, sharing_driv
 
 
 def shared(disks: Sequence[Disk]) -> Iterator[str]:
-    """Yield a sentence for each group of disks that count as one disk."""
-    return map(why_one, sharing_drive(disks))
+    """Yield a sentence for each group of two or more working disks that count as one disk."""
+    groups = sharing_drive(disks)
+    return map(why_one, groups)
 
 
 def why_one(group: Sequence[Disk]) -> str:
-    """Return a sentence that says what a group of disks shares: a file system, or drives."""
-    if len({disk.device for disk in group}) == 1:
+    """Return a sentence on why these disks count as one: they share a file system, or drives."""
+    # A disk's `device` is the number of its file system, and not a drive.
+    file_systems = {disk.device for disk in group}
+    if len(file_systems) == 1:
         return f"{_paths(group)} are on one file system, so they count as one disk."
-    drives = {drive.key: drive.describe() for disk in group for drive in disk.drives}
-    where = "are on the same drive" if len(drives) == 1 else "overlap on their drives"
-    return f"{_paths(group)} {where}, {_listed(drives.values())}, so they count as one disk."
+    # A drive has the same `key` under every disk, so each drive is described once.
+    descriptions = {drive.key: drive.describe() for disk in group for drive in disk.drives}
+    relation = "are on the same drive" if len(descriptions) == 1 else "overlap on their drives"
+    return (
+        f"{_paths(group)} {relation}, {_listed(descriptions.values())}, so they count as one disk."
+    )
 
 
 def not_covered(disks: Sequence[Disk], beside_index: Sequence[Disk]) -> Iterator[str]:
-    """Yield the entries for a list of risks against which the node's several disks do not protect.
+    """Yield the risks that remain although the node spreads its objects over several disks.
 
-    The risks are hardware that the disks may share unseen, and the loss of the drive with the data
-    directory. A node with fewer than two separate drives gets no entries.
+    Each text is an item for a list of what is not covered, so it need not be a whole sentence. One
+    risk is that disks share hardware that the node cannot see. The other is that the drive with
+    the data directory fails. Nothing is yielded if the disks in use count as one disk or none.
 
     Args:
-        beside_index: The disks that share a drive with the data directory, which has the database.
+        disks: All disks of this node.
+        beside_index: The disks that share a drive with the data directory. That directory holds
+            the node's database, which is called the index.
     """
     in_use = [disk for disk in disks if disk.is_working and disk.use == DiskUse.IN_USE]
-    if len(by_drive(in_use)) < 2:
+    groups_failing_separately = by_drive(in_use)
+    if len(groups_failing_separately) < 2:
         return
-    if assumed := [disk for disk in in_use if disk.is_assumed_separate]:
-        which = "its disks" if assumed == in_use else _paths(assumed)
+    # The drives of these disks are unknown or virtual.
+    assumed_separate = [disk for disk in in_use if disk.is_assumed_separate]
+    if assumed_separate:
+        which = "its disks" if assumed_separate == in_use else _paths(assumed_separate)
         yield (
             f"Shared hardware: this node cannot see the drives behind {which}, so they are only "
             "assumed to fail separately."

@@ -1,8 +1,12 @@
 """Derives the key that encrypts the journal.
 
-A node can keep an encrypted backup of its database on its object disks, with a journal of the later
-changes. The backup's key, the disk key, is derived from the node's secret key, and the journal's
-key is derived from the disk key. So whoever can open the backup can open the journal.
+A node can keep encrypted backups of its database (the index) on the disks that hold its objects.
+The journal records the changes since a backup. There are three keys, each derived from the one
+before it:
+
+1. The secret key is the node's `SECRET_KEY`.
+2. The disk key encrypts the backups. It is the same for all disks of the node.
+3. The journal key encrypts the journal. So whoever can open a backup can open its journal.
 """
 
 from functools import lru_cache
@@ -20,7 +24,8 @@ class JournalKey(NamedTuple):
     """The encryption key of a journal.
 
     Attributes:
-        id: The public name of the key. The backups with the same disk key have the same ID.
+        id: A fingerprint of the disk key, which is not secret. The backups that this disk key
+            encrypts carry the same fingerprint.
         cipher_key: The key for AES-GCM.
     """
 
@@ -30,7 +35,12 @@ class JournalKey(NamedTuple):
 
 def of_disk_key(disk_key: str) -> JournalKey:
     """Return the key of the journal that continues the backups with this disk key."""
-    return JournalKey(key_id(disk_key, STORE_ID), secretbox.derive_key(disk_key, "journal"))
+    # `key_id` takes the ID of a backup schedule. The backups on the disks have no schedule, and use
+    # the constant `STORE_ID` in its place.
+    return JournalKey(
+        id=key_id(disk_key, STORE_ID),
+        cipher_key=secretbox.derive_key(disk_key, purpose="journal"),
+    )
 
 
 def current() -> JournalKey:
@@ -40,5 +50,6 @@ def current() -> JournalKey:
 
 @lru_cache(maxsize=8)
 def _of_secret_key(secret_key: str) -> JournalKey:
-    """Derive the journal's key from a node's secret key; cached, as each record needs it."""
-    return of_disk_key(index_copies.key(secret_key))
+    """Derive the journal key from a secret key. It is cached, as every journal record needs it."""
+    disk_key = index_copies.key(secret_key)
+    return of_disk_key(disk_key)

@@ -8,11 +8,20 @@ database, the list of disks and the membership.
 It has two callers: the census, which counts the files of bodies and queues the steps, and the
 workers of the repair queue, which decide again just before they carry out a step.
 
-A step is normally chosen by the census, but an error or a job can also *request* one. A body's
-`facts` are what the database has on it: this node's files, the result of the last count, the newer
-reports of other members, and its `item` (entry) in the repair queue. A node's *holding* is its
-files of one body, grouped by *device*, which is a number shared by disks that fail together (-1 if
-there is no such disk). `COUNTED_PLACES` are the places in which a file counts as a copy.
+A step is normally chosen by the census, but an error or a job can also *request* one.
+
+Terms:
+
+- A body's `facts` are what the database has on it: this node's files, the result of the last count,
+  the newer reports of other members, and its `item` (entry) in the repair queue.
+- A `Piece` identifies one file of a body, also if that file is a whole copy. `WHOLE` is the first
+  whole copy.
+- `k` is the number of pieces from which a body can be rebuilt. It is 1 for whole copies.
+- A *device* is a number that is shared by disks that fail together.
+- A node's *holding* is its files of one body, grouped by device.
+- A file's `Place` says where it is: in the database, or on a disk that works, is being drained
+  (emptied), has failed or was replaced. The first three are the `COUNTED_PLACES`, in which a file
+  counts towards the body's protection.
 """
 
 from collections.abc import Mapping, Sequence
@@ -46,8 +55,10 @@ from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
 # For how many seconds a queue item is postponed when its step is no longer the right step. The
 # census replaces or removes the item meanwhile.
 STALE_SECONDS = 5.0
-# Returns the kind, the disk and the ID of each open job that refills a replaced disk, empties a
-# disk, or empties this node.
+# The device of a file that is in the database, or on a disk that this node no longer lists.
+_NO_DEVICE = -1
+# Call this to get the kind, the disk and the ID of each open job that refills a replaced disk
+# (`REFILL`), drains a disk (`UNLOAD`), or drains this whole node (`DRAIN`).
 _disk_jobs = prepared(
     HealingJob.objects.filter(
         state__in=OPEN_STATES, kind__in=(JobKind.REFILL, JobKind.UNLOAD, JobKind.DRAIN)
@@ -92,11 +103,16 @@ class View:
 
 def current_view() -> View:
     """Collect the present state of the region, of this node's disks and of the jobs on them."""
-    jobs = {(kind, disk): job for kind, disk, job in _disk_jobs()}
+    jobs = {(kind, disk_id): job_id for kind, disk_id, job_id in _disk_jobs()}
+    # These IDs include stores that the list of disks lacks, such as an S3 endpoint.
     places = dict.fromkeys(body_locations.working_ids(), Place.DISK)
     for disk in disk_list.all_disks():
-        failed = Place.REPLACED_DISK if disk.use == DiskUse.REPLACED else Place.FAILED_DISK
-        places[disk.id] = Place.DISK if disk.is_working else failed
+        if disk.is_working:
+            places[disk.id] = Place.DISK
+        elif disk.use == DiskUse.REPLACED:
+            places[disk.id] = Place.REPLACED_DISK
+        else:
+            places[disk.id] = Place.FAILED_DISK
     for kind, disk_id in jobs:
         if kind == JobKind.UNLOAD and places.get(disk_id) is Place.DISK:
             places[disk_id] = Place.DRAINING_DISK
@@ -107,21 +123,26 @@ def current_view() -> View:
 def _region_state(plan: Plan) -> RegionState:
     """Return the state of each member of the placement map, and the wanted protection.
 
-    A member is *known* if this node has read the member's complete table of files.
+    Every node has a table of its files, which the other members copy. A member is *known* if this
+    node has a complete and current copy of that table.
     """
     snapshot = cluster_selectors.snapshot()
-    own = snapshot.own.node_id
+    own_id = snapshot.own.node_id
     nodes = {node.node_id: node for node in (*snapshot.members, snapshot.own)}
     tables = {table.node_id: table for table in member_tables.all_tables()}
-    up = {own, *(node.node_id for node in snapshot.routable)}
+    # `routable` are the members to which requests can be sent now.
+    up = {own_id, *(node.node_id for node in snapshot.routable)}
     # `is_whole` means that a table lists all files of its node. A member's table must also be the
     # member's present one (`is_trusted`).
-    known = {own} if body_locations.is_whole() else set()
+    known = {own_id} if body_locations.is_whole() else set()
     for name in tables.keys() & nodes:
         if tables[name].is_whole and member_tables.is_trusted(tables[name], nodes[name]):
             known.add(name)
     # This node always gets a state, even if the map does not have it.
-    zones = {member.node_id: member.failure_domain for member in (Member(own), *plan.members)}
+    zones = {own_id: Member(own_id).failure_domain}
+    zones.update((member.node_id, member.failure_domain) for member in plan.members)
+    # `plan.pieces` is the part of the plan that spreads copies and pieces over single disks. It is
+    # None until a person has set the region's protection.
     members = {
         name: MemberState(
             zone=zone,
@@ -134,11 +155,11 @@ def _region_state(plan: Plan) -> RegionState:
         )
         for name, zone in zones.items()
     }
-    region = RegionState(own=own, members=members, factor=body_holders.replication_factor(plan))
-    # `plan.pieces` is the part of the plan that spreads copies and pieces over single disks. It is
-    # None until a person has set the region's protection.
+    region = RegionState(own=own_id, members=members, factor=body_holders.replication_factor(plan))
     if plan.pieces is None:
         return region
+    # `copies` is one more than the number of disks that may fail, and `node_copies` is the same for
+    # nodes. `scheme` is the erasure code, if any. `devices` gets the room on each device here.
     return replace(
         region,
         copies=plan.pieces.copies,
@@ -167,31 +188,36 @@ def state_of(body: Body, view: View) -> BodyState:
     field to `body_rows.Facts`, or bodies that differ in it would get the same decision.
     """
     facts, item = body.facts, body.facts.item
-    held = (facts.last_count.held if facts.last_count else {}) | dict(facts.reported)
+    holding_by_node = dict(facts.last_count.held) if facts.last_count else {}
+    # A member's report is newer than the last count, so it wins.
+    holding_by_node.update(facts.reported)
     files = _own_files(dict(facts.disks), view)
     if not files and facts.is_in_database:
         # A small body in the database counts as one whole copy.
-        files = {WHOLE: OwnFile(DATA_DIRECTORY_ID, -1, Place.DATABASE)}
+        files = {WHOLE: OwnFile(DATA_DIRECTORY_ID, _NO_DEVICE, Place.DATABASE)}
     state = BodyState(
         size_bytes=body.size_bytes,
         use=facts.use,
-        held=held,
+        held=holding_by_node,
         files=files,
+        # With the factor 0, this lists the nodes on which the body belongs, then their stand-ins.
         order=view.plan.holders(body.sha256, 0),
         is_small=facts.is_small,
         was_protected=facts.was_protected,
     )
-    if view.plan.pieces and code_for(view.plan, body.size_bytes) > 1:
+    k = code_for(view.plan, body.size_bytes)
+    if view.plan.pieces and k > 1:
         # The body is to be erasure-coded, and `slots` names the node for each piece.
         state.slots = view.plan.pieces.slots(body.sha256)
     suspects = _apply_request(state, item) if item else ()
-    devices = {
+    device_by_counted_piece = {
         piece: file.device
         for piece, file in files.items()
         if file.place in body_facts.COUNTED_PLACES and piece not in suspects
     }
-    held[view.region.own] = holdings.holding_of(devices)
-    state.held = {node: holding for node, holding in held.items() if holding}
+    # This node's present files replace those of the last count. Nodes without files drop out.
+    holding_by_node[view.region.own] = holdings.holding_of(device_by_counted_piece)
+    state.held = {node: holding for node, holding in holding_by_node.items() if holding}
     return state
 
 
@@ -201,7 +227,9 @@ def _own_files(disks: Mapping[Piece, str], view: View) -> dict[Piece, OwnFile]:
     A disk that this node no longer lists counts as replaced.
     """
     return {
-        piece: OwnFile(disk, view.devices.get(disk, -1), view.places.get(disk, Place.REPLACED_DISK))
+        piece: OwnFile(
+            disk, view.devices.get(disk, _NO_DEVICE), view.places.get(disk, Place.REPLACED_DISK)
+        )
         for piece, disk in disks.items()
     }
 
@@ -214,20 +242,26 @@ def _apply_request(state: BodyState, item: Item) -> set[Piece]:
     """
     if item.is_requested:
         state.requested, state.requested_disk = Step(item.kind), item.disk
-    working = {
-        p: file for p, file in state.files.items() if file.place in body_facts.COUNTED_PLACES
+    counted = {
+        piece: file
+        for piece, file in state.files.items()
+        if file.place in body_facts.COUNTED_PLACES
     }
-    damaged = working.keys() & map(piece_of, (item.damaged_files or "").split())
+    damaged_names = (item.damaged_files or "").split()
+    damaged = counted.keys() & {piece_of(name) for name in damaged_names}
     if damaged:
         # Request a check, because only that step replaces damaged files. It also looks for intact
-        # bytes in backups and in other regions.
-        state.requested, state.requested_disk = Step.CHECK, working[min(damaged)].disk
+        # bytes in backups and in other regions. A request names only one disk.
+        first_damaged_file = counted[min(damaged)]
+        state.requested, state.requested_disk = Step.CHECK, first_damaged_file.disk
     if item.kind == Step.CHECK and len(state.files) == 1:
         # The check can only mean this node's single file, whichever disk the item names.
-        state.requested_disk = next(iter(state.files.values())).disk
+        (only_file,) = state.files.values()
+        state.requested_disk = only_file.disk
     if state.requested is not Step.CHECK:
         return set()
-    return damaged | {p for p, file in working.items() if file.disk == state.requested_disk}
+    to_check = {piece for piece, file in counted.items() if file.disk == state.requested_disk}
+    return damaged | to_check
 
 
 def still_wanted(items: Sequence[HealingItem], view: View) -> dict[HealingItem, Decision]:
@@ -237,10 +271,13 @@ def still_wanted(items: Sequence[HealingItem], view: View) -> dict[HealingItem, 
     queue. An item whose step has changed is postponed, and the census is told to look at its body
     again.
     """
-    states = {one.sha256: one.state for one in read([item.sha256 for item in items], view)}
+    states = {body.sha256: body.state for body in read([item.sha256 for item in items], view)}
     body_queue.finish([item for item in items if item.sha256 not in states])
-    found = {i: Decision(states[i.sha256], view.region) for i in items if i.sha256 in states}
-    stale = {item for item, decision in found.items() if decision.step != item.kind}
+    decisions = {
+        item: Decision(states[item.sha256], view.region) for item in items if item.sha256 in states
+    }
+    # An item's `kind` is the step for which it was queued.
+    stale = {item for item, decision in decisions.items() if decision.step != item.kind}
     body_queue.postpone(stale, STALE_SECONDS)
     body_queue.note_changes(item.sha256 for item in stale)
-    return {item: decision for item, decision in found.items() if item not in stale}
+    return {item: decision for item, decision in decisions.items() if item not in stale}

@@ -10,7 +10,10 @@ functions through the `handle_...` functions, which serve the endpoints in `file
 
 A `Piece` identifies one file of a body, also if that file is a whole copy. A request's `terms` say
 how to choose the disks. Garbage collection deletes a file that no object uses after a *grace
-period*, and *marks* the file in the database before it *drops* (deletes) it.
+period*, and *marks* the file in the database before it *drops* (deletes) it. A file is
+*reliable* if it is on a disk, is not marked, and is not suspected of damage.
+
+A `Folder` is where one disk keeps its files. To *record* a file is to add its row to the database.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -45,16 +48,18 @@ from rs3gw.storage.disks.parallel_disks import BEHIND_FACTOR
 from rs3gw.storage.disks.segment_writes import TemporaryFile
 from rs3gw.storage.errors import BodyStoreDown
 
-# The report of a holding includes the body's size. The answers of this module leave that out.
+# A `Report` is a holding in its wire format, and has a field for the body's size. The answers
+# of this module do not tell the size, and put this value there.
 _NO_SIZE = 0
+# The device of a file whose disk this node does not know.
+_UNKNOWN_DEVICE = -1
 # The key of the pool of threads that write the bodies of one request in parallel.
 _THREADS = ("own", "WRITE", "files")
 # For how many seconds the bodies of a request are written one after the other, before the rest are
 # written in parallel. A hard disk needs about this long for the two syncs of a single body.
 IN_TURN_SECONDS_MAX = 0.025
-# For how many seconds a request waits for its next body to be written, plus `BEHIND_FACTOR` times
-# as long as the earlier bodies took. It is well below the two seconds after which the sender gives
-# up on this node.
+# The least time for which parallel writes wait for a body that lags behind the others. It is well
+# below the two seconds after which the sender gives up on this node.
 BEHIND_SECONDS = 0.5
 
 
@@ -93,10 +98,12 @@ def write(request: SegmentWrite) -> Result:
         written = segment_writes.append(segment, request.files, terms)
     # Only the last segment has an `ending`, which carries the body's hash.
     if segment.ending is None or not written.files:
+        # More segments follow, or no disk has taken this one, so nothing is moved into place.
         return Result(written.files, written.full_disks, error=written.error)
     sha256 = segment.ending.sha256
     is_lone_node = not cluster_selectors.snapshot().peers
-    new = NewFiles(sha256, segment.offset + segment.size_bytes, terms, is_lone_node=is_lone_node)
+    file_bytes = segment.offset + segment.size_bytes
+    new = NewFiles(sha256, file_bytes, terms, is_lone_node=is_lone_node)
     try:
         new.install(written.files)
     except (OSError, BodyStoreDown) as error:
@@ -113,8 +120,15 @@ def write(request: SegmentWrite) -> Result:
 def _holding(folders: Mapping[Piece, Folder]) -> Holding:
     """Return the holding that consists of the files in these folders."""
     if len(folders) == 1:
-        return (tuple(folders),)
-    return holdings.holding_of({p: disk_devices.device_of(one) for p, one in folders.items()})
+        # A single file is a group of its own, so its device need not be looked up.
+        (only_piece,) = folders
+        return ((only_piece,),)
+    return holdings.holding_of(_devices_of(folders))
+
+
+def _devices_of(folders: Mapping[Piece, Folder]) -> dict[Piece, int]:
+    """Return the device of each file, given its folder."""
+    return {piece: disk_devices.device_of(folder) for piece, folder in folders.items()}
 
 
 def _holding_with(sha256: str, new: Mapping[Piece, Folder]) -> Holding:
@@ -122,8 +136,9 @@ def _holding_with(sha256: str, new: Mapping[Piece, Folder]) -> Holding:
 
     A file that was just written counts even if the older file of its name was suspected of damage.
     """
-    devices = _lasting_devices([sha256]).get(sha256, {})
-    return holdings.holding_of(devices | {p: disk_devices.device_of(f) for p, f in new.items()})
+    devices = _keep_reliable_files([sha256]).get(sha256, {})
+    devices.update(_devices_of(new))
+    return holdings.holding_of(devices)
 
 
 def keep(hashes: Sequence[str]) -> dict[str, Holding]:
@@ -131,28 +146,30 @@ def keep(hashes: Sequence[str]) -> dict[str, Holding]:
 
     Bodies of which this node has no reliable file are left out.
     """
-    return {name: holdings.holding_of(own) for name, own in _lasting_devices(hashes).items()}
+    devices_by_body = _keep_reliable_files(hashes)
+    return {sha256: holdings.holding_of(devices) for sha256, devices in devices_by_body.items()}
 
 
-def _lasting_devices(hashes: Sequence[str]) -> dict[str, dict[Piece, int]]:
-    """Return the device of each file that `lasting_among` accepts, by body and then by piece."""
+def _keep_reliable_files(hashes: Sequence[str]) -> dict[str, dict[Piece, int]]:
+    """Restart the grace periods of these bodies' files, and return the reliable files' devices.
+
+    The result is keyed by the body's hash, and then by the piece.
+    """
     recorded = body_locations.file_names(hashes)
-    # The ID of the disk, by the name of the file.
-    disks = {name: disk for files in recorded.values() for name, disk in files.items()}
-    device_of, found = disk_devices.by_disk(), dict[str, dict[Piece, int]]()
+    disk_by_file_name = {name: disk for files in recorded.values() for name, disk in files.items()}
+    device_by_disk = disk_devices.by_disk()
+    devices_by_body: dict[str, dict[Piece, int]] = {}
     # A body's first whole copy is named by the bare hash, so look for that name even if it has no
-    # record. The device -1 stands for an unknown device.
-    for name in lasting_among({*hashes, *disks}):
-        device = device_of.get(disks.get(name, DATA_DIRECTORY_ID), -1)
-        found.setdefault(pieces.hash_of(name), {})[pieces.piece_of(name)] = device
-    return found
+    # record. Such a file is taken to be in the node's data directory.
+    for name in lasting_among({*hashes, *disk_by_file_name}):
+        disk = disk_by_file_name.get(name, DATA_DIRECTORY_ID)
+        devices = devices_by_body.setdefault(pieces.hash_of(name), {})
+        devices[pieces.piece_of(name)] = device_by_disk.get(disk, _UNKNOWN_DEVICE)
+    return devices_by_body
 
 
 def lasting_among(names: Collection[str]) -> set[str]:
-    """Return those of these files that a write may rely on, and restart their grace periods.
-
-    Such a file is on a disk, is not suspected of damage, and is not about to be dropped.
-    """
+    """Restart the grace periods of the files with these names, and return the reliable ones."""
     present = list(filter(blobs.is_on_disk, names))
     if not present:
         return set()
@@ -160,9 +177,9 @@ def lasting_among(names: Collection[str]) -> set[str]:
     awaited_objects.expect(set(map(pieces.hash_of, present)))
     for name in present:
         blobs.reset_age(name)
-    doubtful = copy_proofs.doubtful_among(present)
+    marked_or_suspect = copy_proofs.doubtful_among(present)
     # The disk is asked again, because a file may have been marked, dropped and unmarked meanwhile.
-    return {name for name in present if name not in doubtful and blobs.is_on_disk(name)}
+    return {name for name in present if name not in marked_or_suspect and blobs.is_on_disk(name)}
 
 
 @serve(file_endpoints.WRITE_FILES)
@@ -170,10 +187,13 @@ def handle_write_request(_: Caller, requests: Sequence[SegmentWrite]) -> list[Wr
     """Write the segments of a request, and record the bodies that they complete in one commit."""
     if cluster_selectors.snapshot().is_closed_by_leave:
         raise RequestRefused("This node has handed over its files, and takes no more.")
-    with disk_priority.behind_clients(applies=requests[0].is_background):
+    # Background writes give way to clients' use of the disks. The first write decides for all.
+    is_background = requests[0].is_background
+    with disk_priority.behind_clients(applies=is_background):
         results = _write_all(requests)
-    if not _record(results):
-        # Nothing was committed, so the response need not wait for the database's sync.
+    has_committed = _record(results)
+    if not has_committed:
+        # The response need not wait until the database has synced its commits to its disk.
         database.answer_without_sync()
     return list(map(_answer_for, results))
 
@@ -187,9 +207,11 @@ def _write_all(requests: Sequence[SegmentWrite]) -> list[Result]:
     """
     if len(requests) > 1 and len(disk_list.all_disks()) > 1:
         return _write_side_by_side(requests)
-    results, ends_at = list[Result](), clock.monotonic() + IN_TURN_SECONDS_MAX
+    results: list[Result] = []
+    in_turn_until = clock.monotonic() + IN_TURN_SECONDS_MAX
     for number, request in enumerate(requests):
-        if number < len(requests) - 1 and clock.monotonic() > ends_at:
+        are_several_left = len(requests) - number > 1
+        if are_several_left and clock.monotonic() > in_turn_until:
             return results + _write_side_by_side(requests[number:])
         results.append(write(request))
     return results
@@ -202,30 +224,39 @@ def _write_side_by_side(requests: Sequence[SegmentWrite]) -> list[Result]:
     A slow disk must not hold up the bodies on the other disks. The sender repeats a body that was
     left behind in a request of its own.
     """
-    started = [peer_threads.start(_THREADS, partial(write, one)) for one in requests]
+    futures = [peer_threads.start(_THREADS, partial(write, request)) for request in requests]
+    # Do not occupy a database connection of the pool while waiting.
     database.release_connections()
-    began_at, seconds = clock.monotonic(), file_endpoints.WRITE_FILES.timeout_seconds
-    late = set(started)
-    if not wait(late, BEHIND_SECONDS, FIRST_COMPLETED).done:
+    began_at = clock.monotonic()
+    pending = set(futures)
+    if not wait(pending, BEHIND_SECONDS, FIRST_COMPLETED).done:
         # Nothing has finished, so a hanging disk may have taken all threads. Cancel the writes that
-        # have not begun.
-        late = {future for future in late if not future.cancel()}
-    # Wait for the first body as long as the request may take, and for each further body only as
-    # long as the comment on `BEHIND_SECONDS` says.
-    while late and (done := wait(late, seconds, FIRST_COMPLETED).done):
-        late -= done
-        seconds = BEHIND_SECONDS + BEHIND_FACTOR * (clock.monotonic() - began_at)
+        # have not begun. `cancel` returns False for the others, which stay pending.
+        pending = {future for future in pending if not future.cancel()}
+    # Wait for the first body as long as the request may take. The wait for each further body is
+    # shorter, but grows with the time taken so far, because under load all disks are slow.
+    wait_seconds = file_endpoints.WRITE_FILES.timeout_seconds
+    while pending:
+        done = wait(pending, wait_seconds, FIRST_COMPLETED).done
+        if not done:
+            break
+        pending -= done
+        wait_seconds = BEHIND_SECONDS + BEHIND_FACTOR * (clock.monotonic() - began_at)
     # A late write that is already running goes on, and records its files when it ends.
-    for future in late:
+    for future in pending:
         if not future.cancel():
             future.add_done_callback(lambda ended: _record([ended.result()]))
-    return [Result() if one in late or one.cancelled() else one.result() for one in started]
+    return [
+        Result() if future in pending or future.cancelled() else future.result()
+        for future in futures
+    ]
 
 
 def _record(results: Sequence[Result]) -> bool:
     """Record the files of the complete bodies in one commit; return whether there were any."""
     complete = [result.new_files for result in results if result.new_files]
-    awaited_objects.expect([one.sha256 for one in complete])
+    # Tell garbage collection that new objects are about to use these bodies.
+    awaited_objects.expect([new_files.sha256 for new_files in complete])
     record_together(complete)
     return bool(complete)
 
@@ -241,7 +272,10 @@ def _answer_for(result: Result) -> WriteAnswer:
 
 @serve(file_endpoints.DISCARD_FILES)
 def handle_discard_request(_: Caller, files: list[tuple[str, str]]) -> None:
-    """Delete the temporary files of a write that another node has given up."""
+    """Delete the temporary files of a write that another node has given up.
+
+    Each file is a pair of its disk's ID and its name.
+    """
     with reject_parse_errors():
         segment_writes.discard(list(map(file_endpoints.parse_file, files)))
 
@@ -250,9 +284,11 @@ def handle_discard_request(_: Caller, files: list[tuple[str, str]]) -> None:
 def handle_keep_request(_: Caller, hashes: list[str]) -> dict[str, Report]:
     """Keep this node's files of some bodies for another node's write, and report those files.
 
-    A node that is leaving the region and has handed over its files reports none.
+    A node that is leaving the region and has handed over its files reports none. Invalid hashes
+    are ignored, and so are all after the first `KEPT_BODIES_MAX`.
     """
     if cluster_selectors.snapshot().is_closed_by_leave:
         return {}
-    asked = list(filter(is_hash, hashes[: file_endpoints.KEPT_BODIES_MAX]))
-    return {name: holdings.to_report(_NO_SIZE, holding) for name, holding in keep(asked).items()}
+    valid_hashes = list(filter(is_hash, hashes[: file_endpoints.KEPT_BODIES_MAX]))
+    kept = keep(valid_hashes)
+    return {sha256: holdings.to_report(_NO_SIZE, holding) for sha256, holding in kept.items()}

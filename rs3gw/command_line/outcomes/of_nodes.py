@@ -3,9 +3,14 @@
 After a change, a command tells a person at a terminal what is true now and what to do next. That
 message is an `Outcome`. `OUTCOMES` maps each command to its outcome, or to a function that builds
 the outcome from the "facts": the command's arguments together with the fields of its REST response.
-A `{name}` in the first two texts of an outcome is later replaced by the fact of that name, and
-`{node}` by the node that the command has acted on. A function returns None if the command has
-changed nothing, and the command then prints its ordinary output.
+A function returns None if the command has changed nothing, and the command then prints its
+ordinary output.
+
+The first text of an outcome says what is true now, and the second is printed after "Next:". In
+both, `{name}` is later replaced by the fact of that name, and `{node}` by the node that the command
+has acted on. `{given_id}` is the argument `id`, even if the response has an `id` of its own.
+`details` are further lines after the first text, and `to_copy` after the second. Empty `warnings`
+are left out. `format_cell` makes a text from the response safe to print as one line.
 """
 
 from collections.abc import Callable
@@ -24,28 +29,30 @@ _REVIEW_KEYS = "see the keys with `rs3gw takeover keys`."
 _CONFIRMED = Outcome("{node_id} is confirmed.", _OVERVIEW)
 
 
-def _new_join_token(made: Facts) -> Outcome:
+def _new_join_token(new_token: Facts) -> Outcome:
     """Return the outcome of `join-token create`, with the commands by which a new node joins."""
     lines = [
-        f"rs3gw setup {made['token']} --systemd",
+        f"rs3gw setup {new_token['token']} --systemd",
         "Or, on a node that has its settings:",
-        made["command"],
+        new_token["command"],
     ]
-    if not made["approved"]:
-        lines.append(f"Then approve the node here: rs3gw join-token approve {made['token_id']}")
+    if not new_token["approved"]:
+        lines.append(
+            f"Then approve the node here: rs3gw join-token approve {new_token['token_id']}"
+        )
     return Outcome(
         "The token works once, until {expires_at}.",
         "on an empty machine, run:",
         to_copy=lines,
-        warnings=[made.get("notice", "")],
+        warnings=[new_token.get("notice", "")],
     )
 
 
-def _leave(run: Facts) -> Outcome:
+def _leave(facts: Facts) -> Outcome:
     """Return the outcome of `leave`: the node's departure is cancelled, under way, or finished."""
-    if run["cancel"]:
+    if facts["cancel"]:
         return Outcome("{node} stays in its region.", _LIST_NODES)
-    if run["no_wait"]:
+    if facts["no_wait"]:
         return Outcome("{node} is leaving.", "see when it has left with `rs3gw nodes`.")
     return Outcome("{node} has left.", "stop its service, and turn the machine off.")
 
@@ -61,11 +68,13 @@ def _scrub(job: Facts) -> Outcome:
             "Damaged index entries that {node} has given up: {removed_entries}.",
             "write their objects again, or restore them from a backup.",
         )
+    # A sentence on how much of its daily allowance the regular scrub has used, if there is one.
+    budget_sentence = job.get("budget")
     return Outcome(
         "The scrub of {node} is {state}: {done_bodies} of {total_bodies} files read, "
         "{damaged_bodies} damaged.",
         _OVERVIEW if job["state"] == "done" else _FOLLOW_WORK,
-        details=[format_cell(job["budget"])] if job.get("budget") else [],
+        details=[format_cell(budget_sentence)] if budget_sentence else [],
     )
 
 
@@ -75,13 +84,16 @@ def _rebalance(status: Facts) -> Outcome | None:
     With `--by-size`, the command switches the region to placing objects by the sizes of the nodes.
     The result is None if the response says that the region has not switched.
     """
-    if not status["by_size"]:
+    is_switch_requested = status["by_size"]
+    if not is_switch_requested:
         return Outcome("The worker of {node} now checks where each object belongs.", _FOLLOW_WORK)
-    if not status["is_by_size"]:
+    has_switched = status["is_by_size"]
+    if not has_switched:
         return None
     return Outcome(
         "Objects are placed by the size of the nodes, and move in the background.",
         _FOLLOW_WORK,
+        # Why the region cannot switch, as a sentence, or "".
         warnings=[status["obstacle"]],
     )
 
@@ -96,7 +108,8 @@ def _repair(result: Facts) -> Outcome | None:
         return None
     if result["region"]:
         repaired, differing = result["repaired"], result["differing"]
-        is_clean = result["state"] == "done" and not result["left"]
+        unrepaired = result["left"]
+        is_clean = result["state"] == "done" and not unrepaired
         report = shared_reports.region_comparison(result)
     else:
         runs = result["results"]
@@ -132,12 +145,26 @@ def _reviewed_keys(sentence: str) -> Callable[[Facts], Outcome]:
     """Return a function that builds the outcome of a decision about access keys from MinIO.
 
     The outcome says `sentence`. Its next step depends on whether other keys still await a decision.
+    Two kinds do: a key *to review* works although MinIO may have refused it, and a *held* key was
+    imported turned off although MinIO may have admitted it.
     """
-    return lambda review: Outcome(
-        sentence,
-        "decide about the other keys with `rs3gw takeover keys`."
-        if review["to_review"] or review["held"]
-        else _REVIEW_KEYS,
+
+    def outcome_of(review: Facts) -> Outcome:
+        has_undecided_keys = review["to_review"] or review["held"]
+        if has_undecided_keys:
+            return Outcome(sentence, "decide about the other keys with `rs3gw takeover keys`.")
+        return Outcome(sentence, _REVIEW_KEYS)
+
+    return outcome_of
+
+
+def _removed_node(removal: Facts) -> Outcome:
+    """Return the outcome of `nodes remove`, with any remark on the region's remaining room."""
+    room_sentence = removal.get("room")
+    return Outcome(
+        "{name} is removed.",
+        "follow the rebuild of its copies with `rs3gw protection`.",
+        details=[format_cell(room_sentence)] if room_sentence else [],
     )
 
 
@@ -158,14 +185,12 @@ OUTCOMES: Outcomes = {
         "follow the switch with `rs3gw cluster-secret status`.",
     ),
     "leave": _leave,
-    "nodes remove": lambda removed: Outcome(
-        "{name} is removed.",
-        "follow the rebuild of its copies with `rs3gw protection`.",
-        details=[format_cell(removed["room"])] if removed.get("room") else [],
-    ),
+    "nodes remove": _removed_node,
+    # To confirm a restored or copied node is to let it replace the original.
     "confirm": lambda status: _CONFIRMED if status["is_confirmed"] else None,
     "confirmation confirm": _CONFIRMED,
     "disks add": Outcome("{node} uses the disk {path}, and moves objects to it.", _FOLLOW_DISKS),
+    # The response is a job, so `{id}` would be the job's ID. `{disk}` is the disk of that job.
     "disks drain": Outcome(
         "{node} has started to move the objects off its disk {given_id}.",
         "when `rs3gw disks` shows it as drained, run `rs3gw disks remove {disk}`.",
@@ -184,10 +209,12 @@ OUTCOMES: Outcomes = {
     "rebalance": _rebalance,
     "compare": _repair,
     "protection set": _protection,
+    # A rehearsal is a trial restore, in which the restored node checks its objects.
     "rehearsal stop": Outcome(
         "{node} does not check its objects now.",
         "see what it has found with `rs3gw rehearsal status`.",
     ),
+    # A takeover imports the objects and access keys from the drives of a stopped MinIO.
     "takeover check": Outcome("The check has started.", "follow it with `rs3gw takeover`."),
     "takeover turn-off-keys": _reviewed_keys(
         "The keys that were to review are turned off, and such buckets are private."

@@ -1,5 +1,9 @@
 """Lists the files that the admin serves as the manual, and gives each of them an address.
 
+The admin is the web interface for operators. A file's *name* is its path in the source tree, such
+as `docs/alerts.md` or `CHANGELOG.md`. Its *address* is the part of its URL after `/admin/docs/`,
+which is the name without a leading `docs/`.
+
 A request can only choose a file from this list. No part of an address is ever used as a path.
 """
 
@@ -16,8 +20,9 @@ from rs3gw.console.manual import manual_index
 FOLDER = "docs/"
 INDEX = "docs/README.md"
 INDEX_URL = ADMIN + FOLDER
-# Besides the pages and their pictures, these are the files that the pages tell a reader to open or
-# copy. `pyproject.toml` puts them into the wheel. Source code is left out.
+# The files below `HOME`, which is the installed package or else the checkout: the pages, their
+# pictures, and the files that the pages tell a reader to open or copy. `pyproject.toml` puts them
+# into the wheel. Source code is left out.
 _PATTERNS = (
     "docs/**/*.md",
     "docs/**/*.png",
@@ -29,6 +34,7 @@ _PATTERNS = (
     "docker/prometheus/alerts.yml",
     "docker/proxies/*",
 )
+# The files below `PACKAGES_FOLDER`, which contains `rs3gw`, `cluster` and `replication`.
 _PATTERNS_IN_PACKAGES = ("cluster/**/README.md", "replication/**/README.md")
 
 
@@ -57,11 +63,12 @@ def index_entries() -> Sequence[manual_index.Entry]:
 
 def name_at(address: str) -> str | None:
     """Return the name of the file at an address below `/admin/docs/`, or None if there is none."""
+    # The address does not show whether the name starts with `docs/`, so try both.
     return _file_or_index(FOLDER + address) or _file_or_index(address)
 
 
 def url_of(reference: str) -> str:
-    """Return the admin's address of a reference such as `docs/alerts.md#channels`.
+    """Return the admin's URL for a file's name with an optional anchor, as in `docs/a.md#part`.
 
     The result is "" if this installation does not have the file.
     """
@@ -74,17 +81,29 @@ def url_of(reference: str) -> str:
 
 
 def url_of_link(link: str, *, on_page: str) -> str:
-    """Return where a link in the Markdown of a page leads in the admin; "" if it leads nowhere."""
+    """Return where a link in the Markdown of a page leads in the admin; "" if it leads nowhere.
+
+    A web or mail link is returned unchanged, and any other link to the outside gives "".
+
+    Args:
+        link: The link's target as the Markdown has it.
+        on_page: The name of the page that contains the link. A relative link starts from there.
+    """
     parts = urlsplit(link)
     if parts.scheme or parts.netloc:
         return link if parts.scheme in ("http", "https", "mailto") else ""
-    target = on_page
     if parts.path:
         target = posixpath.normpath(posixpath.join(posixpath.dirname(on_page), parts.path))
+    else:
+        # The link is only an anchor on the same page.
+        target = on_page
     return url_of(f"{target}#{parts.fragment}")
 
 
 def _file_or_index(path: str) -> str | None:
-    """Return the name of the file at `path`. A folder stands for its README.md, as on GitHub."""
+    """Return the name of the manual's file at `path`, or None if there is none.
+
+    A folder stands for its README.md, as on GitHub.
+    """
     candidates = (path, posixpath.join(path, "README.md"))
     return next((name for name in candidates if name in files()), None)

@@ -4,8 +4,8 @@ A node reads these drives when it takes over the objects of a stopped MinIO. A d
 path of its folder.
 
 A call into a file system cannot be interrupted. So a separate thread makes the calls, and the
-caller abandons that thread if a call exceeds the disk timeout. The drive then gets no further reads
-until the stuck call returns.
+caller abandons that thread if a call exceeds `RS3GW_DISK_TIMEOUT_SECONDS`. The drive then gets no
+further reads until the stuck call returns.
 """
 
 import threading
@@ -20,6 +20,7 @@ T = TypeVar("T")
 # A drive, and a function that reads from that drive only.
 Read = tuple[str, Callable[[], T]]
 # For each drive that has not answered in time: an event that is set when the call has returned.
+# `resettable` returns the dict itself, and registers it to be cleared with other process state.
 _stuck_calls: dict[str, threading.Event] = process_state.resettable({})
 
 
@@ -31,13 +32,15 @@ def read_all(reads: Sequence[Read[T]]) -> list[T | None]:
     results: list[T | None] = []
     # A reader ends at the first read that hangs, and a new reader takes the remaining reads.
     while len(results) < len(reads):
-        results += _Reader(reads[len(results) :]).results()
+        remaining = reads[len(results) :]
+        results += _Reader(remaining).results()
     return results
 
 
 def read_one(drive: str, read: Callable[[], T]) -> T | None:
     """Run one read with the time limit, and return its result; None if the drive hangs."""
-    return read_all([(drive, read)])[0]
+    (result,) = read_all([(drive, read)])
+    return result
 
 
 def note_progress() -> None:
@@ -45,7 +48,8 @@ def note_progress() -> None:
 
     A read that makes many system calls, such as a listing, calls this after each step.
     """
-    if isinstance(thread := threading.current_thread(), _Reader):
+    thread = threading.current_thread()
+    if isinstance(thread, _Reader):
         thread.advanced_at = clock.monotonic()
 
 
@@ -59,13 +63,17 @@ def give_up(drives: Collection[str]) -> None:
 
     Use this for drives that were found to hang elsewhere, such as in a forked process.
     """
+    # Nothing ever sets these events.
     _stuck_calls.update({drive: threading.Event() for drive in drives})
 
 
 class _Reader(threading.Thread, Generic[T]):
     """A thread that reads from MinIO's drives, so that a hanging drive cannot block the caller.
 
-    The reads run in order. If one read exceeds the disk timeout, the caller abandons the thread.
+    The reads run in order. If one read exceeds the time limit, the caller abandons the thread.
+
+    Attributes:
+        advanced_at: When the running read began or last noted progress. Its limit counts from then.
     """
 
     def __init__(self, reads: Sequence[Read[T]]) -> None:
@@ -75,12 +83,13 @@ class _Reader(threading.Thread, Generic[T]):
         self._done: list[T | None] = []
         self._has_ended = threading.Event()
         self._error: BaseException | None = None
-        self._is_given_up = False
+        self._is_abandoned = False
 
     def run(self) -> None:
+        """Make the reads in the new thread. A drive that is known to hang gets None at once."""
         try:
             for drive, read in self._reads:
-                if self._is_given_up:
+                if self._is_abandoned:
                     return
                 self.advanced_at = clock.monotonic()
                 self._done.append(None if is_hanging(drive) else read())
@@ -90,15 +99,21 @@ class _Reader(threading.Thread, Generic[T]):
             self._has_ended.set()
 
     def results(self) -> list[T | None]:
-        """Start the reads, and return their results. If a read hangs, the list ends with None."""
+        """Start the reads, and return their results. This runs in the caller's thread.
+
+        If a read hangs, the list ends with None for that read, and lacks the later reads.
+        """
         limit_seconds = settings.RS3GW_DISK_TIMEOUT_SECONDS
         self.start()
         while not self._has_ended.wait(self.advanced_at + limit_seconds - clock.monotonic()):
+            # The wait has timed out, but the thread may have advanced meanwhile and so moved the
+            # deadline, or have just finished its last read. In both cases, wait again.
             done = list(self._done)
             is_late = clock.monotonic() - self.advanced_at >= limit_seconds
             if is_late and len(done) < len(self._reads):
-                self._is_given_up = True
+                self._is_abandoned = True
                 stuck_drive, _ = self._reads[len(done)]
+                # The thread ends as soon as the stuck call returns, which frees the drive again.
                 _stuck_calls[stuck_drive] = self._has_ended
                 return [*done, None]
         if self._error is not None:

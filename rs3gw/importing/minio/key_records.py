@@ -1,12 +1,13 @@
-"""Stores which keys from MinIO's drives need a person's decision, and what was decided.
+"""Stores which access keys and public buckets from MinIO need a decision, and what was decided.
 
 When a node takes over the drives of a stopped MinIO, it imports MinIO's access keys and public
-buckets. Each one that MinIO may have locked out gets a record here, and together these are the
-"review" that `key_decisions` shows to an admin.
+buckets. MinIO may have restricted some of them, so that they would allow more here than they did
+there. Each of those gets a record, and together the records are the "review" that `key_decisions`
+shows to an admin.
 
-The records are registers, which are values that the region replicates. So every node of the region
-shows the records, backups contain them, and they outlast MinIO's files and the catalog of MinIO's
-objects.
+The records are registers: small named values that are replicated to all nodes of the region (this
+cluster). So every node shows the records, backups contain them, and they remain after MinIO's files
+are removed.
 """
 
 from collections.abc import Mapping
@@ -22,10 +23,12 @@ from replication.log.writes.register_writes import (
 )
 from rs3gw.common.releases import Level
 
-# The author of everything that a takeover creates.
+# The name that other modules give as the author of everything that a takeover creates.
 AUTHOR = "the takeover of MinIO's drives"
 # How many records one call of `write_registers` stores.
 WRITTEN_AT_ONCE = 100
+# A register's `actor` is the ID of its writer. A write that was not replicated has this one.
+_LOCAL_ACTOR = 0
 
 
 class Subject(StrEnum):
@@ -45,8 +48,8 @@ class Record:
     Attributes:
         reason: Why MinIO may have restricted the key or the bucket.
         is_certain: Whether MinIO is known to have refused the key.
-        has_arrived_off: Whether the import created the key turned off. Release 0.5.0 imported keys
-            turned on, so clients may be using those keys.
+        has_arrived_off: Whether the key was disabled when the import created it. It is False for
+            the keys that release 0.5.0 imported enabled, which clients may be using.
         decided_by: The person who has turned the key or the bucket's public access on or off, or
             has chosen to keep its state. Empty if nobody has decided yet.
         removed_policy: The policy that a bucket had before it was made private.
@@ -62,30 +65,33 @@ class Record:
 # A record is named by its subject, and by the name of the key or the bucket.
 Name = tuple[Subject, str]
 WHOLE_REVIEW: Name = (Subject.REVIEW, "")
+# The kind of register that holds the records. A register's name is "subject/name".
 RECORDS = registers.Kind("minio-key", Record)
 
 
 def read_all() -> dict[Name, Record]:
     """Return all records by their subject and name, in sorted order."""
-    found = {}
-    for text, record in sorted(RECORDS.read_all().items()):
-        subject, _, name = text.partition("/")
-        found[Subject(subject), name] = record
-    return found
+    records = {}
+    for register_name, record in sorted(RECORDS.read_all().items()):
+        subject, _, name = register_name.partition("/")
+        records[Subject(subject), name] = record
+    return records
 
 
 def save(records: Mapping[Name, Record], *, author: str) -> None:
     """Store the review records of imported keys and public buckets, in the given order.
 
-    If this node cannot send the records to the other nodes now, `publish` sends them later.
+    If this node cannot send the records to the other nodes now, it stores them only for itself. A
+    later call of `publish` sends them.
     """
     named = [(f"{subject}/{name}", record) for (subject, name), record in records.items()]
     if not _can_send():
-        for name, record in named:
-            write_local_register(RECORDS, name, record, author=author)
+        for register_name, record in named:
+            write_local_register(RECORDS, register_name, record, author=author)
         return
     for start in range(0, len(named), WRITTEN_AT_ONCE):
-        write_registers(RECORDS, dict(named[start : start + WRITTEN_AT_ONCE]), author=author)
+        batch = dict(named[start : start + WRITTEN_AT_ONCE])
+        write_registers(RECORDS, batch, author=author)
 
 
 def publish() -> bool:
@@ -93,13 +99,14 @@ def publish() -> bool:
 
     Return False if records are waiting and cannot be sent now. The caller must then try again.
     """
-    # `actor` is the ID of a value's writer, and is 0 for a value that only this node has.
-    unpublished = RECORDS.current(actor=0)
+    unpublished = RECORDS.current(actor=_LOCAL_ACTOR)
     if unpublished and not _can_send():
         return False
     for write in unpublished:
         # `hlc` is a write's timestamp. A record that was written again in the meantime is skipped.
-        if RECORDS.last_write_hlc(write.name) == write.hlc:
+        is_still_latest = RECORDS.last_write_hlc(write.name) == write.hlc
+        if is_still_latest:
+            # This stores the same value again, now as a write that is replicated.
             repeat_write(write, author=write.author)
     return True
 
@@ -111,6 +118,7 @@ def _can_send() -> bool:
     0.5.0 does not know this kind of register. The review runs while a node starts, and a node of a
     cluster accepts no writes at that time.
     """
-    return not (
-        cluster_selectors.write_refusal_reason() or cluster_selectors.nodes_below(Level.V0_6_0)
-    )
+    if cluster_selectors.write_refusal_reason():
+        return False
+    outdated_nodes = cluster_selectors.nodes_below(Level.V0_6_0)
+    return not outdated_nodes

@@ -17,6 +17,9 @@ Two kinds of job occur here. A `CopyJob` is the import of one bucket, and a `Hea
 `RECHECK` is the check. `commit.run` calls a function in a database transaction. `older_regions`
 deals with other clusters to which this one replicates: while they run 0.5.0 they may refuse a
 repaired version, which must then be sent again after their upgrade.
+
+The "index" is this node's database of objects. A `HealingJob` calls its counters `..._bodies`, but
+the check counts keys in `done_bodies`.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -75,18 +78,24 @@ def adopt_unrecorded_imports() -> list[CopyJob]:
     The outcome of each import is saved as an `EarlierImport`. Call this before an import restarts,
     because a restart overwrites that outcome in the import's job.
     """
-    known = set(TakenBucket.objects.values_list("name", flat=True))
-    adopted = [job for job in takeover_status.jobs() if job.bucket not in known and _is_ours(job)]
+    recorded_buckets = set(TakenBucket.objects.values_list("name", flat=True))
+    adopted = [
+        job
+        for job in takeover_status.jobs()
+        if job.bucket not in recorded_buckets and _is_ours(job)
+    ]
     # A catalog in the present format was made by a release that keeps records. If an import has no
     # records all the same, the node has lost them.
-    state = minio_catalog.state() if adopted else None
-    has_lost_records = state is not None and state.format == minio_catalog.FORMAT
+    has_lost_records = bool(adopted) and _has_current_catalog()
     for job in adopted:
         # The job's `sample` names some keys that had a problem, and `left` counts the failures.
-        failed = [one["key"] for one in job.sample if one["cause"] in (NOT_READ, NOT_STORED)]
+        failed = [
+            problem["key"] for problem in job.sample if problem["cause"] in (NOT_READ, NOT_STORED)
+        ]
         earlier = EarlierImport(
             is_finished=job.state == JobState.DONE,
             was_cancelled=job.state == JobState.CANCELLED,
+            # When the drives were listed, and up to which date the import skipped versions.
             scanned_ms=job.options.get("scanned_ms", 0),
             since_ms=job.options.get("since_ms", 0),
             failed_count=job.left,
@@ -98,6 +107,18 @@ def adopt_unrecorded_imports() -> list[CopyJob]:
     return adopted
 
 
+def _has_current_catalog() -> bool:
+    """Return whether the catalog exists, is intact, and has the format of this release."""
+    state = minio_catalog.state()
+    return state is not None and state.format == minio_catalog.FORMAT
+
+
+def _has_minio_files(drives: Iterable[str]) -> bool:
+    """Return whether one of these drives answers, and still has MinIO's files."""
+    last_use_by_drive = traces.read(drives)
+    return bool(last_use_by_drive)
+
+
 def _is_ours(job: CopyJob) -> bool:
     """Return whether this node must check the objects that an import took from MinIO's drives.
 
@@ -105,12 +126,13 @@ def _is_ours(job: CopyJob) -> bool:
     """
     if job.options.get("verifies_all"):
         # The import has verified its copies and kept records, which this node does not have. They
-        # matter only while MinIO's files are there, which is when `traces.read` finds anything.
-        return bool(traces.read(settings.RS3GW_MINIO_DRIVES))
+        # matter only while MinIO's files are there.
+        return _has_minio_files(settings.RS3GW_MINIO_DRIVES)
     others = {node.node_id for node in cluster_selectors.registered_peers()}
     # A job that names no node may be that of any other node.
     may_be_of_other_node = bool(others) and (job.node == "" or job.node in others)
-    return bool(settings.RS3GW_MINIO_DRIVES) or not may_be_of_other_node
+    has_drives = bool(settings.RS3GW_MINIO_DRIVES)
+    return has_drives or not may_be_of_other_node
 
 
 def check_again(buckets: Collection[str] | None = None) -> None:
@@ -118,13 +140,13 @@ def check_again(buckets: Collection[str] | None = None) -> None:
 
     The check does not read the versions again whose records are already settled.
     """
-    rows = TakenBucket.objects.all()
-    named = rows if buckets is None else rows.filter(name__in=buckets)
+    all_rows = TakenBucket.objects.all()
+    chosen_rows = all_rows if buckets is None else all_rows.filter(name__in=buckets)
 
     def mark() -> None:
         # A client's wrong copy may be in any bucket, so the search for copies is repeated too.
-        rows.filter(stage=CheckStage.CHECKED).update(stage=CheckStage.WALKED)
-        named.update(stage=CheckStage.UNCHECKED, cursor_key="")
+        all_rows.filter(stage=CheckStage.CHECKED).update(stage=CheckStage.WALKED)
+        chosen_rows.update(stage=CheckStage.UNCHECKED, cursor_key="")
         # A worker can save a job only while it holds the job's lease. Clearing the lease keeps a
         # running turn from overwriting the reset cursor with its old one.
         open_jobs = HealingJob.objects.filter(kind=JobKind.RECHECK, state__in=OPEN_STATES)
@@ -138,21 +160,23 @@ def decide_unexplained(*, should_fetch: bool) -> None:
     """Record an admin's decision on the absent versions that no evidence explains.
 
     With `should_fetch`, the versions count as missed by the import, and the next check copies them.
-    Otherwise they count as deleted by clients.
+    Otherwise they count as deleted or overwritten by clients, which is the state `REPLACED`.
     """
     state = TakenState.MISSING if should_fetch else TakenState.REPLACED
     rows = TakenVersion.objects.filter(state=TakenState.UNEXPLAINED)
-    while some := list(rows.values_list("pk", flat=True)[: taken_versions.ROWS_PER_COMMIT]):
-        commit.run(partial(TakenVersion.objects.filter(pk__in=some).update, state=state))
+    # Updated rows no longer match `rows`, so each round gets the next batch.
+    while batch := list(rows.values_list("pk", flat=True)[: taken_versions.ROWS_PER_COMMIT]):
+        commit.run(partial(TakenVersion.objects.filter(pk__in=batch).update, state=state))
 
 
 def start_if_needed(author: str = "") -> HealingJob | None:
     """Return the open check job, starting it if needed; None if all buckets are checked."""
-    if job := takeover_status.open_job(JobKind.RECHECK):
-        return job
-    if not (names := takeover_status.unchecked_buckets()):
+    if open_check := takeover_status.open_job(JobKind.RECHECK):
+        return open_check
+    unchecked_names = takeover_status.unchecked_buckets()
+    if not unchecked_names:
         return None
-    imports = [job for job in takeover_status.jobs() if job.bucket in names]
+    imports = [job for job in takeover_status.jobs() if job.bucket in unchecked_names]
     fields = {
         "total_bodies": sum(job.total_objects for job in imports),
         "total_bytes": sum(job.total_bytes for job in imports),
@@ -171,9 +195,9 @@ def work(turn: Turn[HealingJob]) -> None:
 
 def _check(turn: Turn[HealingJob]) -> None:
     """Run one turn of the check: walk the buckets, search clients' copies, resend corrections."""
-    state = minio_catalog.state()
-    has_files = bool(traces.read(open_drives.answering()))
-    if has_files and (state is None or state.format != minio_catalog.FORMAT):
+    has_current_catalog = _has_current_catalog()
+    has_files = _has_minio_files(open_drives.answering())
+    if has_files and not has_current_catalog:
         turn.set_error(_NO_CATALOG)
         return
     turn.set_error("")
@@ -183,6 +207,7 @@ def _check(turn: Turn[HealingJob]) -> None:
     jobs = {job.bucket: job for job in takeover_status.jobs()}
     unchecked = TakenBucket.objects.filter(stage=CheckStage.UNCHECKED, name__in=jobs)
     if unchecked.exists():
+        # Note in the job whether a region may refuse the coming repairs.
         older_regions.note_before_repairs(turn.job)
     for taken in unchecked.order_by("name"):
         job = jobs[taken.name]
@@ -190,8 +215,9 @@ def _check(turn: Turn[HealingJob]) -> None:
         if not takeover_status.is_copying(job):
             _BucketWalk(turn, threads, taken, job, has_catalog=has_files).run()
     _announce_checked(jobs.values())
+    # This queries the database again, and so finds only a bucket that is still unchecked.
     if waiting := unchecked.first():
-        # A bucket that is left although the turn has time normally waits for its import.
+        # If the turn still has time, the usual reason is that the bucket's import is still copying.
         if turn.should_continue():
             turn.set_error(f"The check waits for the import of {waiting.name}.")
         return
@@ -213,19 +239,25 @@ def _announce_checked(jobs: Iterable[CopyJob]) -> None:
     The other nodes see that option, and then count their backups of the bucket as complete. A
     cancelled import lacks objects in any case, so it gets the option only when it is started again.
     """
-    checked = TakenBucket.objects.exclude(stage=CheckStage.UNCHECKED)
-    names = set(checked.values_list("name", flat=True))
+    walked = TakenBucket.objects.exclude(stage=CheckStage.UNCHECKED)
+    walked_names = set(walked.values_list("name", flat=True))
     for job in jobs:
-        is_news = job.bucket in names and not job.options.get("is_checked")
-        if is_news and job.state != JobState.CANCELLED:
+        lacks_option = job.bucket in walked_names and not job.options.get("is_checked")
+        if lacks_option and job.state != JobState.CANCELLED:
             controls.note_in_options(job, is_checked=True)
 
 
 def _result() -> str:
     """Describe the versions that the check could not repair or verify; "" if there are none."""
     states = TakenState.WRONG, TakenState.MISSING, TakenState.UNEXPLAINED, TakenState.UNVERIFIED
-    named = {state: taken_versions.named(state) for state in states}
-    return " ".join(f"These {state.label}: {keys}." for state, keys in named.items() if keys.count)
+    sentences = []
+    for state in states:
+        # `versions` has their number, and prints as the names of the first few.
+        versions = taken_versions.named(state)
+        if versions.count:
+            # A label continues the sentence, as "could not be copied" does.
+            sentences.append(f"These {state.label}: {versions}.")
+    return " ".join(sentences)
 
 
 class _BucketWalk:
@@ -241,20 +273,24 @@ class _BucketWalk:
         has_catalog: bool,
     ) -> None:
         self._turn, self._threads, self._taken = turn, threads, taken
-        self._bucket, self._has_catalog = takeover_status.bucket_of(job), has_catalog
+        # This is None if the bucket was deleted after the import.
+        self._bucket = takeover_status.bucket_of(job)
+        self._has_catalog = has_catalog
         self._source = DriveSource(taken.name)
 
     def run(self) -> None:
         """Check batches of keys from the bucket's cursor on, until the bucket or the turn ends."""
         taken, threads = self._taken, self._threads
-        checks = CopyAudit(taken.name, self._bucket, threads.transfer, threads.parallel)
+        audit = CopyAudit(taken.name, self._bucket, threads.transfer, threads.parallel)
         while taken.stage == CheckStage.UNCHECKED and self._turn.should_continue():
             # This matches the bucket's row only as long as nobody else has changed its cursor.
             unchanged_row = TakenBucket.objects.filter(pk=taken.pk, cursor_key=taken.cursor_key)
             if keys := self._next_keys():
+                # Limit the bytes that may be fetched to the room that imports may still use.
                 threads.transfer.room_bytes = room_for_objects()
                 fetched = self._fetch_missing(self._bucket, keys) if self._bucket else set()
-                records = checks.check(keys, fetched)
+                # The audit verifies and repairs the copies, and stores a record of each version.
+                records = audit.check(keys, fetched)
                 self._turn.job.done_bodies += len(keys)
                 threads.count_checked(records)
                 taken.cursor_key = max(keys)
@@ -264,7 +300,8 @@ class _BucketWalk:
                     taken_versions.forget_unlisted(taken.name)
                 taken.stage = CheckStage.WALKED
             save = partial(unchanged_row.update, stage=taken.stage, cursor_key=taken.cursor_key)
-            if not commit.run(save):
+            saved_rows = commit.run(save)
+            if not saved_rows:
                 # `check_again` has reset the bucket's cursor in the meantime.
                 return
 
@@ -276,30 +313,36 @@ class _BucketWalk:
             listed = minio_catalog.keys_from(
                 name, minio_catalog.position_after(after), KEYS_PER_STEP
             )
-        by_key = {versions[0].key: versions for versions in listed}
+        # `listed` has one list of versions for each key.
+        in_catalog = {versions[0].key: versions for versions in listed}
         rows = ObjectVersion.objects.filter(bucket=self._bucket, key__gt=after).order_by("key")
-        here = rows.values_list("key", flat=True).distinct()[:KEYS_PER_STEP]
-        return {key: by_key.get(key, []) for key in sorted({*by_key, *here})[:KEYS_PER_STEP]}
+        in_index = rows.values_list("key", flat=True).distinct()[:KEYS_PER_STEP]
+        next_keys = sorted({*in_catalog, *in_index})[:KEYS_PER_STEP]
+        return {key: in_catalog.get(key, []) for key in next_keys}
 
     def _fetch_missing(self, bucket: Bucket, keys: Keys) -> set[ListedVersion]:
         """Copy the versions that have never arrived, and return them."""
-        here = copy_audit.versions_here(bucket, list(keys))
+        stored_by_key = copy_audit.versions_here(bucket, list(keys))
         # One list of versions for each key that MinIO has, and whose name is valid here.
         listed = [
             list(versions) for key, versions in keys.items() if not key_problem(key) and versions
         ]
+        # A version that a client may have deleted here must not come back.
         lacking = [
             versions
             for versions in self._source.without_deleted(listed)
-            if any(is_missing(one, here[one.key]) for one in versions)
+            if any(is_missing(version, stored_by_key[version.key]) for version in versions)
         ]
 
         def fetch(versions: Sequence[ListedVersion]) -> Sequence[ListedVersion]:
+            """Copy what is missing of one key's versions, and return the copied versions."""
             key, transfer = versions[0].key, self._threads.transfer
+            # `Deletes.KEEP` leaves the versions here that are not among `versions`.
             history = KeyHistory(self._source, bucket, key, transfer, Deletes.KEEP)
             # If a version cannot be read or stored, the check that follows records it as missing.
             with suppress(EventRefused, NoRoomForImport):
                 history.sync(versions)
             return history.fetched
 
-        return {one for some in self._threads.parallel.run(fetch, lacking) for one in some}
+        fetched_per_key = self._threads.parallel.run(fetch, lacking)
+        return {version for versions in fetched_per_key for version in versions}

@@ -14,12 +14,13 @@ class Drive:
     """A physical device that fails as a whole.
 
     Attributes:
-        key: Identifies the drive. It is equal for all volumes on the drive, and differs for another
-            drive that later gets the same device name.
+        key: Identifies the drive. Two disks on one drive see the same key, even on different
+            partitions. Another drive that later gets the same device name has another key.
         device: The drive's name when it was last seen, such as /dev/sdb. A reboot may change it.
         is_virtual: Whether the kernel cannot see the hardware behind the drive, as in a cloud.
         has_lost_name: Whether another drive has taken this device name since.
-        warning: Why SMART expects the drive to fail, as a sentence; "" if there is no warning.
+        warning: Why the drive's self-monitoring (SMART) expects it to fail, as a sentence; "" if
+            there is no warning.
     """
 
     key: str
@@ -37,20 +38,26 @@ class Drive:
             details.append(self.model)
         if self.serial:
             details.append(f"serial {self.serial}")
-        known = ", ".join(details)
         name = f"formerly {self.device}" if self.has_lost_name else self.device
-        return f"{name} ({known})" if known else name
+        return f"{name} ({', '.join(details)})" if details else name
 
 
 def have_drive_in_common(some: Iterable[Drive], others: Iterable[Drive]) -> bool:
     """Return whether two collections of drives share at least one drive."""
-    return not {drive.key for drive in some}.isdisjoint(drive.key for drive in others)
+    keys = {drive.key for drive in some}
+    return any(drive.key in keys for drive in others)
 
 
 def with_known_warnings(found: Iterable[Drive], known: Sequence[Drive]) -> tuple[Drive, ...]:
-    """Return newly `found` drives, each with the SMART warning that it had among the `known`.
+    """Return the drives that were just `found`, with the warnings of the drives `known` before.
 
-    Drives are matched by their serial numbers if they have any, because a reboot may rename them.
+    Finding a drive does not read its SMART warning, so the last one is carried over. A drive that
+    is not among the `known` gets no warning.
     """
-    warnings = {drive.serial or drive.key: drive.warning for drive in known}
-    return tuple(replace(one, warning=warnings.get(one.serial or one.key, "")) for one in found)
+    warnings = {_identity(drive): drive.warning for drive in known}
+    return tuple(replace(drive, warning=warnings.get(_identity(drive), "")) for drive in found)
+
+
+def _identity(drive: Drive) -> str:
+    """Return a drive's serial number, which no reboot changes, or its `key` if it has none."""
+    return drive.serial or drive.key
