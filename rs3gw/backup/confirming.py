@@ -136,7 +136,8 @@ def confirm(*, author: str, is_forced: bool = False) -> None:
 def renew_shared_writer_id() -> None:
     """Give a copied node its own writer id, or other regions would skip its changes as old.
 
-    A node that has other members asks them when it joins whether it needs overview.
+    A node that has other members is left as it is: when it joins, it asks them whether it needs a
+    new id.
     """
     mark = node_confirmation.unconfirmed_mark()
     if mark is None or mark.shared_actor != identity.load().actor:
