@@ -6,8 +6,9 @@ request. So a request for such data names its node. The receiving node checks th
 ("relays") the request, and the named node runs the view with the same person's rights. No other
 node ever answers in place of the named node.
 
-This file only exports the main names of `sending`. Choose the way to use the relay by what you are
-writing:
+This file only exports the main names of `sending`. `forward` relays a request to one node, and
+raises `NoSuchNode` or `NodeUnavailable` if it cannot. `is_relayed` tells a view whether its request
+came through the relay. Most code needs neither, and uses the relay in one of these ways:
 
 - **A REST view.** Derive it from `node_views.NodeOwnedView`. The view then accepts `?node=NAME`,
   and for GET also `?node=all`.
@@ -20,7 +21,8 @@ writing:
 - **An admin list of a table that each node has for itself.** Derive its admin class from
   `region_lists.NodeOwnedAdmin`.
 - **A page for the whole region.** Collect the data of all nodes with `cluster.region_pages` or
-  `ask_all`. Send a form to every node with `post_to_all`.
+  `ask_all`, which returns one `NodeAnswer` for each node. Send a form to every node with
+  `post_to_all`.
 """
 
 from cluster.relay.sending import (

@@ -1,15 +1,17 @@
 """Remembers the bodies whose erasure-coded pieces were just verified, to avoid a second read.
 
 A body is the stored bytes of an object. With an erasure code it is kept as pieces, of which any `k`
-restore it. Before a node deletes its whole copy of a body, or its pieces of another code, it must
-know that the new pieces really restore the body. Reading all pieces back for that is costly, so it
-happens at most once in the region:
+restore it. So `k` also identifies the code. A body may have *other forms* too: whole copies, or
+pieces with another `k`. Before a node deletes such a form, it must know that the new pieces really
+restore the body. Reading all pieces back for that is costly, so it happens at most once in the
+region (the cluster of nodes):
 
 - The pieces of a new write are verified in memory while they are made.
 - The pieces of a stored body are read back by the first node that deletes another form of the
   body. That node then tells the other nodes (`PIECES_CHECKED`).
 
-The table `CheckedCode` has the hash, the `k` and the time of each such verification.
+The table `CheckedCode` has the hash, the `k` and the time of each such verification. `commit.run`
+calls a function in a database transaction, or in the transaction that is already open.
 """
 
 from collections.abc import Collection, Mapping
@@ -26,13 +28,17 @@ from rs3gw.storage.core.checksums import is_hash
 # For how many milliseconds a verification is trusted. After these ten minutes, a disk may have
 # damaged a piece.
 VALID_MS = 600_000
+# The values of `k` that are plausible for an erasure code. 1 would mean whole copies.
+_PLAUSIBLE_KS = range(2, 100)
 _SAVE = (
     "INSERT INTO replication_checkedcode (sha256, k, checked_ms) VALUES (%s, %s, %s) "
     "ON CONFLICT (sha256) DO UPDATE SET k = excluded.k, checked_ms = excluded.checked_ms"
 )
+# `database.fetch_where_in` appends the list of hashes to this query.
 _RECENT = (
     "SELECT sha256, k FROM replication_checkedcode WHERE checked_ms BETWEEN %s AND %s AND sha256 IN"
 )
+# Deletes expired records, and those from far in the future, which a clock that was set back leaves.
 _DELETE_OLD = "DELETE FROM replication_checkedcode WHERE checked_ms < %s OR checked_ms > %s"
 #: Tells that the sender has just read back the pieces of up to 400 bodies, each with its k. This
 #: node then drops its other files of them without reading those pieces again.
@@ -51,7 +57,7 @@ def record(codes: Mapping[str, int]) -> None:
 
     def save() -> None:
         database.execute(_DELETE_OLD, (now_ms - VALID_MS, now_ms + VALID_MS))
-        database.execute_many(_SAVE, [(name, k, now_ms) for name, k in sorted(codes.items())])
+        database.execute_many(_SAVE, [(sha256, k, now_ms) for sha256, k in sorted(codes.items())])
 
     if codes:
         commit.run(save)
@@ -62,8 +68,9 @@ def among(hashes: Collection[str]) -> dict[str, int]:
 
     Pass no more than a few hundred hashes, because they go into one query.
     """
-    times = clock.now_ms() - VALID_MS, clock.now_ms()
-    return {row[0]: row[1] for row in database.fetch_where_in(_RECENT, times, list(hashes))}
+    since_ms, until_ms = clock.now_ms() - VALID_MS, clock.now_ms()
+    hashes_with_k = database.fetch_where_in(_RECENT, (since_ms, until_ms), list(hashes))
+    return dict(hashes_with_k)
 
 
 def forget(hashes: Collection[str]) -> None:
@@ -81,13 +88,16 @@ def handle_checked_notice(_: Caller, codes: dict[str, int]) -> None:
 
     This node's repair queue (`HealingItem`) may have items that wait to delete other files of these
     bodies. Those items are scheduled to run now.
+
+    Args:
+        codes: The `k` of the verified pieces, by the body's hash. Keys that are no hashes are
+            ignored, and so is everything beyond the limit of 400 bodies (`BATCH_ROWS`).
     """
-    names = list(filter(is_hash, codes))[: body_queue.BATCH_ROWS]
-    waiting = HealingItem.objects.filter(sha256__in=names, kind=ItemKind.DROP)
+    hashes = list(filter(is_hash, codes))[: body_queue.BATCH_ROWS]
+    waiting_deletions = HealingItem.objects.filter(sha256__in=hashes, kind=ItemKind.DROP)
 
     def save() -> None:
-        # Ignore a `k` that is not plausible for an erasure code. 1 would mean whole copies.
-        record({name: codes[name] for name in names if 1 < codes[name] < 100})
-        waiting.update(next_attempt_at=clock.utcnow())
+        record({sha256: codes[sha256] for sha256 in hashes if codes[sha256] in _PLAUSIBLE_KS})
+        waiting_deletions.update(next_attempt_at=clock.utcnow())
 
     commit.run(save)

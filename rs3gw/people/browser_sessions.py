@@ -7,6 +7,11 @@ another node, and every node has its own database. So a session's data travel in
 Who is logged in is never taken from those data. The cookie names a login record, which is stored on
 the server (`login_records`), and holds a random secret that must match the record. A logout ends
 the record, and so makes the cookie worthless on every node.
+
+A region is a cluster of nodes. A login record is normally replicated to the whole region, and is
+otherwise *local* to the node that created it. A login is *complete* once it no longer waits for a
+second factor. Django's own references to the user are valid on one node only, so
+`session_contents.without_person` removes them from the data, and `with_person` fills them in again.
 """
 
 import base64
@@ -81,7 +86,9 @@ class SessionStore(SessionBase):
 
     Attributes:
         is_for_region: Whether a new login record is replicated to the other nodes.
-        other_node_id: If the cookie's login is stored only on another node, the ID of that node.
+            `SessionMiddleware` turns this on before it saves the session.
+        other_node_id: If the cookie's login is stored only on another node, the ID of that node;
+            otherwise "".
     """
 
     def __init__(self, session_key: str | None = None) -> None:
@@ -124,10 +131,11 @@ class SessionStore(SessionBase):
         if not cookie.record_name:
             return session_contents.with_person(cookie.data or {}, None, is_complete=False)
         record = login_records.read(cookie.record_name)
+        # A record has no holder if its user is unknown, the secret wrong or the password changed.
         user = login_records.holder_of(record, cookie.secret) if record else None
         if record is None or user is None:
-            is_local = not login_records.is_in_region(cookie.record_name)
-            if is_local and cookie.node_id != identity.load().node_id:
+            is_local_record = not login_records.is_in_region(cookie.record_name)
+            if is_local_record and cookie.node_id != identity.load().node_id:
                 self.other_node_id = cookie.node_id
             if record is None:
                 self._unknown_record = cookie.record_name
@@ -145,7 +153,10 @@ class SessionStore(SessionBase):
         data = dict(self.items())
         user, is_complete = session_contents.person_in(data)
         login = self._login
-        if login is None or (login.user, login.record["is_complete"]) != (user, is_complete):
+        is_same_login = (
+            login is not None and login.user == user and login.record["is_complete"] == is_complete
+        )
+        if not is_same_login:
             self.delete()
             if user is not None:
                 self._begin_login(user, is_complete=is_complete)
@@ -220,6 +231,7 @@ def _pack(value: object) -> bytes:
 def _open(text: str) -> _Cookie:
     """Decrypt a cookie. Return an empty `_Cookie` if it is damaged or from another region."""
     try:
+        # "==" restores the Base64 padding that `_Cookie.sealed` has removed.
         packed = secretbox.unseal_from_cluster(f"{text}==", purpose=PURPOSE)
         return _Cookie(**json.loads(zlib.decompress(packed)))
     except SealError:
@@ -267,6 +279,7 @@ class _MessageCookie(CookieStorage):
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self.cookie_name = settings.MESSAGE_COOKIE_NAME
+        # The first of the cluster's keys is the current one.
         key = base64.b64encode(next(secretbox.keys_for_cluster("messages")))
         self.signer = signing.Signer(key=key, fallback_keys=[], salt=self.key_salt)
 

@@ -6,7 +6,8 @@ disk. Each process counts in its own memory and publishes its counts through `li
 in memory that the node's other processes can read.
 
 A region is a cluster of nodes. The *peak* of a limit is the highest rate that was seen under the
-limit's name.
+limit's name. It is a rate of the whole region, which callers work out from the nodes' reports to
+each other. All rates are in bytes per second.
 """
 
 import os
@@ -27,6 +28,7 @@ _PEAKS = "bandwidth-peaks"
 _TOKEN = secrets.token_hex(4)
 # The bytes that this process has sent, by whole second of the monotonic clock and then by name.
 # Another thread may be reading an inner dictionary, so each is replaced and never changed in place.
+# `resettable` returns the dictionary itself, and registers it so that it can be cleared.
 _by_second: dict[int, dict[str, int]] = process_state.resettable({})
 _lock = threading.Lock()
 
@@ -38,17 +40,20 @@ def count(names: Iterable[str], size_bytes: int) -> None:
     second = int(clock.monotonic())
     with _lock:
         before = _by_second.get(second, {})
-        _by_second[second] = before | {name: before.get(name, 0) + size_bytes for name in names}
-        for old in [one for one in _by_second if one < second - WINDOW_SECONDS]:
-            del _by_second[old]
+        increased = {name: before.get(name, 0) + size_bytes for name in names}
+        _by_second[second] = before | increased
+        expired_seconds = [past for past in _by_second if past < second - WINDOW_SECONDS]
+        for expired in expired_seconds:
+            del _by_second[expired]
+        # The value must be JSON, whose keys cannot be numbers, so it is a list of pairs.
         live_columns.keep_value(f"{_PREFIX}{_TOKEN}-{os.getpid()}", list(_by_second.items()))
 
 
 def rates() -> dict[str, float]:
     """Return the bytes per second that all processes of this node have sent lately, by name."""
     sums: dict[str, float] = defaultdict(float)
-    for of_process in live_columns.find_values(_PREFIX):
-        for second, sizes in of_process:
+    for counts_of_process in live_columns.find_values(_PREFIX):
+        for second, sizes in counts_of_process:
             if weight := _weight(second):
                 for name, size_bytes in sizes.items():
                     sums[name] += size_bytes * weight
@@ -70,8 +75,10 @@ def peaks() -> Mapping[str, float]:
 def raise_peaks(seen: Mapping[str, float]) -> None:
     """Store each of these rates as the peak of its limit, if it exceeds the peak so far."""
     with _lock:
+        # `asks_others=False` reads this process's copy, without refreshing it from other processes.
         known = live_columns.find_value(_PEAKS, asks_others=False) or {}
-        if higher := {name: rate for name, rate in seen.items() if rate > known.get(name, 0.0)}:
+        higher = {name: rate for name, rate in seen.items() if rate > known.get(name, 0.0)}
+        if higher:
             live_columns.keep_value(_PEAKS, known | higher)
 
 
@@ -82,9 +89,8 @@ def raise_own_peaks(names: Iterable[str]) -> None:
     """
     with _lock:
         window = [(_weight(second), sizes) for second, sizes in _by_second.items()]
-    raise_peaks(
-        {
-            name: sum(weight * sizes.get(name, 0) for weight, sizes in window) / WINDOW_SECONDS
-            for name in names
-        }
-    )
+    own_rates = {
+        name: sum(weight * sizes.get(name, 0) for weight, sizes in window) / WINDOW_SECONDS
+        for name in names
+    }
+    raise_peaks(own_rates)

@@ -1,9 +1,10 @@
 """Decides whether a used disk belongs to this node, and takes the node's own disks back.
 
 Each disk has a *marker*: a file that names the disk's ID, its node and its cluster. A node that has
-lost its data directory joins its region again with an empty database. It then refuses the disks in
-its settings, because it does not know their markers. Once the node has copied the region's index of
-objects from the other nodes, `tend` adds those disks again, with their files.
+lost its data directory joins its region (another word for its cluster) again with an empty
+database. It then refuses the disks in its settings, because it does not know their markers. Once
+the node has copied the region's index of objects from the other nodes, `tend` adds those disks
+again, with their files.
 
 `cluster_id` and `owner_named` give the storage layer, which knows nothing of the cluster, the facts
 that it needs to judge a marker.
@@ -39,8 +40,9 @@ def owner_named(node_id: str) -> Owner:
     """
     snapshot = cluster.read_fresh_snapshot()
     member = snapshot.rows.get(node_id)
-    # `closed_because` says why this node accepts no writes, and is "" if it does accept them.
-    if snapshot.closed_because or snapshot.is_copying:
+    refuses_writes = bool(snapshot.closed_because)
+    is_still_joining = snapshot.is_copying
+    if refuses_writes or is_still_joining:
         raise DiskError(
             f"This disk belongs to the node {node_id}. Only an active member can take it over: "
             "try again when `rs3gw status` shows this node as active."
@@ -56,6 +58,9 @@ def owner_named(node_id: str) -> Owner:
 def tend() -> None:
     """Take this node's former disks back and update markers, if the node has caught up.
 
+    The node has caught up once it has all writes that were confirmed before it joined. A node
+    without peers does nothing here.
+
     Call this whenever the disks have changed, because a disk may be mounted after the node has
     joined.
     """
@@ -65,14 +70,15 @@ def tend() -> None:
 
 
 def take_back() -> None:
-    """Add the refused disks in the settings that this node wrote with an earlier data directory.
+    """Add the refused disks again that this node used before it lost its data directory.
 
     A disk that cannot be added is logged and skipped.
     """
     for disk in disk_list.all_disks():
         # `has_marker` is what this node's list of disks says; `marker_at` reads the disk itself.
-        is_waiting = disk.state == DiskState.REFUSED and not disk.has_marker
-        if not is_waiting or not (marker := disk_probes.marker_at(disk)):
+        is_candidate = disk.state == DiskState.REFUSED and not disk.has_marker
+        marker = disk_probes.marker_at(disk) if is_candidate else None
+        if not marker:
             continue
         try:
             if _is_own(disk.path, marker):
@@ -84,7 +90,9 @@ def take_back() -> None:
 
 def _is_own(path: str, marker: Marker) -> bool:
     """Return whether a marker names this node and region, and a disk that is not listed yet."""
-    if marker.node_id != identity.load().node_id or disk_list.find(marker.disk_id):
+    if marker.node_id != identity.load().node_id:
+        return False
+    if disk_list.find(marker.disk_id):
         return False
     return used_disks.is_from_this_region(path, marker)
 
@@ -98,6 +106,8 @@ def _update_markers() -> None:
     for disk in disk_list.all_disks():
         marker = disk_probes.marker_at(disk) if disk.is_working else None
         if marker and marker.disk_id == disk.id and marker.cluster_id != cluster_id():
+            # `write_marker` fills in the present cluster ID itself.
+            rewrite_marker = partial(disk_probes.write_marker, disk, marker.node_id)
             # An error is ignored here, because the next health check of the disk reports a failure.
             with suppress(OSError):
-                disk_folder(disk).run(partial(disk_probes.write_marker, disk, marker.node_id))
+                disk_folder(disk).run(rewrite_marker)

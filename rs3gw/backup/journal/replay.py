@@ -8,8 +8,9 @@ rows on top of the restored backup.
 
 The database goes on changing while a backup is written. So a backup names two positions in its
 `JournalLink`: it has all changes up to `after`, and may have some up to `until`. A record's `span`
-gives the positions that the record covers. Records are encrypted. Small objects are stored in the
-database itself, in the table `SMALL_BODIES`, so the journal has their bytes too.
+gives the positions that the record covers, up to and including `span.last`. Records are encrypted,
+and are stored in files called segments. Small objects are stored in the database itself, in the
+table `SMALL_BODIES`, so the journal has their bytes too.
 """
 
 import json
@@ -58,7 +59,8 @@ class FoundJournal:
 
     Args:
         disks: The paths of the disks. A disk that cannot be read is skipped.
-        disk_keys: The keys to try. Records that none of them opens count as missing.
+        disk_keys: The secrets with which the node may have encrypted its backups on these disks.
+            Records that none of them opens count as missing.
         backed_up: For the path of each disk with a backup, the last position in that backup.
     """
 
@@ -91,6 +93,7 @@ class FoundJournal:
         readable = (record for record in self._records if self._can_decrypt(record))
         # A chain is a series of records, each of which begins where the one before it ends.
         chains = Chains(after, readable)
+        # A large change may fill several records. `end` never lies in the middle of such a change.
         end = chains.end()
         if end < until:
             # The backup has some rows as new as `until`. A replay that ends earlier would mix older
@@ -98,12 +101,13 @@ class FoundJournal:
             return Continuation(end=after, doubt=self._describe_gap(after))
         # Look for proof of later changes: a newer backup, or a later record that lies beyond a gap
         # or cannot be decrypted.
-        has_later = max(self._backed_up.values()) > end or any(
+        has_newer_backup = max(self._backed_up.values()) > end
+        has_later_changes = has_newer_backup or any(
             not chains.reaches(record.span.last) or not self._can_decrypt(record)
             for record in self._records
             if record.span.last > end
         )
-        doubt = self._describe_gap(end) if has_later else self._doubt_about_end(end)
+        doubt = self._describe_gap(end) if has_later_changes else self._doubt_about_end(end)
         return Continuation(records=chains.records_up_to(end), end=end, doubt=doubt)
 
     def _can_decrypt(self, record: Record) -> bool:
@@ -113,16 +117,20 @@ class FoundJournal:
         """Return "" if a disk proves that the journal really ends at `end`; else a warning."""
         for disk, on_disk in self._on_disks.items():
             has_end = self._backed_up.get(disk) == end or on_disk.last_position() >= end
+            # `may_lack_end`: the journal went on without this disk, or a file is unreadable.
             if has_end and not on_disk.may_lack_end:
                 return ""
         return "The node may have gone on while these disks were full or did not answer."
 
     def _describe_gap(self, end: int) -> str:
         """Return the warning that records after the position `end` are missing or damaged."""
-        times = [record.span.written_ms for record in self._records if record.span.last > end]
+        later_times_ms = [
+            record.span.written_ms for record in self._records if record.span.last > end
+        ]
         text = "These disks lack a part of the journal"
-        if times:
-            text += f", so the changes up to {clock.from_ms(max(times)):%F %T} UTC are not all back"
+        if later_times_ms:
+            latest_time = clock.from_ms(max(later_times_ms))
+            text += f", so the changes up to {latest_time:%F %T} UTC are not all back"
         damaged = [file for on_disk in self._on_disks.values() for file in on_disk.damaged]
         if damaged:
             text += f". Damaged: {', '.join(damaged[:DAMAGED_FILES_SHOWN])}"
@@ -139,6 +147,9 @@ class FoundJournal:
 
         Args:
             columns: The names of each table's columns, as the backup lists them.
+
+        Raises:
+            DamagedFile: A record can no longer be read.
         """
         # Collect the primary keys of all changed rows, and delete those rows.
         pending = defaultdict[str, set[Any]](set)
@@ -170,18 +181,17 @@ class FoundJournal:
         record has been seen.
         """
         for table, changes in self._newest_first(records):
-            keys, reader = pending[table], readers[table]
+            pending_keys, reader = pending[table], readers[table]
             # Skip the content of a small object if it does not match its hash. An earlier record
             # may have that content as it was before the database damaged it.
-            damaged = {
-                row[0] for row in changes.rows if table == SMALL_BODIES and not _is_intact(row)
-            }
+            damaged_keys = _damaged_hashes(changes.rows) if table == SMALL_BODIES else set()
             for row in changes.rows:
-                if row[reader.key_at] in keys and row[reader.key_at] not in damaged:
+                primary_key = row[reader.key_at]
+                if primary_key in pending_keys and primary_key not in damaged_keys:
                     yield table, reader.values(row)
             # This changes the set in `pending`, so older records cannot bring these rows back.
             # `changes.keys` includes the keys of deleted rows.
-            keys -= set(changes.keys) - damaged
+            pending_keys -= set(changes.keys) - damaged_keys
 
     def _newest_first(self, records: Sequence[Record]) -> Iterator[tuple[str, TableChanges]]:
         """Read and decrypt the records, the newest first, and yield each table's changes."""
@@ -194,10 +204,14 @@ class FoundJournal:
             yield from journal_format.unseal(record, stored, key).items()
 
 
-def _is_intact(body_row: Sequence[Any]) -> bool:
-    """Return whether the content in a row of the table of small objects matches its hash."""
-    sha256, data, *_ = body_row
-    return isinstance(data, bytes) and matches_hash(sha256, data)
+def _damaged_hashes(body_rows: Sequence[Sequence[Any]]) -> set[str]:
+    """Return the hashes, which are the primary keys, of the small objects with wrong content."""
+    damaged = set()
+    for sha256, data, *_ in body_rows:
+        is_intact = isinstance(data, bytes) and matches_hash(sha256, data)
+        if not is_intact:
+            damaged.add(sha256)
+    return damaged
 
 
 class _RowReader:
@@ -211,17 +225,18 @@ class _RowReader:
         by_name = {field.attname: field for field in model._meta.concrete_fields}
         fields = [by_name[name] for name in columns]
         self.key_at = fields.index(model._meta.pk)
-        self._conversions: list[tuple[int, Callable[[Any], Any]]] = [
-            (at, _from_json if isinstance(field, models.JSONField) else database.to_datetime)
-            for at, field in enumerate(fields)
-            if isinstance(field, models.JSONField | models.DateTimeField)
-        ]
+        self._conversions: list[tuple[int, Callable[[Any], Any]]] = []
+        for index, field in enumerate(fields):
+            if isinstance(field, models.JSONField):
+                self._conversions.append((index, _from_json))
+            elif isinstance(field, models.DateTimeField):
+                self._conversions.append((index, database.to_datetime))
 
     def values(self, row: list[Any]) -> list[Any]:
         """Convert the JSON and time columns of a row in place, and return the row."""
-        for at, convert in self._conversions:
-            if row[at] is not None:
-                row[at] = convert(row[at])
+        for index, convert in self._conversions:
+            if row[index] is not None:
+                row[index] = convert(row[index])
         return row
 
 

@@ -2,11 +2,12 @@
 
 A body is the stored bytes of an object, given here as a pair of its SHA-256 and its size. Objects
 with equal bytes share one body. Its files are whole copies, or pieces of an erasure code, on the
-region's nodes.
+nodes of the region (the cluster). A small body is *inline*: it is in the database and has no files.
+A body is *safe* if it has as many files as a write waits for before it is acknowledged.
 
 The functions here ask the nodes which files they have. The same request makes the nodes *keep*
 these files: it restarts their grace period, so that they are not deleted as garbage before the new
-object refers to them.
+object refers to them. The result is a `Found`: the files by the body's hash, and then by node.
 """
 
 import math
@@ -33,7 +34,10 @@ from rs3gw.storage.disks.body_locations import Body
 
 
 def lock_name(sha256: str) -> str:
-    """Return the name of the lock that this node holds to make, move or drop a body's files."""
+    """Return the name of the lock that this node holds to make, move or drop a body's files.
+
+    Each such change is called a step.
+    """
     return f"step {sha256}"
 
 
@@ -78,6 +82,7 @@ def _make_batch_safe(bodies: Sequence[Body], need: Need) -> None:
         try:
             placer.complete(body, partial(placer.read_stored, body))
         finally:
+            # Even after a failure, the files written on this node get their database rows.
             placer.record_own_files()
 
 
@@ -89,15 +94,25 @@ def absent_from_region(bodies: Collection[Body], seconds_max: float = math.inf) 
     Args:
         seconds_max: The longest wait for the answer of another node.
     """
-    absent = [body for body in bodies if not is_here(*body)]
-    # Other nodes are asked only about bodies in files. An inline body is small, and is kept in the
-    # database.
-    large = [body for body in absent if is_hash(body[0]) and not body_reads.is_inline(body[1])]
-    kept = {name for some in batches(large) for name in _kept_by_nodes(some, seconds_max)}
+    not_here = [body for body in bodies if not is_here(*body)]
+    # Other nodes are asked only about bodies that can have files.
+    to_ask_about = [
+        (sha256, size_bytes)
+        for sha256, size_bytes in not_here
+        if is_hash(sha256) and not body_reads.is_inline(size_bytes)
+    ]
+    readable_hashes: set[str] = set()
+    for batch in batches(to_ask_about):
+        readable_hashes |= _kept_by_nodes(batch, seconds_max)
     # An erasure-coded body that the answers did not show to be readable still counts, if an object
     # uses it and a search of the disks finds enough pieces.
-    kept |= coded_counts.lasting_among([body for body in large if body[0] not in kept])
-    return [body for body in absent if body[0] not in kept]
+    found_by_search = coded_counts.lasting_among(_without(to_ask_about, readable_hashes))
+    return _without(not_here, readable_hashes | found_by_search)
+
+
+def _without(bodies: Sequence[Body], hashes: Collection[str]) -> list[Body]:
+    """Return the bodies that have none of these hashes."""
+    return [(sha256, size_bytes) for sha256, size_bytes in bodies if sha256 not in hashes]
 
 
 def is_here(sha256: str, size_bytes: int) -> bool:
@@ -111,32 +126,37 @@ def is_here(sha256: str, size_bytes: int) -> bool:
     if body_reads.is_inline(size_bytes) or settings.RS3GW_BODY_ENDPOINT is not None:
         return blobs.is_on_disk(sha256)
     with suppress(OSError):
-        # A crash may have left the file without its row in the database, which `confirm` adds.
-        return bool(blobs.file_status(sha256) and body_locations.confirm(sha256, searches=False))
+        if blobs.file_status(sha256):
+            # A crash may have left the file without its row in the database, which `confirm` adds.
+            confirmed_size_bytes = body_locations.confirm(sha256, searches=False)
+            return bool(confirmed_size_bytes)
     return False
 
 
 def _kept_by_nodes(bodies: Sequence[Body], seconds_max: float) -> set[str]:
     """Ask the region's nodes to keep some bodies; return the hashes of those that are readable."""
-    # A single node without erasure coding has only whole copies, which `is_here` has looked for.
+    # `code_for` gives the number of pieces that restore a body of that size; 1 means whole copies.
     is_any_coded = any(planners.code_for(size_bytes) > 1 for _, size_bytes in bodies)
+    # A single node without erasure coding has only whole copies, which `is_here` has looked for.
     if not is_any_coded and not cluster_selectors.registered_peers():
         return set()
-    asked = sorted(dict(bodies))
-    # This `Need` is made only for its list of the nodes that can be reached now.
-    members = planners.need_without_client(is_accepted=True).reachable
+    hashes = sorted({sha256 for sha256, _ in bodies})
+    # This `Need` is made only for its list of nodes, on which `is_accepted` has no effect.
+    reachable_nodes = planners.need_without_client(is_accepted=True).reachable
     found = member_files.keep(
-        asked,
-        members,
+        hashes,
+        reachable_nodes,
         until=lambda found: all(map(_is_readable, found.values())),
         seconds_max=seconds_max,
     )
-    return {name for name, held in found.items() if _is_readable(held)}
+    return {sha256 for sha256, files_by_node in found.items() if _is_readable(files_by_node)}
 
 
-def _is_readable(held: holdings.Holdings) -> bool:
+def _is_readable(files_by_node: holdings.Holdings) -> bool:
     """Return whether the nodes' files are enough to restore a body."""
-    return pieces.are_enough(piece for own in held.values() for piece in holdings.pieces_in(own))
+    return pieces.are_enough(
+        piece for files in files_by_node.values() for piece in holdings.pieces_in(files)
+    )
 
 
 def batches(bodies: Sequence[Body]) -> Iterator[Sequence[Body]]:

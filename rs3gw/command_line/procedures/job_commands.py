@@ -4,7 +4,12 @@ There are two kinds of background jobs. Jobs that copy to or compare with other 
 the whole region (the cluster), and any node can act on them. Repairs and comparisons between nodes
 belong to a single node, and have names of the form `KIND:ID`, such as `scrub:3`. These commands
 show both kinds in one list, and send each action to the right path and node. The docstring of a
-function with `@procedure` is the command's help text.
+function with `@procedure` is the command's help text, and `NODE` adds the option `--node`.
+
+`invocation` stands for the running command. It sends the REST requests, and prints the result in
+the format for its `Reader`: a person, a script on a node, or a script that uses `--url`. `VIEWS`
+has the formats for a person. An `Answer` has three fields: a node's name, the node's response, and
+`unknown`, a sentence that says why the node did not answer ("" if it did).
 """
 
 from collections.abc import Iterator
@@ -36,13 +41,16 @@ def list_jobs() -> None:
     answers = []
     # A script that uses `--url` expects every row to have the fields of a region's job. So it gets
     # the jobs of single nodes only if it asks for them with `--node`.
-    if invocation.reader() is not Reader.SCRIPT_WITH_URL or node_choice.given_node():
+    is_script_with_url = invocation.reader() is Reader.SCRIPT_WITH_URL
+    if node_choice.given_node() or not is_script_with_url:
+        # `lists_region` says whether to show all nodes. If not, it chooses the one node to show.
         if node_choice.lists_region():
             answers = _jobs_of_each_node()
             jobs += node_answers.rows_of(answers)
         else:
             jobs += [job for _, job in _jobs_of_node()]
     invocation.show(jobs, lambda rows: printing.table(rows, COLUMNS.split()), VIEWS["jobs"])
+    # Say which nodes did not answer, and so are missing from the list.
     node_answers.tell_unknown(answers)
 
 
@@ -52,21 +60,21 @@ def _jobs_of_each_node() -> list[Answer]:
     The list is empty if the user may not see these jobs.
     """
     try:
-        lists = [node_answers.all_pages(path, {}) for path in (HEALING_JOBS, COMPARISONS)]
+        repair_answers = node_answers.all_pages(HEALING_JOBS, {})
+        comparison_answers = node_answers.all_pages(COMPARISONS, {})
     except RemoteError as error:
         # A user who may see only the jobs of a team's buckets is refused here. That is no error.
         if error.status != HTTPStatus.FORBIDDEN:
             raise
         return []
     # Each of the two lists has one `Answer` for each node. Merge them node by node.
-    jobs = [
-        _named(job) for answers in lists for job in node_answers.rows_of(answers) if _is_open(job)
-    ]
-    # An answer's `unknown` says why its node did not answer, and is "" if the node did.
-    unknown = {one.node: one.unknown for answers in lists for one in answers if one.unknown}
-    nodes = [answer.node for answer in lists[0]]
+    answers = [*repair_answers, *comparison_answers]
+    # `rows_of` adds the field "node" to each job.
+    jobs = [_named(job) for job in node_answers.rows_of(answers) if _is_open(job)]
+    failure_by_node = {answer.node: answer.unknown for answer in answers if answer.unknown}
+    nodes = [answer.node for answer in repair_answers]
     return [
-        Answer(node, [job for job in jobs if job["node"] == node], unknown.get(node, ""))
+        Answer(node, [job for job in jobs if job["node"] == node], failure_by_node.get(node, ""))
         for node in nodes
     ]
 
@@ -76,15 +84,21 @@ def _is_open(job: dict[str, Any]) -> bool:
 
 
 def _nodes_with_job(name: str) -> list[str]:
-    """Return the nodes that may have the job `name`, or else the node that has answered."""
+    """Return the nodes that list the job `name`, and those that did not answer and so may have it.
+
+    If there are none, the result is the node that received this command's first request.
+    """
     answers = _jobs_of_each_node()
-    nodes = owners.possible_owners(answers, lambda jobs: any(j["name"] == name for j in jobs))
+    nodes = owners.possible_owners(answers, lambda jobs: any(job["name"] == name for job in jobs))
     # A job of the region may have such a name too, and any node can act on that.
     return nodes or [node_choice.region().answering]
 
 
 def _jobs_of_node() -> Iterator[tuple[str, dict[str, Any]]]:
-    """Yield the REST path and the fields of each unfinished repair and comparison of one node."""
+    """Yield the REST path and the fields of each unfinished repair and comparison of one node.
+
+    That is the node which `node_choice` has chosen.
+    """
     try:
         for path in (HEALING_JOBS, COMPARISONS):
             for job in invocation.all_pages(path, {}):
@@ -101,8 +115,9 @@ def _named(job: dict[str, Any]) -> dict[str, Any]:
 
     A comparison has no `kind` of its own, and calls its last error `error`.
     """
-    job = {"kind": "compare", "last_error": job.get("error"), **job}
-    return {"name": f"{job['kind']}:{job['id']}", **job}
+    defaults = {"kind": "compare", "last_error": job.get("error")}
+    completed = defaults | job
+    return {"name": f"{completed['kind']}:{completed['id']}", **completed}
 
 
 def _find_node_job(name: str) -> str:
@@ -113,6 +128,7 @@ def _find_node_job(name: str) -> str:
     _, _, job_id = name.partition(":")
     if not job_id.isdigit():
         return ""
+    # `choose` calls the function only behind a load balancer, and if `--node` was not given.
     node_choice.choose(lambda: _nodes_with_job(name))
     return next((path for path, job in _jobs_of_node() if job["name"] == name), "")
 
@@ -123,6 +139,7 @@ def _step(step: str, text: str) -> Procedure:
     def run(name: str) -> None:
         node_job_path = _find_node_job(name)
         path = node_job_path or f"{JOBS}{quote(name, safe='')}/"
+        # `looking_for` turns "not found" into an error that points to `rs3gw jobs`.
         with invocation.looking_for(name, listed_by="jobs"):
             if step == "show":
                 job = invocation.api().send("GET", path)

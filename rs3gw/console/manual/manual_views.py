@@ -1,6 +1,10 @@
 """Serves the manual at `/admin/docs/` to everybody who is logged in.
 
 The pages come from the files of this installation, so they need no network and no other node.
+
+An *address* is the part of a URL after `/admin/docs/`, and a *name* is the path of a file, relative
+to the root of the repository. The manual's *index* is the page that lists the other pages. It sorts
+them under two levels of headings: *tabs*, and *groups* within a tab.
 """
 
 from collections.abc import Sequence
@@ -24,6 +28,7 @@ CONTENTS_SECTIONS_MAX = 30
 DRAWING_POLICY = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'; sandbox"
 
 
+# The admin refuses members of teams at most pages. `any_member` lets them in here.
 @page("docs/<path:address>", "manual-page", members=members.any_member)
 @page("docs/", "manual", members=members.any_member)
 @require_safe
@@ -50,9 +55,10 @@ def _markdown_page(request: HttpRequest, name: str, markdown: str) -> HttpRespon
     """Render a Markdown file as a page of the admin. Its first heading becomes the title."""
     resolve_link = partial(manual_files.url_of_link, on_page=name)
     html, sections = markdown_pages.render_page(markdown, resolve_link)
+    title_section = sections[0] if sections else None
     context = {
-        "title": sections[0].heading if sections else name,
-        "title_anchor": sections[0].anchor if sections else "",
+        "title": title_section.heading if title_section else name,
+        "title_anchor": title_section.anchor if title_section else "",
         "is_index": name == manual_files.INDEX,
         "contents": _table_of_contents(sections[1:]),
         "html": html,
@@ -64,16 +70,18 @@ def _markdown_page(request: HttpRequest, name: str, markdown: str) -> HttpRespon
 def _place_in_index(name: str) -> dict[str, object]:
     """Return the context for a page's navigation: the headings above it, and its group's pages.
 
-    The result is empty for a page that the index does not list, such as one design decision.
+    The result is empty for a page that the index does not list, such as that of a design decision.
     """
     entries = manual_files.index_entries()
-    own = next((entry for entry in entries if entry.path == name), None)
-    if own is None:
+    own_entry = next((entry for entry in entries if entry.path == name), None)
+    if own_entry is None:
         return {}
+    headings = (own_entry.tab, own_entry.group)
     return {
-        "own_entry": own,
-        "crumbs": [(title, markdown_pages.anchor_of(title)) for title in (own.tab, own.group)],
-        "group": [entry for entry in entries if (entry.tab, entry.group) == (own.tab, own.group)],
+        "own_entry": own_entry,
+        # The breadcrumbs link to these headings on the index page.
+        "crumbs": [(heading, markdown_pages.anchor_of(heading)) for heading in headings],
+        "group": [entry for entry in entries if (entry.tab, entry.group) == headings],
     }
 
 
@@ -81,5 +89,6 @@ def _table_of_contents(sections: Sequence[Section]) -> list[Section]:
     """Return the sections to list beside a page; none if the page is short."""
     if len(sections) < CONTENTS_SECTIONS_MIN:
         return []
+    # A section's level is the number of `#` in its heading, so the main sections have level 2.
     deepest_level = 3 if len(sections) <= CONTENTS_SECTIONS_MAX else 2
     return [section for section in sections if section.level <= deepest_level]

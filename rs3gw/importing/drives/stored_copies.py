@@ -7,15 +7,18 @@ drives, and compares that with the copy and with MinIO's other checksums.
 
 An `Entry` is the metadata of a stored version. Its `headers.imported` may have the mark
 `UNVERIFIED` (nothing can verify the bytes) or `WRONG_BYTES` (the version is not served). A
-`Transfer` limits the rate of the reads, and can interrupt them.
+`Transfer` limits the rate of the reads, and can interrupt them. A `TakenState` is the state of a
+version in the takeover's report.
 
-A `Verdict` is the result of reading an original: its digests, and whether they match what MinIO
-recorded. `EventRefused` means here that an original cannot be read or has wrong bytes.
+A `Verdict` is the result of reading an original. It has the original's digests, and `is_verified`:
+True if they match what MinIO recorded, False if MinIO recorded nothing to compare them with. An
+original that contradicts MinIO's records, or cannot be read, raises `EventRefused` instead.
 """
 
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from django.conf import settings
 
@@ -40,13 +43,26 @@ class StoredCopy:
 
     Attributes:
         originals: The versions on MinIO's drives that have the right bytes, each with the name of
-            its bucket. An imported version has one original. A client's copy may have several, or
-            none.
+            its bucket. An imported version has one original. A version that a client has made by
+            copying may have several, or none.
     """
 
     bucket: Bucket
     entry: Entry
     originals: Sequence[tuple[str, ListedVersion]]
+
+
+class _Original(NamedTuple):
+    """A version on MinIO's drives that has been read, and does not contradict MinIO's records."""
+
+    source: DriveSource
+    version: ListedVersion
+    verdict: Verdict
+
+    @property
+    def md5s(self) -> list[str]:
+        """The MD5 of each part if the entity tag is a multipart tag, else that of the whole."""
+        return [part.md5 for part in self.verdict.digests]
 
 
 def is_verified(copy: StoredCopy, transfer: Transfer) -> bool:
@@ -56,11 +72,10 @@ def is_verified(copy: StoredCopy, transfer: Transfer) -> bool:
         return False
     if gives_etag(md5s, copy.entry.etag):
         return True
-    found = _judge_original(copy, transfer)
-    if found is None:
+    original = _judge_original(copy, transfer)
+    if original is None:
         return False
-    _, _, verdict = found
-    return verdict.is_verified and _md5s_of(verdict) == md5s
+    return original.verdict.is_verified and original.md5s == md5s
 
 
 def check_and_repair(copy: StoredCopy, transfer: Transfer) -> TakenState:
@@ -78,20 +93,21 @@ def check_and_repair(copy: StoredCopy, transfer: Transfer) -> TakenState:
     if md5s is not None and gives_etag(md5s, entry.etag):
         return _mark(copy, TakenState.VERIFIED)
     # Otherwise compare the copy with an original, and fetch the original if they differ.
-    if found := _judge_original(copy, transfer):
-        source, listed, verdict = found
-        if _md5s_of(verdict) == md5s:
-            return _mark(
-                copy, TakenState.VERIFIED if verdict.is_verified else TakenState.UNVERIFIED
-            )
-        # If the fetch fails or finds no room, the copy is marked below until a check repairs it.
+    original = _judge_original(copy, transfer)
+    if original is not None:
+        source, version, verdict = original
+        if original.md5s == md5s:
+            state = TakenState.VERIFIED if verdict.is_verified else TakenState.UNVERIFIED
+            return _mark(copy, state)
+        # If the fetch fails or finds no room, the code below decides the copy's state.
         with suppress(EventRefused, NoRoomForImport):
-            version_corrections.fetch_again(source, listed, bucket, entry, transfer)
+            version_corrections.fetch_again(source, version, bucket, entry, transfer)
             return TakenState.REPAIRED if verdict.is_verified else TakenState.UNVERIFIED
     # The copy was neither confirmed nor repaired. If it cannot be read now, its mark stays.
     if md5s is None:
         return TakenState.WRONG if WRONG_BYTES in entry.headers.imported else TakenState.UNVERIFIED
-    is_wrong = found is not None or _should_give_etag(copy)
+    differs_from_original = original is not None
+    is_wrong = differs_from_original or _should_give_etag(copy)
     return _mark(copy, TakenState.WRONG if is_wrong else TakenState.UNVERIFIED)
 
 
@@ -103,6 +119,7 @@ def _mark(copy: StoredCopy, state: TakenState) -> TakenState:
     if state is TakenState.WRONG:
         version_corrections.set_mark(copy.bucket, copy.entry, WRONG_BYTES)
     elif WRONG_BYTES in copy.entry.headers.imported:
+        # The new mark replaces `WRONG_BYTES`, and "" leaves the copy without a mark.
         mark = UNVERIFIED if state is TakenState.UNVERIFIED else ""
         version_corrections.set_mark(copy.bucket, copy.entry, mark)
     return state
@@ -119,31 +136,25 @@ def _read_md5s(entry: Entry, transfer: Transfer) -> list[str] | None:
         return None
 
 
-def _judge_original(
-    copy: StoredCopy, transfer: Transfer
-) -> tuple[DriveSource, ListedVersion, Verdict] | None:
+def _judge_original(copy: StoredCopy, transfer: Transfer) -> _Original | None:
     """Read and verify a copy's originals in turn, and return the first usable original.
 
-    The result is the original's source, its version and its verdict. It is None if every original
-    is unreadable or contradicts what MinIO recorded.
+    The result is None if every original is unreadable or contradicts what MinIO recorded.
     """
-    for bucket, listed in copy.originals:
-        source = DriveSource(bucket)
+    for bucket_name, version in copy.originals:
+        source = DriveSource(bucket_name)
         with suppress(EventRefused):
-            return source, listed, source.judge(listed, transfer.read)
+            return _Original(source, version, source.judge(version, transfer.read))
     return None
-
-
-def _md5s_of(verdict: Verdict) -> list[str]:
-    return [part.md5 for part in verdict.digests]
 
 
 def can_prove_wrong() -> bool:
     """Return whether a mismatch with the entity tag proves a copy from these drives wrong."""
-    # A mismatch proves nothing if MinIO made random entity tags. Nor does it count for a MinIO with
-    # one drive: it has no erasure-coded shards that release 0.5.0 could have mixed up, and that
-    # release compared the bytes with MinIO's own checksums there.
-    return not settings.RS3GW_MINIO_RANDOM_ETAGS and len(settings.RS3GW_MINIO_DRIVES) != 1
+    if settings.RS3GW_MINIO_RANDOM_ETAGS:
+        return False
+    # Release 0.5.0 cannot have miscopied a MinIO with one drive. Such a MinIO has no erasure-coded
+    # shards to mix up, and that release compared the bytes with MinIO's own checksums there.
+    return len(settings.RS3GW_MINIO_DRIVES) != 1
 
 
 def _should_give_etag(copy: StoredCopy) -> bool:
@@ -154,11 +165,18 @@ def _should_give_etag(copy: StoredCopy) -> bool:
     entry = copy.entry
     if not can_prove_wrong():
         return False
-    if UNVERIFIED in entry.headers.imported or part_count_of(entry.etag) != len(entry.parts):
+    if UNVERIFIED in entry.headers.imported:
+        return False
+    # A multipart tag can be recomputed only from the same parts. Any other tag has a count of 0.
+    if part_count_of(entry.etag) != len(entry.parts):
         return False
     if not entry.headers.encryption:
         return True
     # An object that MinIO had encrypted may have any entity tag. Only MinIO's files tell whether
     # the encryption was MinIO's or was added here.
-    heads = (DriveSource(name).head(one.key, one.version_id) for name, one in copy.originals)
-    return any(head is not None and head.has_md5 for head in heads)
+    for bucket_name, version in copy.originals:
+        # `head` gives None for an unreadable version. `has_md5` says whether its tag can be an MD5.
+        metadata = DriveSource(bucket_name).head(version.key, version.version_id)
+        if metadata is not None and metadata.has_md5:
+            return True
+    return False

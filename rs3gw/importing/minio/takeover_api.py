@@ -2,10 +2,14 @@
 
 In a takeover, a node copies the objects on the drives of a stopped MinIO into rs3gw. The "check" is
 a job that verifies and repairs the copies, and the "removal" is a job that deletes MinIO's files
-afterwards. A version is "settled" once MinIO's files of it are no longer needed.
+afterwards. Both are stored as a `HealingJob`, the model of a node's repair jobs. A version of an
+object is "settled" once MinIO's files of it are no longer needed. "Here" means in rs3gw.
 
 Only one node has the drives, so the views are `NodeOwnedView`s, whose requests can name that node.
 The docstrings of the serializers and methods appear in the OpenAPI schema.
+
+`Access` names the permission for GET (`read`) and for POST (`change`). `@operation` validates the
+`query` or `body`, passes it to the method as `data`, and serializes the result with `answer`.
 """
 
 from rest_framework import serializers
@@ -64,8 +68,10 @@ class TakeoverPageSerializer(Serializer):
 class TakeoverCheckSerializer(Serializer):
     """A decision to go with the check."""
 
+    # A version is "unexplained" if MinIO's drives have it but rs3gw does not. Either the import of
+    # release 0.5.0 has missed it, or a client has deleted it since.
     unexplained = serializers.ChoiceField(
-        choices=[one.value for one in Decision],
+        choices=[decision.value for decision in Decision],
         required=False,
         help_text="For versions that are not here, and that clients may have deleted: fetch "
         "copies them, and drop counts them as deleted.",

@@ -14,16 +14,23 @@ database with the backups on the drives.
 A `Folder` describes what was found in one folder. If the folder is a node's data directory, `node`
 has that node's name. If a node has claimed the folder as a disk, `disk_of` has the name. `name` is
 the first of the two that is not None, and "" stands for a name that cannot be read. A "trace" is a
-file of any object store in a folder that no node has claimed.
+file of any object store in a folder that no node has claimed. A folder's `device` is the number of
+its file system, and is 0 for the root file system, where the mount points of unmounted drives lie.
+
+So a *drive* is a path from the command line, and a *disk* is a folder that a node has claimed for
+the files of its objects.
 """
 
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import NamedTuple
 
 from rs3gw.start.core.evidence import Folder, Reach
 from rs3gw.start.core.new_nodes import OUR_STORE
+
+_ROOT_DEVICE = 0
 
 
 class Drive(NamedTuple):
@@ -43,7 +50,8 @@ class Layout:
         index: The folder that has the index or can recover it; None if no drive does.
         data_dir: The same as `index`, or else the folder that a new node would use.
         strangers: The paths of the drives that have another node's files, and were outvoted.
-        tie: The paths of two drives that contradict each other, if the vote has no winner.
+        tie: The paths of two drives that contradict each other, if the vote has no winner. The
+            caller must then refuse to start.
     """
 
     is_beside_minio: bool
@@ -75,9 +83,10 @@ class Layout:
     @property
     def must_wait(self) -> bool:
         """Whether the start must wait for a hanging drive, which may have the only index."""
-        is_silent = any(folder.reach is Reach.SILENT for folder in self.folders)
+        has_hanging_drive = any(folder.reach is Reach.SILENT for folder in self.folders)
+        # Before the takeover of MinIO's drives there is no index to wait for.
         is_before_takeover = self.is_beside_minio and not self.has_node
-        return is_silent and self.index is None and not is_before_takeover
+        return has_hanging_drive and self.index is None and not is_before_takeover
 
 
 def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> Layout:
@@ -91,44 +100,48 @@ def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> L
     # First vote: the top folders or the hidden folders. If a single drive has a node in both, the
     # node at the top was there before MinIO, and is preferred.
     prefers_top = len(drives) == 1
-    voters, tie = _majority(drives, lambda drive: _is_beside_minio(drive, prefers_top=prefers_top))
-    is_beside_minio = bool(voters and _is_beside_minio(voters[0], prefers_top=prefers_top))
+    place_vote = partial(_is_beside_minio, prefers_top=prefers_top)
+    place_winners, tie = _majority(drives, place_vote)
+    # All winners have voted alike, so the first one tells the result.
+    is_beside_minio = bool(place_winners and place_vote(place_winners[0]))
 
     def folder_of(drive: Drive) -> Folder:
         return drive.hidden if is_beside_minio else drive.top
 
     # Second vote, among the winners of the first: the name of the node.
-    winners, tie_of_names = _majority(voters, lambda drive: _voting_name(folder_of(drive)))
-    # A stranger has lost the first vote and has a node at its top, or bears the name of another
-    # node than the winner.
-    own_names = {None, "", *(folder_of(drive).name for drive in winners)}
-    strangers = [
-        drive
-        for drive in drives
-        if (drive not in voters and drive.top.name is not None)
-        or (winners and folder_of(drive).name not in own_names)
-    ]
-    if not tie and all(folder_of(drive).name is None for drive in voters):
-        # The winning drives have no node, but an outvoted drive that is really mounted may have
-        # one. Report that as a tie, so that adding MinIO's drives never replaces an existing node.
-        tie = next(
-            ((drive.top.path, voters[0].top.path) for drive in strangers if drive.top.device), ()
-        )
+    name_winners, tie_of_names = _majority(
+        place_winners, lambda drive: _voting_name(folder_of(drive))
+    )
+    # A folder without a node (None) or with an unreadable name ("") does not contradict the winner.
+    accepted_names = {None, "", *(folder_of(drive).name for drive in name_winners)}
 
-    # Choose the data directory among the remaining drives, or among all if none remains.
+    def is_stranger(drive: Drive) -> bool:
+        has_outvoted_node = drive not in place_winners and drive.top.name is not None
+        names_other_node = bool(name_winners) and folder_of(drive).name not in accepted_names
+        return has_outvoted_node or names_other_node
+
+    strangers = list(filter(is_stranger, drives))
+    mounted_strangers = [drive for drive in strangers if drive.top.device != _ROOT_DEVICE]
+    winners_lack_node = all(folder_of(drive).name is None for drive in place_winners)
+    if not tie and winners_lack_node and mounted_strangers:
+        # The winning drives have no node, but an outvoted drive that is really mounted has one.
+        # Report that as a tie, so that adding MinIO's drives never replaces an existing node.
+        tie = (mounted_strangers[0].top.path, place_winners[0].top.path)
+
+    # Choose the data directory among the remaining drives, or among all if none remains. A folder
+    # `is_unknown` if it could not be examined: it is not mounted, hangs or cannot be read.
     remaining = [drive for drive in drives if drive not in strangers and not drive.top.is_unknown]
     usable = remaining or drives
     index = _choose_index([folder_of(drive) for drive in usable], failed, may_recover=may_recover)
     # A new node beside MinIO prefers a drive with MinIO's files, because a folder without them may
     # be the empty mount point of an unmounted drive.
-    first = next(
-        (drive for drive in usable if drive.top.has_minio or not is_beside_minio), usable[0]
-    )
+    with_minio = [drive for drive in usable if drive.top.has_minio]
+    drive_for_new_node = with_minio[0] if is_beside_minio and with_minio else usable[0]
     return Layout(
         is_beside_minio=is_beside_minio,
         folders=tuple(map(folder_of, drives)),
         index=index,
-        data_dir=index or folder_of(first),
+        data_dir=index or folder_of(drive_for_new_node),
         strangers=tuple(drive.top.path for drive in strangers),
         tie=tie or tie_of_names,
     )
@@ -136,7 +149,9 @@ def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> L
 
 def _is_beside_minio(drive: Drive, *, prefers_top: bool) -> bool | None:
     """Return a drive's vote: True for the hidden folder, False for the top, None to abstain."""
-    if drive.top.name is not None and (prefers_top or drive.hidden.name is None):
+    has_node_at_top = drive.top.name is not None
+    has_hidden_node = drive.hidden.name is not None
+    if has_node_at_top and (prefers_top or not has_hidden_node):
         return False
     if drive.top.has_minio or drive.hidden.reach is Reach.PRESENT:
         return True
@@ -149,7 +164,8 @@ def _voting_name(folder: Folder) -> str | None:
     A disk of a cluster's member abstains, because a member may have been given the disks of a dead
     member, which still bear the old name.
     """
-    if folder.cluster_id and folder.node is None:
+    is_only_disk_of_member = bool(folder.cluster_id) and folder.node is None
+    if is_only_disk_of_member:
         return None
     return folder.name or None
 
@@ -163,7 +179,7 @@ def _majority(
     which `vote_of` returns None abstains.
 
     The number of separately mounted file systems counts before the number of drives, because the
-    mount points of unmounted drives all lie on the root file system, whose `device` is 0.
+    mount points of unmounted drives all lie on the root file system.
     """
     sides: defaultdict[Hashable, list[Drive]] = defaultdict(list)
     for drive in drives:
@@ -171,12 +187,18 @@ def _majority(
             sides[vote].append(drive)
 
     def weight(side: list[Drive]) -> tuple[int, int]:
-        return len({drive.top.device for drive in side} - {0}), len(side)
+        mounted_devices = {drive.top.device for drive in side} - {_ROOT_DEVICE}
+        return len(mounted_devices), len(side)
 
     ranked = sorted(sides.values(), key=weight, reverse=True)
-    is_tie = len(ranked) > 1 and weight(ranked[0]) == weight(ranked[1])
-    tie = (ranked[0][0].top.path, ranked[1][0].top.path) if is_tie else ()
-    return (ranked[0] if ranked else []), tie
+    if not ranked:
+        return [], ()
+    if len(ranked) == 1:
+        return ranked[0], ()
+    winners, runners_up, *_ = ranked
+    is_tie = weight(winners) == weight(runners_up)
+    tie = (winners[0].top.path, runners_up[0].top.path) if is_tie else ()
+    return winners, tie
 
 
 def _choose_index(folders: Sequence[Folder], failed: str, *, may_recover: bool) -> Folder | None:
@@ -194,5 +216,9 @@ def _choose_index(folders: Sequence[Folder], failed: str, *, may_recover: bool) 
 
 
 def _rank(folder: Folder) -> tuple[float, ...]:
-    """Return a sort key by which the best folder for the index is the greatest."""
+    """Return a sort key by which the best folder for the index is the greatest.
+
+    The folder that became a data directory last wins. After that come a folder with the node's
+    secret key, one with a backup of the index, and the one with the most room.
+    """
     return folder.index_made_at, folder.has_key, folder.has_backup, folder.free_bytes
