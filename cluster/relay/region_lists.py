@@ -13,6 +13,7 @@ region.
 import math
 from collections import defaultdict
 from dataclasses import dataclass
+from operator import itemgetter
 from typing import Any, TypedDict
 
 from django import forms
@@ -89,6 +90,7 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
 
     def __init__(self, model: type[Any], admin_site: AdminSite) -> None:
         super().__init__(model, admin_site)
+        # Register the list's path as a page that each node has for itself.
         pages.node_owned_routes.add(f"{self.opts.app_label}/{self.opts.model_name}/")
 
     def list_warnings(self) -> list[str]:
@@ -129,33 +131,40 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
     def _act(self, request: HttpRequest, context: dict[str, Any] | None) -> HttpResponse:
         """Run a bulk action on the ticked rows: locally, or relayed to the nodes that own them."""
         own_id, values = identity.load().node_id, request.POST.getlist(ACTION_CHECKBOX_NAME)
+        # The keys of the ticked rows, by node ID. A value is `NODE/PK`, or a plain key for a row of
+        # this node, as in a form that was relayed here.
         ticked: dict[str, list[str]] = defaultdict(list)
         for value in values:
             node_id, _, row_id = value.rpartition("/")
             ticked[node_id or own_id].append(row_id)
         # An action from the merged list goes through the relay even if all its rows belong to this
         # node, so that the message with the result names the node.
-        names_nodes = _is_for_region(request) and any("/" in value for value in values)
-        if set(ticked) <= {own_id} and not names_nodes:
+        is_from_merged_list = _is_for_region(request) and any("/" in value for value in values)
+        are_all_rows_local = set(ticked) <= {own_id}
+        if are_all_rows_local and not is_from_merged_list:
             request.POST = _with(request.POST, {ACTION_CHECKBOX_NAME: ticked[own_id]})  # type: ignore[assignment]
             return super().changelist_view(request, context)
         # Send each node the same form, with only its own rows ticked.
         fields = dict(request.POST.lists())
         by_node = {node: fields | {ACTION_CHECKBOX_NAME: rows} for node, rows in ticked.items()}
+        # Keep the filters, but drop the page number, which refers to the merged list.
         query = _with(request.GET, {PAGE_VAR: []}).urlencode()
         sending.post_to_all(request, f"{request.path_info}?{query}", by_node)
         return HttpResponseRedirect(request.get_full_path())
 
     def _first_rows(self, request: HttpRequest) -> HttpResponse:
         """Return this node's first rows as JSON (`_NodeRows`), for the node that merges them."""
+        # Pass the parameter to `get_paginator`, and hide it from Django, which would see a filter.
         request.first_pages = _page_number(request.GET[PAGES_PARAMETER])  # type: ignore[attr-defined]
         request.GET = _with(request.GET, {PAGES_PARAMETER: []})  # type: ignore[assignment]
         page = self.get_changelist_instance(request)
         # Django's rendering of rows reads this attribute, which its own list view would set.
         page.formset = None
-        _, cells = list_cells.headers_and_rows(page)
-        times = [self._time_of(row) for row in page.result_list]
-        rows = [_Row(cells=row, time=time) for row, time in zip(cells, times, strict=True)]
+        _, cells_of_rows = list_cells.headers_and_rows(page)
+        rows = [
+            _Row(cells=cells, time=self._time_of(row))
+            for cells, row in zip(cells_of_rows, page.result_list, strict=True)
+        ]
         answer = _NodeRows(
             rows=rows,
             count=page.result_count,
@@ -174,7 +183,8 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
 
         Django builds this node's own list first. Its template and rows are then replaced.
         """
-        number = _page_number(request.GET.get(PAGE_VAR, ""))
+        page_number = _page_number(request.GET.get(PAGE_VAR, ""))
+        # The merged list is paged and sorted here, so the nodes get neither parameter.
         request.GET = _with(request.GET, {PAGE_VAR: [], ORDER_VAR: []})  # type: ignore[assignment]
         # This node's own page supplies the filters, the search and the actions. "cl" is Django's
         # name for the page's `ChangeList`. A response without it, such as a redirect, is passed on.
@@ -183,33 +193,30 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
             return response
         assert response.context_data is not None
         own_page = response.context_data["cl"]
-        # Ask every node for enough rows to fill all pages up to the requested page. `unknown` says
-        # why a node has given no usable answer, and is empty otherwise.
-        query = {**dict(request.GET.lists()), PAGES_PARAMETER: number}
-        answers = sending.ask_all(request, request.path_info, query)
-        known: dict[str, _NodeRows] = {a.node_id: a.json() for a in answers if not a.unknown}
-        for node_id, part in known.items():
-            for text in part["warnings"]:
+        rows_by_node, problems_by_node = _ask_nodes(request, page_count=page_number)
+        for node_id, node_rows in rows_by_node.items():
+            for text in node_rows["warnings"]:
                 messages.warning(request, f"On {node_id}: {text}")
-        headers, rows = self._merge(own_page, known)
-        count, per_page = sum(part["count"] for part in known.values()), self.list_per_page
+        headers, rows = self._merge(own_page, rows_by_node)
+        count = sum(node_rows["count"] for node_rows in rows_by_node.values())
+        per_page = self.list_per_page
         page_count = math.ceil(count / per_page)
-        numbers = range(1, min(PAGES_MAX, page_count) + 1)
+        offered_pages = range(1, min(PAGES_MAX, page_count) + 1)
         response.template_name = "admin/region_list.html"
         response.context_data |= {
             "headers": headers,
-            "rows": rows[(number - 1) * per_page : number * per_page],
+            "rows": rows[(page_number - 1) * per_page : page_number * per_page],
             "count": count,
-            "is_capped": any(part["is_capped"] for part in known.values()),
-            "nodes": {"unknown": {one.node_id: one.unknown for one in answers if one.unknown}},
-            "page_number": number,
-            "page_urls": {n: own_page.get_query_string({PAGE_VAR: n}) for n in numbers},
+            "is_capped": any(node_rows["is_capped"] for node_rows in rows_by_node.values()),
+            "nodes": {"unknown": problems_by_node},
+            "page_number": page_number,
+            "page_urls": {n: own_page.get_query_string({PAGE_VAR: n}) for n in offered_pages},
             "has_more_pages": count > PAGES_MAX * per_page,
         }
         return response
 
     def _merge(
-        self, own_page: Any, known: dict[str, _NodeRows]
+        self, own_page: Any, rows_by_node: dict[str, _NodeRows]
     ) -> tuple[list[dict[str, Any]], list[list[str]]]:
         """Return the column headers, and the cells of all nodes' rows with the newest row first.
 
@@ -217,24 +224,49 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
 
         Args:
             own_page: Django's `ChangeList` of this node, which supplies the headers.
-            known: The rows of each node that has answered, by node ID.
+            rows_by_node: The rows of each node that has answered, by node ID.
         """
         own_headers, _ = list_cells.headers_and_rows(own_page)
-        position = 2 if "action_checkbox" in own_page.list_display else 1
+        node_column = 2 if "action_checkbox" in own_page.list_display else 1
         headers = [{"text": header["text"]} for header in own_headers]
-        headers.insert(position, {"text": self.node_label})
-        named = [(node_id, row) for node_id, part in known.items() for row in part["rows"]]
+        headers.insert(node_column, {"text": self.node_label})
+        timed_rows = [
+            (row["time"], node_id, row)
+            for node_id, node_rows in rows_by_node.items()
+            for row in node_rows["rows"]
+        ]
         rows = []
-        for node_id, row in sorted(named, key=lambda pair: -pair[1]["time"]):
+        # The sort is stable, so rows without a time stay grouped by node.
+        for _time, node_id, row in sorted(timed_rows, key=itemgetter(0), reverse=True):
             cells: list[str] = list(map(SafeString, row["cells"]))
             node_cell = '<td class="field-owner" data-label="{}"><div>{}</div></td>'
-            cells.insert(position, format_html(node_cell, self.node_label, node_id))
+            cells.insert(node_column, format_html(node_cell, self.node_label, node_id))
             rows.append(cells)
         return headers, rows
 
 
+def _ask_nodes(
+    request: HttpRequest, page_count: int
+) -> tuple[dict[str, _NodeRows], dict[str, str]]:
+    """Ask every node, also this one, for enough rows to fill the first `page_count` pages.
+
+    Returns:
+        The usable answers by node ID, and for each other node a sentence that says what went wrong.
+    """
+    query = {**dict(request.GET.lists()), PAGES_PARAMETER: page_count}
+    rows_by_node: dict[str, _NodeRows] = {}
+    problems_by_node: dict[str, str] = {}
+    for answer in sending.ask_all(request, request.path_info, query):
+        if problem := answer.unknown:
+            problems_by_node[answer.node_id] = problem
+        else:
+            rows_by_node[answer.node_id] = answer.json()
+    return rows_by_node, problems_by_node
+
+
 def _is_for_region(request: HttpRequest) -> bool:
     """Return whether a request names no node, in a region that has several nodes."""
+    # A request whose address names a node arrives through the relay.
     return bool(selectors.peers()) and not sending.is_relayed(request)
 
 

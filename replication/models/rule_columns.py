@@ -1,5 +1,6 @@
 """Builds the Django model fields that store the options of a replication rule.
 
+A rule says which objects of a bucket are copied to where, and an option is one setting of a rule.
 `replication.core.rule_options` declares the options, and the model `BucketReplicationConfig` adds
 the fields to itself. A change in this file can change the columns, and then needs a migration.
 """
@@ -23,29 +24,43 @@ def option_columns() -> dict[str, "models.Field[Any, Any]"]:
 
 def _column(name: str, option: Option) -> "models.Field[Any, Any]":
     """Return the model field for one option. The type of the option's default selects the class."""
+    # `default` is the stored form of `option.default`: a tuple becomes a list, a filter a dict, and
+    # an enum its text.
     default = option.to_json(option.default)
     if isinstance(default, StrEnum):
         default = default.value
-    common: dict[str, Any] = {"verbose_name": option.label, "help_text": option.help_text}
-    # `since` names the release that added an option after 0.5.0. Code from before that release
-    # inserts rows without the column, so the database must fill the column in. The option
-    # `read_through` has no `since`, but its migration has such a default too.
+    shared_kwargs: dict[str, Any] = {"verbose_name": option.label, "help_text": option.help_text}
+    # `since` is "" for the options of release 0.5.0, and otherwise the release that added the
+    # option. During an upgrade, code from before that release inserts rows without the column, so
+    # the database must fill the column in. The option `read_through` has no `since`, but its
+    # migration has such a default too, and the model must match that migration.
     if option.since or name == "read_through":
-        common["db_default"] = default
+        shared_kwargs["db_default"] = default
     if isinstance(default, dict | list):
-        return models.JSONField(default=type(default), blank=True, **common)
+        # Django wants a callable here, so a JSON column's default is always an empty dict or list.
+        return models.JSONField(default=type(default), blank=True, **shared_kwargs)
+    # A bool is also an int, so it is tested first.
     if isinstance(default, bool):
-        return models.BooleanField(default=default, **common)
+        return models.BooleanField(default=default, **shared_kwargs)
     if isinstance(default, int):
-        return _integer_class(option)(default=default, validators=_validators(option), **common)
-    if isinstance(option.default, StrEnum):
-        capitalized = {choice: choice.capitalize() for choice in type(option.default)}
-        labels = option.choice_labels or capitalized
-        choices = [(str(value), label) for value, label in labels.items()]
-        return models.CharField(
-            max_length=option.chars_max, default=default, choices=choices, **common
+        return _integer_class(option)(
+            default=default, validators=_validators(option), **shared_kwargs
         )
-    return models.CharField(max_length=option.chars_max, default=default, blank=True, **common)
+    if isinstance(option.default, StrEnum):
+        choices = _choices(option)
+        return models.CharField(
+            max_length=option.chars_max, default=default, choices=choices, **shared_kwargs
+        )
+    return models.CharField(
+        max_length=option.chars_max, default=default, blank=True, **shared_kwargs
+    )
+
+
+def _choices(option: Option) -> list[tuple[str, str]]:
+    """Return the stored value and the label of each choice of an option that is an enum."""
+    enum_class = type(option.default)
+    labels = option.choice_labels or {choice: choice.capitalize() for choice in enum_class}
+    return [(str(value), label) for value, label in labels.items()]
 
 
 def _integer_class(option: Option) -> "type[models.IntegerField[Any, Any]]":
@@ -60,6 +75,7 @@ def _integer_class(option: Option) -> "type[models.IntegerField[Any, Any]]":
 def _validators(option: Option) -> list[MinValueValidator | MaxValueValidator]:
     """Return the validators for an option's range, which the admin's form and REST also use."""
     validators: list[MinValueValidator | MaxValueValidator] = []
+    # A minimum of 0 needs no validator, because all the integer fields refuse negative numbers.
     if option.minimum:
         validators.append(MinValueValidator(option.minimum))
     if option.maximum is not None:

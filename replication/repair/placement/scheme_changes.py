@@ -15,6 +15,11 @@ The placement map says which nodes store which objects. The *factor* is the repl
 number of nodes that get a whole copy. A protection *goal* says how many disks and nodes may fail,
 and overrules the factor. In a computed plan, `copies` is one more than the number of disks that may
 fail, and `node_copies` is one more than the number of nodes that may fail.
+
+`piece_plan()` computes that plan from the inputs. In the inputs, `factor` is the configured factor,
+`factor_in_force` is the factor that applies until a higher one has found room, and `stored_pieces`
+is the stored map, with its scheme and its admitted nodes. A node's *weight* is 0 if it takes no new
+data. `plan_room.lack_of_room` returns a sentence if a change does not fit, and "" if it fits.
 """
 
 from collections.abc import Iterator, Sequence
@@ -43,7 +48,7 @@ def decide(now: PlanInputs) -> PlanInputs:
     best = wanted(now)
     if not is_change(now, best):
         return best
-    fitting = first_that_fits(now) if _is_counted(now) else None
+    fitting = first_that_fits(now) if _knows_all_files(now) else None
     return fitting or _as_it_is(now)
 
 
@@ -61,6 +66,7 @@ def for_goal(goal: Goal) -> PlanInputs:
     """
     now = replace(body_holders.current_inputs(), goal=goal)
     if now.admitted is None:
+        # The region has made no first decision yet, so no node waits and no factor is held back.
         return now
     best = wanted(now)
     # If a node is too full for any piece, take a detour through a smaller plan, in which that node
@@ -69,7 +75,7 @@ def for_goal(goal: Goal) -> PlanInputs:
         detour = next(_ways_back(best), None)
         if detour is not None:
             return detour
-    fitting = (one for one in _options(now) if not plan_room.lack_of_room(one, now))
+    fitting = (option for option in _options(now) if not plan_room.lack_of_room(option, now))
     return next(fitting, _as_it_is(now).with_best_scheme())
 
 
@@ -81,34 +87,36 @@ def wanted(now: PlanInputs) -> PlanInputs:
 def is_change(before: PlanInputs, after: PlanInputs) -> bool:
     """Return whether two inputs differ in the failures to survive, the scheme or the factor."""
     # A plan's `form` is a text made of its `copies`, its `node_copies` and its scheme.
-    one, other = before.piece_plan(), after.piece_plan()
-    return (one.form, one.scheme, one.factor) != (other.form, other.scheme, other.factor)
+    old, new = before.piece_plan(), after.piece_plan()
+    return (old.form, old.scheme, old.factor) != (new.form, new.scheme, new.factor)
 
 
 def first_that_fits(now: PlanInputs, rooms: NewRooms = None) -> PlanInputs | None:
     """Return the best change that fits on the disks; None if no change does.
 
     Args:
-        rooms: The space of nodes that have not joined yet.
+        rooms: The space of nodes that have not joined yet; None if there are no such nodes.
     """
-    changes = (one for one in _options(now) if is_change(now, one))
-    return next((one for one in changes if not plan_room.lack_of_room(one, now, rooms)), None)
+    changes = (option for option in _options(now) if is_change(now, option))
+    return next(
+        (option for option in changes if not plan_room.lack_of_room(option, now, rooms)), None
+    )
 
 
 def _options(now: PlanInputs) -> Iterator[PlanInputs]:
     """Yield the possible next inputs, from the full change down to ever smaller steps.
 
     Each set of nodes is tried with its best scheme, and then with the present scheme. The waiting
-    nodes are left out one by one, the smallest first. Then all that is repeated with the former
-    replication factor.
+    nodes are left out one by one, the smallest first. Then all that is repeated with the factor
+    that is in force, if another one is configured.
     """
     waiting = now.waiting_nodes
     # The largest waiting node comes first.
     by_size = [name for name in admissions.storing(now.nodes) if name in waiting]
     # `dict.fromkeys` drops the second factor if both are equal.
     for factor in dict.fromkeys((now.factor, now.factor_in_force)):
-        for count in range(len(by_size), -1, -1):
-            option = _admit(now, without=by_size[count:], factor=factor)
+        for admitted_count in range(len(by_size), -1, -1):
+            option = _admit(now, without=by_size[admitted_count:], factor=factor)
             yield option.with_best_scheme()
             yield option
 
@@ -125,9 +133,11 @@ def _admit(now: PlanInputs, without: Sequence[str], factor: int) -> PlanInputs:
     joining again, unless its weight is 0.
     """
     members = {node.node_id for node in cluster.members() if node.lifecycle != Lifecycle.LEFT}
-    members -= {node.node_id for node in now.nodes if not node.weight}
-    names = members.intersection(now.admitted.nodes if now.admitted else ())
-    names = names.union(admissions.storing(now.nodes)).difference(without)
+    weightless = {node.node_id for node in now.nodes if not node.weight}
+    admitted_before = now.admitted.nodes if now.admitted else ()
+    staying = (members - weightless).intersection(admitted_before)
+    # The storing nodes are those that have a weight and are not leaving.
+    names = staying.union(admissions.storing(now.nodes)).difference(without)
     admitted = Admitted(tuple(sorted(names)), factor)
     return replace(now, stored_pieces=replace(now.stored_pieces, admitted=admitted))
 
@@ -144,15 +154,20 @@ def _first_decision(now: PlanInputs) -> PlanInputs:
     if copy_counts.total().size_bytes < CHECKED_BYTES_MIN:
         return now
     best = wanted(now)
-    if now.stored_pieces.scheme not in (None, best.stored_pieces.scheme):
-        # The upgrade itself calls for this change, as when it finds that two disks share a drive.
+    stored_scheme = now.stored_pieces.scheme
+    if stored_scheme is not None and stored_scheme != best.stored_pieces.scheme:
+        # The upgrade itself calls for another scheme, as when it finds that two of a node's disks
+        # are on one physical device. Admit the present state, and check the change like any other.
         return decide(_as_it_is(now))
-    if not _is_counted(now):
+    if not _knows_all_files(now):
         return now
     if now.goal is None or not plan_room.lack_of_room(best):
         return best
     plan = best.piece_plan()
-    has_failed_disk = any(plan.working_disks.get(m.node_id) != len(m.disks) for m in plan.machines)
+    # `machines` are the plan's nodes, and `working_disks` counts the working disks of each.
+    has_failed_disk = any(
+        plan.working_disks.get(node.node_id) != len(node.disks) for node in plan.machines
+    )
     if len(plan.machines) > 1 and (cluster.absent_peers() or has_failed_disk):
         # The room may be short only because a node or a disk has failed, so do not go back yet.
         return now
@@ -163,29 +178,33 @@ def _ways_back(stuck: PlanInputs) -> Iterator[PlanInputs]:
     """Yield the inputs to which a region can go back from a change that does not fit.
 
     Each option leaves out the smallest nodes or has a lower factor, and has room for all data. It
-    survives as many failed disks as the `stuck` plan. It may survive fewer failed nodes only if no
-    person has set that number, and the region has never reached it.
+    survives as many failed disks as the `stuck` plan. It may survive fewer failed nodes only if the
+    stored objects show that they have never had the protection of the `stuck` plan. A number of
+    failed nodes that a person has set in the goal is never lowered.
     """
-    plan, bodies, names = stuck.piece_plan(), plan_room.stored(), admissions.storing(stuck.nodes)
-    # Each candidate is a pair of the nodes to leave out and a factor. `names` has the largest node
-    # first.
-    fewer_nodes = [(names[count:], stuck.factor) for count in range(len(names) - 1, 0, -1)]
-    lower_factors = [((), factor) for factor in range(plan.node_copies - 1, 0, -1)]
+    stuck_plan, stored_bodies = stuck.piece_plan(), plan_room.stored()
+    largest_first = admissions.storing(stuck.nodes)
+    # Each candidate is a pair of the nodes to leave out and a factor.
+    fewer_nodes = [
+        (largest_first[kept:], stuck.factor) for kept in range(len(largest_first) - 1, 0, -1)
+    ]
+    lower_factors = [((), factor) for factor in range(stuck_plan.node_copies - 1, 0, -1)]
     for without, factor in (*fewer_nodes, *lower_factors):
         option = _admit(stuck, without, factor).with_best_scheme()
-        then = option.piece_plan()
-        is_safe = then.copies == plan.copies and (
-            then.node_copies == plan.node_copies
-            or change_room.was_never_reached(plan, then, bodies)
+        plan = option.piece_plan()
+        is_safe = plan.copies == stuck_plan.copies and (
+            plan.node_copies == stuck_plan.node_copies
+            or change_room.was_never_reached(stuck_plan, plan, stored_bodies)
         )
         if is_safe and is_change(stuck, option) and plan_room.holds_all(option):
             yield option
 
 
-def _is_counted(now: PlanInputs) -> bool:
+def _knows_all_files(now: PlanInputs) -> bool:
     """Return whether this node knows the files of all running nodes, except for waiting nodes.
 
     Only then can it tell whether a change fits.
     """
     running = {node.node_id for node in cluster.routable()}.difference(now.waiting_nodes)
-    return {cluster.self_info().node_id, *running}.isdisjoint(copy_counts.coverage().incomplete)
+    nodes_not_fully_counted = copy_counts.coverage().incomplete
+    return {cluster.self_info().node_id, *running}.isdisjoint(nodes_not_fully_counted)

@@ -9,9 +9,13 @@ Otherwise there is a doubt, and the node is left unconfirmed: it deletes and sen
 operator confirms it.
 
 A backup's *serial* is the time at which it was made, in Unix seconds. Each change in the journal
-has a *position*, a number that only grows. A backup's `JournalLink` says at which position the
-backup ends, and on how many disks the journal was kept. Its `Continuation` has the records of the
-journal that follow the backup, and the position that they reach (`end`).
+has a *position*, a number that only grows. A backup's `JournalLink` says where the backup ends:
+it has all changes up to the position `after`, and may have some up to `until`, which were made
+while it was written. The link also says on how many disks the journal was kept (`copy_count`). A
+backup's `Continuation` has the journal's records that follow it, and the position that they reach
+(`end`).
+
+A *disk* is a folder for objects, given by its path. A marker file in that folder has the disk's ID.
 """
 
 import logging
@@ -79,17 +83,20 @@ class Recovery:
     def __init__(
         self, disks: Sequence[str], *keys: BackupKey, preferred: Collection[str] = ()
     ) -> None:
-        self._disks, self._paths_by_id = disks, {_id_of(path): path for path in disks}
-        # Try each text as the disks' key, and as a secret key from which that key is derived.
+        self._disks = disks
+        self._paths_by_id = {_id_of(path): path for path in disks}
+        # `candidates` are a key as it was given, and cleaned of what may have been pasted with it.
         texts = [candidate.secret for key in keys for candidate in key.candidates()]
-        disk_keys = [*texts, *map(index_copies.key, texts)]
+        # Try each text as the disks' key, and as a secret key from which that key is derived.
+        derived_keys = [index_copies.key(text) for text in texts]
+        disk_keys = [*texts, *derived_keys]
         found = [
             (disk, backup, JournalLink.of(backup.head.manifest))
             for disk, backup in _open_all(disks, disk_keys)
         ]
         # `found` has the newest backup first, so each disk gets the position of its newest backup.
-        ends = {disk: link.until for disk, _, link in reversed(found)}
-        self._journal = FoundJournal(disks, disk_keys, ends)
+        backup_ends = {disk: link.until for disk, _, link in reversed(found)}
+        self._journal = FoundJournal(disks, disk_keys, backup_ends)
         # The preferred disks come first, and then the backups that the journal carries furthest.
         self._sources = sorted(
             (
@@ -103,9 +110,12 @@ class Recovery:
     def describe(self) -> dict[str, Any]:
         """Describe the best backup for `rs3gw setup`, with the fields of `finding.describe`."""
         manifest = self.backups[0].head.manifest
+        # Cut the ISO time off after the seconds.
         made_at = manifest["created_at"][:19].replace("T", " ")
-        more = ", and the journal since then" if self._sources[0].continuation.records else ""
-        found = f"Found the index of {manifest['node_id']} from {made_at} UTC{more}."
+        journal_note = (
+            ", and the journal since then" if self._sources[0].continuation.records else ""
+        )
+        found = f"Found the index of {manifest['node_id']} from {made_at} UTC{journal_note}."
         return {
             "file": ",".join(self._disks),
             "region": manifest["region"],
@@ -116,14 +126,18 @@ class Recovery:
 
     def _missing_disks(self) -> Iterator[str]:
         """Yield a sentence that names the backup's disks which are neither here nor replaced."""
-        paths = self.backups[0].head.manifest["disk_paths"]
+        # The paths that the disks had at the time of the backup, by disk ID.
+        former_paths = self.backups[0].head.manifest["disk_paths"]
         # A path counts as replaced if it now has a disk that the backup does not know.
         replaced = {
-            path for disk_id, path in self._paths_by_id.items() if disk_id and disk_id not in paths
+            path
+            for disk_id, path in self._paths_by_id.items()
+            if disk_id and disk_id not in former_paths
         }
-        absent = {paths[disk_id] for disk_id in paths.keys() - self._paths_by_id}
-        if missing := sorted(absent - replaced):
-            yield f"Of its {len(paths)} disks, those that were at {', '.join(missing)} are missing."
+        absent = {former_paths[disk_id] for disk_id in former_paths.keys() - self._paths_by_id}
+        missing = ", ".join(sorted(absent - replaced))
+        if missing:
+            yield f"Of its {len(former_paths)} disks, those that were at {missing} are missing."
 
     @cached_property
     def _intact(self) -> _Source | None:
@@ -140,6 +154,7 @@ class Recovery:
         missing_ids = set(source.link.working_disks) - self._paths_by_id.keys()
         if len(missing_ids) >= source.link.copy_count:
             return "More disks are missing than may fail, and they may have later changes."
+        # Compare the database schema of the backup with that of this release.
         if source.backup.head.manifest["tables"] != tables.last_migrations():
             return "This index is from before an upgrade, and the node may have gone on after that."
         return ""
@@ -176,6 +191,7 @@ class Recovery:
 
         # If the recovery is interrupted, the node stays unconfirmed for this reason.
         reason = node_confirmation.INTERRUPTED
+        # With `saves_room`, SQLite writes the index only once, as the disk may be nearly full.
         summary, _ = services.replace_database(
             read, is_replacing=is_replacing, reason=reason, saves_room=True
         )
@@ -184,20 +200,24 @@ class Recovery:
         # Continue from the newest serial, because this machine's clock may be behind that of the
         # lost one.
         newest = max(backup.name for backup in self.backups)
+        # The node's record of the backups on its disks.
         state = State(serial=_serial(newest), key_ids=[newest.key_id])
         if doubt:
             recovered_node.await_confirmation(state, doubt, self._journal.last_position())
         else:
-            state.copies = self._copies()
+            state.copies = self._backups_to_continue()
             recovered_node.go_on(state, source.link)
         return summary
 
     def _require_configured_disks(self) -> None:
         """Raise `BackupError` unless all the disks are among those that this node is set to use."""
-        own = newer_index.own_paths()
-        # Resolving a path on a drive that does not answer would hang.
-        listed = set(map(os.path.realpath, silent_drives.leave_out(own)))
-        if not all(disk in own or os.path.realpath(disk) in listed for disk in self._disks):
+        configured = newer_index.own_paths()
+        # Leave out the disks that do not answer, because resolving their paths would hang.
+        resolved = set(map(os.path.realpath, silent_drives.leave_out(configured)))
+        are_all_configured = all(
+            disk in configured or os.path.realpath(disk) in resolved for disk in self._disks
+        )
+        if not are_all_configured:
             raise BackupError(
                 f"Set RS3GW_BODY_DIRS={','.join(self._disks)} for this command and for the node."
             )
@@ -211,18 +231,22 @@ class Recovery:
 
         with tempfile.TemporaryDirectory(dir=settings.RS3GW_DATA_DIR) as folder:
             load = partial(source.backup.load, catalog_path=Path(folder, "packs"))
+            # `may_fill` skips the check for free space, because the node may have no better place.
             return load(restorer, allows_damage=allows_damage, after_index=replay, may_fill=True)
 
-    def _copies(self) -> dict[str, Copy]:
+    def _backups_to_continue(self) -> dict[str, Copy]:
         """Return, by disk ID, the backups that the journal can continue until new ones are made.
 
         Backups that were found damaged, and those without a journal, are left out.
         """
-        ids = {path: disk_id for disk_id, path in self._paths_by_id.items()}
+        ids_by_path = {path: disk_id for disk_id, path in self._paths_by_id.items()}
         # The search for `_intact` has found all sources before it damaged.
         usable = self._sources[self._sources.index(self._intact) :] if self._intact else []
+        # If a disk has several backups, the best comes last and wins. `after` is 0 without journal.
         return {
-            ids[source.disk]: Copy(made_at=_serial(source.backup.name), position=source.link.after)
+            ids_by_path[source.disk]: Copy(
+                made_at=_serial(source.backup.name), position=source.link.after
+            )
             for source in reversed(usable)
             if source.link.after
         }
@@ -240,9 +264,12 @@ def _id_of(disk: str) -> str:
 
 def _open_all(disks: Sequence[str], disk_keys: Sequence[str]) -> list[tuple[str, RegionBackup]]:
     """Open each backup that one of the keys fits; return disk and backup, the newest first."""
-    by_id = {key_id(disk_key, STORE_ID): disk_key for disk_key in disk_keys}
+    # The name of a head has the ID of the key that opens it. `STORE_ID` is the same on all disks.
+    keys_by_id = {key_id(disk_key, STORE_ID): disk_key for disk_key in disk_keys}
     heads = [
-        (name, folder, disk) for name, folder, disk in _current_heads(disks) if name.key_id in by_id
+        (name, folder, disk)
+        for name, folder, disk in _current_heads(disks)
+        if name.key_id in keys_by_id
     ]
     if not heads:
         raise WrongKey(
@@ -252,7 +279,7 @@ def _open_all(disks: Sequence[str], disk_keys: Sequence[str]) -> list[tuple[str,
         )
     backups, problem = [], ""
     for name, folder, disk in heads:
-        store = Store(FolderDestination(str(folder)), by_id[name.key_id], STORE_ID)
+        store = Store(FolderDestination(str(folder)), keys_by_id[name.key_id], STORE_ID)
         try:
             backups.append((disk, RegionBackup(store, name)))
         except BackupError as error:
@@ -270,14 +297,17 @@ def _current_heads(disks: Sequence[str]) -> list[tuple[HeadName, Path, str]]:
     Raises:
         BackupError: No backup is left.
     """
+    # The backups up to this serial are obsolete. It is 0 if none was ended.
     ended = ended_serial(disks)
     heads = [
         (name, file.parent, disk)
         for disk in disks
         for file in files_on(disk, HEADS)
+        # `among` parses the file's name, and returns nothing if it is not that of a head.
         for name in HeadName.among([file.name])
     ]
-    if current := [(name, folder, disk) for name, folder, disk in heads if _serial(name) > ended]:
+    current = [(name, folder, disk) for name, folder, disk in heads if _serial(name) > ended]
+    if current:
         return sorted(current, reverse=True)
     if ended:
         raise BackupError(

@@ -2,8 +2,8 @@
 
 A body is the stored bytes of an object. Its files are whole copies, or pieces of an erasure code of
 which any `k` restore the body. `Piece(k, number)` names a file; whole copies have k = 1, and
-`WHOLE` is a node's first copy. A zone is a group of nodes that can fail together. Two types occur
-throughout:
+`WHOLE`, which is `Piece(1, 0)`, is a node's first copy. Further copies on the same node have higher
+numbers. A zone is a group of nodes that can fail together. Two types occur throughout:
 
 - `Files` is a plan: the files that each node should have.
 - `Holdings` is the present state: the files that each node has, grouped by disk. One node's part
@@ -27,20 +27,20 @@ Files = Mapping[str, Sequence[Piece]]
 
 def as_held(files: Files) -> dict[str, Holding]:
     """Return the holdings that result if the nodes have exactly these files, one on each disk."""
-    return {node: tuple([(piece,) for piece in own]) for node, own in files.items()}
+    return {node: tuple([(piece,) for piece in pieces]) for node, pieces in files.items()}
 
 
 def are_held(files: Files, held: Holdings) -> bool:
     """Return whether every node has all its planned files, each on a separate disk."""
-    return all(has_apart(held.get(node, ()), own) for node, own in files.items())
+    return all(has_apart(held.get(node, ()), pieces) for node, pieces in files.items())
 
 
 def missing_from(files: Files, held: Holdings) -> dict[str, list[Piece]]:
     """Return the planned files that their nodes do not have; nodes that lack none are left out."""
     missing = {
-        node: sorted(set(own) - pieces_in(held.get(node, ()))) for node, own in files.items()
+        node: sorted(set(pieces) - pieces_in(held.get(node, ()))) for node, pieces in files.items()
     }
-    return {node: own for node, own in missing.items() if own}
+    return {node: pieces for node, pieces in missing.items() if pieces}
 
 
 def spread_over_zones(nodes: Sequence[str], zones: Mapping[str, str], how_many: int) -> list[str]:
@@ -48,12 +48,12 @@ def spread_over_zones(nodes: Sequence[str], zones: Mapping[str, str], how_many: 
 
     Each choice takes the first remaining node among those whose zone was chosen least often.
     """
-    left = list(nodes)
+    remaining = list(nodes)
     chosen: list[str] = []
-    while left and len(chosen) < how_many:
-        taken = [zones[node] for node in chosen]
-        shares = [taken.count(zones[node]) for node in left]
-        chosen.append(left.pop(shares.index(min(shares))))
+    while remaining and len(chosen) < how_many:
+        chosen_zones = [zones[node] for node in chosen]
+        times_zone_chosen = [chosen_zones.count(zones[node]) for node in remaining]
+        chosen.append(remaining.pop(times_zone_chosen.index(min(times_zone_chosen))))
     return chosen
 
 
@@ -62,7 +62,8 @@ def copies_on(
 ) -> Files:
     """Plan whole copies: one on each of the nodes, and more if that gives fewer than `copies`.
 
-    The nodes take the further copies in turn, as long as each copy gets a disk of its own.
+    The nodes take the further copies in turn, as long as each copy gets a disk of its own. With too
+    few disks, the plan has fewer than `copies` copies.
 
     Args:
         disks_of: Returns how many disks of a node can take a copy.
@@ -72,6 +73,7 @@ def copies_on(
         return {node: [WHOLE] for node in nodes}
     # List the nodes once for each further round, leaving out those that have no disk left.
     turns = [node for turn in range(1, copies) for node in nodes if turn < disks_of(node)]
+    # The number of further copies of each node.
     further = Counter(turns[: copies - len(nodes)])
     return {node: whole_copies(held.get(node, ()), further[node]) for node in nodes}
 
@@ -83,9 +85,9 @@ def whole_copies(holding: Holding, further: int) -> list[Piece]:
     """
     # Take one whole copy from each disk that does not have the first copy. Pieces sort by `k`
     # first, so a disk's smallest file is a whole copy if the disk has any.
-    apart = [min(disk) for disk in holding if min(disk).k == 1 and WHOLE not in disk]
-    unused = (Piece(1, number) for number in count(1) if Piece(1, number) not in apart)
-    candidates = [*apart, *islice(unused, further)]
+    existing = [min(disk) for disk in holding if min(disk).k == 1 and WHOLE not in disk]
+    unused = (Piece(1, number) for number in count(1) if Piece(1, number) not in existing)
+    candidates = [*existing, *islice(unused, further)]
     return sorted([WHOLE, *candidates[:further]])
 
 
@@ -115,10 +117,13 @@ def pieces_on(slots: Sequence[str], k: int, held: Holdings) -> Files:
     # The first two passes can find nothing if no node has a file yet.
     passes = preferences if held else preferences[2:]
     for suits in passes:
-        for slot in [slot for slot in range(len(slots)) if slot not in chosen]:
-            if piece := next((piece for piece in free if suits(slot, piece)), None):
+        open_slots = [slot for slot in range(len(slots)) if slot not in chosen]
+        for slot in open_slots:
+            piece = next((piece for piece in free if suits(slot, piece)), None)
+            if piece is not None:
                 chosen[slot] = piece
                 free.remove(piece)
+    # Group the pieces by node, in the order of their numbers.
     files = defaultdict(list)
     for slot, piece in sorted(chosen.items(), key=lambda pair: pair[1]):
         files[slots[slot]].append(piece)
@@ -132,11 +137,14 @@ def domains_to_lose(files: Files, domain_of: Callable[[str], str] = str) -> int:
         domain_of: Returns the failure domain of a node, such as its zone. By default each node is
             a domain of its own.
     """
-    counts = Counter(domain_of(node) for node, own in files.items() for _ in own)
-    k = min((piece.k for own in files.values() for piece in own), default=1)
-    # At worst the domains with the most files fail first. Each running total below is the number of
-    # files that are left just before one such failure.
-    return sum(left >= k for left in accumulate(sorted(counts.values())))
+    files_by_domain = Counter(domain_of(node) for node, pieces in files.items() for _ in pieces)
+    k = min((piece.k for pieces in files.values() for piece in pieces), default=1)
+    # At worst the domains with the most files fail first, and the smallest are left. So the running
+    # totals, from the smallest domain up, are the files that are left just before each failure.
+    # Every failure that still finds the body readable is needed to lose it. With k = 2 and domains
+    # of 1, 1 and 2 files, the totals are 1, 2 and 4, so two domains must fail.
+    files_left_before_failure = accumulate(sorted(files_by_domain.values()))
+    return sum(files_left >= k for files_left in files_left_before_failure)
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,7 +157,7 @@ class StandIns:
     Attributes:
         candidates: The nodes that may stand in, the best first.
         zones: The zone of each node.
-        node_copies: One more than the number of nodes that may fail.
+        node_copies: One more than the number of nodes that may fail. It applies to zones too.
     """
 
     candidates: Sequence[str]
@@ -169,12 +177,12 @@ class StandIns:
                 continue
             for piece in missing:
                 # These candidates have the piece, on another disk than their own planned files.
-                having = (
+                holders = (
                     other
                     for other in self.candidates
                     if has_apart(held.get(other, ()), [*files.get(other, ()), piece])
                 )
-                files = self._moved(files, piece, node, having) or files
+                files = self._moved(files, piece, node, holders) or files
         return files
 
     def planned(self, files: Files, held: Holdings, fitting: Callable[[str], int]) -> Files | None:
@@ -186,11 +194,14 @@ class StandIns:
             fitting: Returns how many pieces a node can keep in all.
         """
         for node, missing in missing_from(files, held).items():
+            # Only missing pieces are reassigned, those with the highest numbers.
             too_many = min(len(missing), len(files[node]) - fitting(node))
             if too_many <= 0:
                 continue
             for piece in missing[-too_many:]:
-                with_room = [n for n in self.candidates if len(files.get(n, ())) < fitting(n)]
+                with_room = [
+                    other for other in self.candidates if len(files.get(other, ())) < fitting(other)
+                ]
                 if (moved := self._moved(files, piece, node, with_room)) is None:
                     return None
                 files = moved
@@ -201,11 +212,13 @@ class StandIns:
 
         Return None if every choice would weaken the body's protection.
         """
-        for other in (other for other in others if other != node):
+        for other in others:
+            if other == node:
+                continue
             after = {**files, other: sorted([*files.get(other, ()), piece])}
-            after[node] = [one for one in files[node] if one != piece]
+            after[node] = [kept for kept in files[node] if kept != piece]
             if self._is_as_safe(after, files):
-                return {name: own for name, own in after.items() if own}
+                return {name: pieces for name, pieces in after.items() if pieces}
         return None
 
     def _is_as_safe(self, after: Files, before: Files) -> bool:
@@ -221,6 +234,7 @@ class StandIns:
             return self.zones.get(node, node)
 
         return all(
-            domains_to_lose(after, domain) >= min(self.node_copies, domains_to_lose(before, domain))
-            for domain in (node_itself, zone_of)
+            domains_to_lose(after, domain_of)
+            >= min(self.node_copies, domains_to_lose(before, domain_of))
+            for domain_of in (node_itself, zone_of)
         )

@@ -6,7 +6,8 @@ still lacks after an interrupted transfer. A `Push` then sends the bytes. Bodies
 written are pushed without an offer, which saves a round trip.
 
 The type `Body` is a pair of a body's hash and its size. The *peer* is the node of the other region
-that is asked. A `Pacing` has the bandwidth limit of a transfer, and says when it must end.
+that is asked. A `Pacing` has the bandwidth limit of a transfer, and says when it must end. The
+peer may name other nodes of its region as the *receivers* of some bodies.
 """
 
 import contextlib
@@ -53,11 +54,13 @@ def send_bodies(
     are_new: bool = False,
     carried: CarriedBatch | None = None,
 ) -> SentBytes:
-    """Send the bodies that a peer wants, many at once.
+    """Send the bodies that a peer wants, many at once, and return how many bytes were sent.
 
-    A body that this region no longer has is left out: the peer will answer that it needs it.
+    A body that this region no longer has is left out without an error. The peer reports the lack
+    later, when it is sent an event (a change of an object) that refers to that body.
 
     Args:
+        offered: The bodies. Small ones, which are stored in the database, are not sent from here.
         coding: How the bytes are encoded on the way.
         are_new: Whether the bodies were just written. They are then sent without an offer, and only
             the bodies that the peer has not stored after that are offered.
@@ -72,15 +75,15 @@ def send_bodies(
     pacing = _renewing(client, files, pacing) if len(files) > 1 else pacing
     new_push = partial(Push, coding=coding, carried=carried)
     if are_new:
-        # `ours` has the bodies that no other transfer is sending to this peer.
-        with bodies_under_way.claim(_peer_key(client, pacing), files) as ours:
+        # `claimed` has the bodies that no other transfer is sending to this peer.
+        with bodies_under_way.claim(_peer_key(client, pacing), files) as claimed:
             # There was no offer, so there is no answer to pass.
-            push = new_push(client, ours, None)
+            push = new_push(client, claimed, None)
             sent = _run([push], pacing)
         stored = set(push.take_stored())
         files = [body for body in files if body not in stored]
     for group, other_bytes in _offers(files):
-        sent = sent.plus(_push(client, group, pacing, new_push, other_bytes))
+        sent = sent.plus(_offer_and_push(client, group, pacing, new_push, other_bytes))
     return sent
 
 
@@ -90,7 +93,8 @@ def _peer_key(client: PeerClient, pacing: Pacing) -> tuple[str, bool]:
     Transfers with and without a bandwidth limit have different keys, so that a transfer without a
     limit never waits for a slow transfer of the same body.
     """
-    return client.address, pacing.bytes_per_second() < math.inf
+    has_limit = pacing.bytes_per_second() < math.inf
+    return client.address, has_limit
 
 
 def _renewing(client: PeerClient, files: Sequence[Body], pacing: Pacing) -> Pacing:
@@ -113,6 +117,7 @@ def _renewing(client: PeerClient, files: Sequence[Body], pacing: Pacing) -> Paci
         if clock.monotonic() >= due_at:
             # Start no further renewal until `renew` has finished and set the next time.
             due_at = math.inf
+            # Renew in the background. The key selects the threads that do the work.
             thread_key = (client.address, "POST", "renew")
             peer_threads.start(thread_key, renew)
         return pacing.must_end()
@@ -141,7 +146,7 @@ def _offer_group(
     return call(client, WANTED_BODIES, question, timeout_seconds=OFFER_SECONDS)
 
 
-def _push(
+def _offer_and_push(
     client: PeerClient,
     offered: Sequence[Body],
     pacing: Pacing,
@@ -151,19 +156,20 @@ def _push(
     """Offer one group of bodies, and send those that the peer wants.
 
     A body that another transfer is sending to the same peer is left for a later round of the loop.
+    If all remaining bodies are such, `claim` waits a moment, so the loop does not spin.
     """
-    peer, sent = _peer_key(client, pacing), SentBytes()
+    peer_key, sent = _peer_key(client, pacing), SentBytes()
     while offered:
         # The next steps may wait for long, so give the database connection back to the pool.
         peer_threads.release_database()
-        with bodies_under_way.claim(peer, offered) as ours:
-            if ours:
-                answer = _offer_group(client, ours, other_bytes)
-                answer = _without_proven(client, ours, answer, pacing)
-                sent = sent.plus(_run(_pushes(client, ours, answer, new_push), pacing))
+        with bodies_under_way.claim(peer_key, offered) as claimed:
+            if claimed:
+                answer = _offer_group(client, claimed, other_bytes)
+                answer = _without_proven(client, claimed, answer, pacing)
+                sent = sent.plus(_run(_pushes(client, claimed, answer, new_push), pacing))
             elif pacing.must_end():
                 raise TransferInterrupted
-        done = set(ours)
+        done = set(claimed)
         offered = [body for body in offered if body not in done]
     return sent
 
@@ -179,10 +185,12 @@ def _without_proven(
     """
     # The answer lists the missing ranges of each begun body: in `missing` for the peer itself, and
     # in `missing_at` for the other nodes of its region.
-    begun = (answer.get("missing", {}), *answer.get("missing_at", {}).values())
-    provable = set(answer.get("provable", ())).difference(*begun)
-    proven = body_proofs.prove(client, [b for b in offered if b[0] in provable], pacing.must_end)
-    return {**answer, "wanted": [name for name in answer["wanted"] if name not in proven]}
+    missing_ranges_of_nodes = (answer.get("missing", {}), *answer.get("missing_at", {}).values())
+    begun = {sha256 for ranges_by_hash in missing_ranges_of_nodes for sha256 in ranges_by_hash}
+    provable = set(answer.get("provable", ())) - begun
+    to_prove = [(sha256, size_bytes) for sha256, size_bytes in offered if sha256 in provable]
+    proven = body_proofs.prove(client, to_prove, pacing.must_end)
+    return {**answer, "wanted": [sha256 for sha256 in answer["wanted"] if sha256 not in proven]}
 
 
 def _run(pushes: Sequence[Push], pacing: Pacing) -> SentBytes:
@@ -202,14 +210,17 @@ def _pushes(
     """Return a transfer to the peer, and one to each other node that its answer names."""
     wanted, receivers = set(answer["wanted"]), answer.get("receivers", {})
     # The bodies by the ID of the node that is to get them; "" stands for the peer itself.
-    shares: dict[str, list[Body]] = defaultdict(list)
+    bodies_by_receiver: dict[str, list[Body]] = defaultdict(list)
     for sha256, size_bytes in offered:
         if sha256 in wanted:
-            shares[receivers.get(sha256, "")].append((sha256, size_bytes))
-    pushes = [new_push(client, shares.pop("", []), answer)]
-    for node_id, bodies in shares.items():
-        begun = WantedBodies(wanted=[], missing=answer.get("missing_at", {}).get(node_id, {}))
-        pushes.append(new_push(client.for_receiver(node_id), bodies, begun))
+            bodies_by_receiver[receivers.get(sha256, "")].append((sha256, size_bytes))
+    pushes = [new_push(client, bodies_by_receiver.pop("", []), answer)]
+    for node_id, bodies in bodies_by_receiver.items():
+        # A `Push` needs the answer only for the missing ranges, so `wanted` can stay empty.
+        receiver_answer = WantedBodies(
+            wanted=[], missing=answer.get("missing_at", {}).get(node_id, {})
+        )
+        pushes.append(new_push(client.for_receiver(node_id), bodies, receiver_answer))
     return pushes
 
 
@@ -227,7 +238,11 @@ def offer(
 
 def _distinct_files(offered: Sequence[Body]) -> list[Body]:
     """Return each body once, without the small bodies that are stored in the database."""
-    return [body for body in dict(offered).items() if not body_reads.is_inline(body[1])]
+    return [
+        (sha256, size_bytes)
+        for sha256, size_bytes in dict(offered).items()
+        if not body_reads.is_inline(size_bytes)
+    ]
 
 
 def _groups(offered: Sequence[Body], count_max: int) -> list[Sequence[Body]]:

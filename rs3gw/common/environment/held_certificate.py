@@ -24,18 +24,22 @@ _OPEN_FILES = Path("/proc/self/fd")
 
 
 def named_file(setting: str) -> str:
-    """Return the path in the setting `CERT` or `KEY`, without Django's settings; "" if unset."""
+    """Return the path in the setting `CERT` or `KEY`, without Django's settings; "" if unset.
+
+    The environment comes first, and then the file of settings that the environment names.
+    """
     # If the file of settings cannot be used, that is reported later, when the settings are read.
     with suppress(SettingError):
         if path := env.raw_value(setting):
             return path
-        if file := env.raw_value(env_file.VARIABLE):
-            return env_file.read(file).get(setting, "")
+        if settings_file := env.raw_value(env_file.VARIABLE):
+            return env_file.read(settings_file).get(setting, "")
     return ""
 
 
 def read_as_root() -> dict[str, bytes]:
     """Return the contents of both files by their setting; nothing unless both can be read."""
+    # An unset setting gives the path "", the current folder, and reading that raises `OSError` too.
     try:
         return {setting: Path(named_file(setting)).read_bytes() for setting in (CERT, KEY)}
     except OSError:
@@ -47,7 +51,9 @@ def hold(contents: Mapping[str, bytes]) -> None:
     if all(os.access(named_file(setting), os.R_OK) for setting in contents):
         return
     for setting, data in contents.items():
-        with open(_create_anonymous_file(setting), "wb", closefd=False) as file:
+        # The descriptor stays open on purpose, because closing it would delete the file.
+        descriptor = _create_anonymous_file(setting)
+        with open(descriptor, "wb", closefd=False) as file:
             os.fchmod(file.fileno(), 0o400)
             file.write(data)
 
@@ -57,6 +63,7 @@ def _create_anonymous_file(name: str) -> int:
 
     The C library is called directly, because the Python of conda-forge lacks `os.memfd_create`.
     """
+    # The flags are 0, and so lack `MFD_CLOEXEC`, which would close the descriptor at `exec`.
     descriptor: int = ctypes.CDLL(None, use_errno=True).memfd_create(name.encode(), 0)
     if descriptor < 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
@@ -65,9 +72,12 @@ def _create_anonymous_file(name: str) -> int:
 
 def path_of(setting: str) -> str:
     """Return the path at which this process reads its copy of a file; "" if it holds none."""
+    # The system may have no /proc.
     with suppress(OSError):
         for link in _OPEN_FILES.iterdir():
+            # A descriptor may have been closed since the folder was listed.
             with suppress(OSError):
+                # Linux shows every anonymous file as "(deleted)", although it can be read.
                 if str(link.readlink()) == f"/memfd:{setting} (deleted)":
                     return str(link)
     return ""

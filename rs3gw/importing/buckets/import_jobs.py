@@ -8,6 +8,9 @@ switched the clients over and calls `finish`. `import_runs` does the copying its
 An "exact" import keeps version ids and dates, and also deletes the copies that the source has
 deleted. If those are suspiciously many, the "delete guard" holds the deletes back until the
 operator decides.
+
+A job is "open" until it has ended. `job.options` is its `Options` as JSON, and `job.left` counts
+the objects that it could not copy. A bucket's "owner" is the account that it belongs to.
 """
 
 from dataclasses import replace
@@ -54,7 +57,7 @@ def start(
     """Start to import a bucket; a node of the region picks the job up within seconds.
 
     The bucket is created if it is missing, and may hold objects. With `restart`, an open import
-    walks its source again.
+    walks its source again. The bucket's versioning is turned on if the import needs that.
 
     Args:
         bucket: The bucket in this region. The bucket at the source is `options.source`.
@@ -62,10 +65,12 @@ def start(
         author: Who has asked for the import.
 
     Raises:
-        ControlError: There is no such source, a bucket name is invalid, or an import is open.
+        ControlError: There is no such source, a bucket name or the bandwidth limit is invalid, or
+            an import is open.
+        WritesHeld: The bucket's writes must go to another region.
     """
-    servers = ReplicationRegion.objects.filter(name=region, kind=RegionKind.S3)
-    if not options.is_from_drives and not servers.exists():
+    source_region = ReplicationRegion.objects.filter(name=region, kind=RegionKind.S3)
+    if not options.is_from_drives and not source_region.exists():
         raise ControlError(f"There is no S3 region {region!r}. Add it first, with its keys.")
     for name in (bucket, options.source):
         if problem := check_bucket_name(name):
@@ -78,20 +83,30 @@ def start(
         bucket_writes.put_bucket_setting(
             bucket=target, name="versioning", value="Enabled", author=author
         )
-    # Copies from MinIO's drives that were not verified as they arrived need a later check, whose
-    # progress is in `TakenBucket`. An import that verifies all copies needs none. The job's option
-    # `is_checked` passes that fact on to the other nodes.
+    options = _note_need_for_check(bucket, options)
+    spec = JobSpec(kind=CopyKind.IMPORT, region=region, bucket=bucket, options=options.to_json())
+    return controls.start(spec, f"import of {options.source}", author=author, restart=restart)
+
+
+def _note_need_for_check(bucket: str, options: Options) -> Options:
+    """Record whether the bucket needs a later check, and return the options with that fact.
+
+    Copies from MinIO's drives that were not verified as they arrived need a later check, whose
+    progress is in the bucket's `TakenBucket` row. The job's option `is_checked` tells the other
+    nodes that no copy is left unchecked.
+    """
     if options.verifies_all:
+        # This import needs no check. An existing row keeps its stage, for the copies made before.
         TakenBucket.objects.get_or_create(name=bucket, defaults={"stage": CheckStage.CHECKED})
-    if options.is_from_drives:
-        checked = TakenBucket.objects.exclude(stage=CheckStage.UNCHECKED)
-        options = replace(options, is_checked=checked.filter(name=bucket).exists())
-    order = JobSpec(kind=CopyKind.IMPORT, region=region, bucket=bucket, options=options.to_json())
-    return controls.start(order, f"import of {options.source}", author=author, restart=restart)
+    if not options.is_from_drives:
+        return options
+    checked_buckets = TakenBucket.objects.exclude(stage=CheckStage.UNCHECKED)
+    return replace(options, is_checked=checked_buckets.filter(name=bucket).exists())
 
 
 def find(bucket: str) -> CopyJob:
     """Return the last import of a bucket; raise `ControlError` if there was none."""
+    # The model sorts the newest job first.
     job = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=bucket).first()
     if job is None:
         raise ControlError(f"Nothing was imported into {bucket!r}.")
@@ -108,8 +123,8 @@ def is_exact_import_open(bucket: str) -> bool:
 def finish(job: CopyJob, *, author: str, deletes: Deletes | None = None) -> None:
     """Tell an import to copy the source's last changes and then to end.
 
-    Clients must write here by now, because later writes to the source are not copied. Afterwards,
-    reads of missing keys are no longer passed on to the source.
+    Clients must write here by now, because later writes to the source are not copied. During the
+    import, a read of a key that is missing here is passed on to the source; that ends with the job.
 
     Args:
         deletes: Whether to delete or to keep the copies that the source has deleted. With None,
@@ -124,8 +139,8 @@ def finish(job: CopyJob, *, author: str, deletes: Deletes | None = None) -> None
         raise ControlError(operator_advice(job))
     if deletes is Deletes.APPLY and job.options.get("is_from_drives"):
         raise ControlError("An import from MinIO's drives deletes nothing here.")
-    chosen = {"deletes": deletes.value} if deletes else {}
-    controls.change_options(job, author, is_finishing=True, **chosen)
+    deletes_option = {"deletes": deletes.value} if deletes else {}
+    controls.change_options(job, author, is_finishing=True, **deletes_option)
 
 
 def has_held_deletes(job: CopyJob) -> bool:
@@ -147,8 +162,9 @@ def is_due(job: CopyJob) -> bool:
 
 def operator_advice(job: CopyJob) -> str:
     """Return the operator's next step for an import, or "" if the operator need not act."""
-    if job.is_open and (loss := job_owners.bucket_gone_message(job)):
-        return f"{loss} Cancel the import."
+    gone_message = job_owners.bucket_gone_message(job) if job.is_open else ""
+    if gone_message:
+        return f"{gone_message} Cancel the import."
     if job.state != JobState.RUNNING or is_due(job):
         return ""
     if has_held_deletes(job):

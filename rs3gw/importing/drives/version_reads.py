@@ -12,6 +12,9 @@ a whole. All reads raise `ValueError` for an object that is damaged beyond repai
 The checks compare the bytes with MinIO's "records": the entity tag or checksum that MinIO saved
 when the object was written. Their `Verdict` has the digests that were computed, and says whether
 such a record has confirmed the bytes.
+
+`opened.stored` is the version's layout on the drives: its parts, the size of its blocks, and `k`
+(`data_shards`). In the private methods, the argument `part` is the N of `part.N`.
 """
 
 import math
@@ -59,9 +62,8 @@ class _Holder(NamedTuple):
         """Return a range of the drive's file of a part, or b"" if the drive fails or hangs."""
         if self.inline is not None:
             return self.inline[start : start + length]
-        return (
-            drive_reads.read_one(self.drive, partial(self._read_file, part, start, length)) or b""
-        )
+        read_file = partial(self._read_file, part, start, length)
+        return drive_reads.read_one(self.drive, read_file) or b""
 
     def _read_file(self, part: int, start: int, length: int) -> bytes:
         with suppress(OSError), Path(self.folder, f"part.{part}").open("rb") as file:
@@ -85,8 +87,9 @@ class VersionReader:
     @property
     def can_be_refuted(self) -> bool:
         """Whether `verify` would notice wrong bytes. If not, only the shards' checksums can."""
-        is_random = settings.RS3GW_MINIO_RANDOM_ETAGS
-        return verification.can_be_refuted(self.opened, has_random_etags=is_random)
+        # The setting says that MinIO's entity tags are not MD5s, and so prove nothing.
+        has_random_etags = settings.RS3GW_MINIO_RANDOM_ETAGS
+        return verification.can_be_refuted(self.opened, has_random_etags=has_random_etags)
 
     def read(self, start: int, length: int, *, is_strict: bool) -> Iterator[bytes]:
         """Yield a range of the object's decrypted bytes.
@@ -94,17 +97,21 @@ class VersionReader:
         With `is_strict`, a block without a spare shard is verified by the shards' slow checksums.
         Without `is_strict`, the caller must verify the bytes.
         """
-        # `start` is relative to the present part, so it is negative in the range's later parts.
-        # `stored_bytes` is a part's size as stored, and `size` is its size after decryption.
-        for (number, stored_bytes), size in zip(
+        is_encrypted = bool(self.opened.object_key)
+        # The offset of the present part in the object.
+        part_offset = 0
+        # `stored_bytes` is a part's size as stored, and `plain_bytes` is its size after decryption.
+        for (part, stored_bytes), plain_bytes in zip(
             self.opened.stored.parts, self.opened.part_sizes, strict=True
         ):
-            first, end = max(0, start), min(size, start + length)
-            if first < end and self.opened.object_key:
-                yield from self._decrypt(number, stored_bytes, first, end)
+            # The section of the range that lies in this part, counted from the part's beginning.
+            first = max(0, start - part_offset)
+            end = min(plain_bytes, start + length - part_offset)
+            if first < end and is_encrypted:
+                yield from self._decrypt(part, stored_bytes, first, end)
             elif first < end:
-                yield from self._read_stored(number, stored_bytes, first, end, is_strict=is_strict)
-            start -= size
+                yield from self._read_stored(part, stored_bytes, first, end, is_strict=is_strict)
+            part_offset += plain_bytes
 
     def read_and_verify(self) -> Generator[bytes, None, Verdict]:
         """Yield the whole object while verifying it, and return the verdict.
@@ -116,17 +123,17 @@ class VersionReader:
             Mismatch: The bytes are not those that were written.
         """
         comparison = Comparison(self.opened, has_random_etags=settings.RS3GW_MINIO_RANDOM_ETAGS)
-        start, last = 0, b""
+        start, held_back = 0, b""
         for size in self.opened.part_sizes:
             comparison.begin_part()
             for block in self.read(start, size, is_strict=not self.can_be_refuted):
                 comparison.update(block)
-                if last:
-                    yield last
-                last = block
+                if held_back:
+                    yield held_back
+                held_back = block
             start += size
         verdict = comparison.finish()
-        yield last
+        yield held_back
         return verdict
 
     def verify(self, pace: Pace = iter) -> Verdict:
@@ -160,31 +167,35 @@ class VersionReader:
         """
         block_bytes, end = self.opened.stored.block_bytes, start + length
         # The offset of the present block in the object.
-        at = 0
+        block_offset = 0
         sizes = (
             min(block_bytes, part_bytes - offset)
             for part_bytes in self.opened.part_sizes
             for offset in range(0, part_bytes, block_bytes)
         )
         for size, block_sum in zip(sizes, block_sums, strict=True):
-            if start < at + size and at < end:
-                block = b"".join(self.read(at, size, is_strict=False))
+            overlaps_range = start < block_offset + size and block_offset < end
+            if overlaps_range:
+                block = b"".join(self.read(block_offset, size, is_strict=False))
                 if zlib.crc32(block) != block_sum:
                     raise Mismatch("its bytes have changed since they were verified")
-                yield block[max(0, start - at) : end - at]
-            at += size
+                yield block[max(0, start - block_offset) : end - block_offset]
+            block_offset += size
 
     def _decrypt(self, part: int, stored_bytes: int, start: int, end: int) -> Iterator[bytes]:
         """Yield the plain bytes from `start` to `end` of an encrypted part, packet by packet."""
         # A packet takes `PACKET_BYTES` as stored, and has `PAYLOAD_BYTES` of plain bytes.
-        key, first = self.opened.part_key(part), start // PAYLOAD_BYTES
+        key, first_packet = self.opened.part_key(part), start // PAYLOAD_BYTES
         stored_end = min(stored_bytes, math.ceil(end / PAYLOAD_BYTES) * PACKET_BYTES)
+        # The read need not be strict, because `open_packet` authenticates each packet.
         blocks = self._read_stored(
-            part, stored_bytes, first * PACKET_BYTES, stored_end, is_strict=False
+            part, stored_bytes, first_packet * PACKET_BYTES, stored_end, is_strict=False
         )
-        for number, packet in enumerate(_in_pieces(blocks, PACKET_BYTES), start=first):
-            at = number * PAYLOAD_BYTES
-            yield sealed_data.open_packet(key, packet, number)[max(0, start - at) : end - at]
+        for number, packet in enumerate(_in_pieces(blocks, PACKET_BYTES), start=first_packet):
+            packet_offset = number * PAYLOAD_BYTES
+            yield sealed_data.open_packet(key, packet, number)[
+                max(0, start - packet_offset) : end - packet_offset
+            ]
 
     def _read_stored(
         self, part: int, stored_bytes: int, start: int, end: int, *, is_strict: bool
@@ -193,11 +204,11 @@ class VersionReader:
         k, block_bytes = self.opened.stored.data_shards, self.opened.stored.block_bytes
         # The bytes that one full block takes in a drive's file.
         stride = DIGEST_BYTES + math.ceil(block_bytes / k)
-        for at in range(start - start % block_bytes, end, block_bytes):
-            shard_bytes = math.ceil(min(block_bytes, stored_bytes - at) / k)
-            shards = self._shards(part, at // block_bytes * stride, shard_bytes)
+        for block_offset in range(start - start % block_bytes, end, block_bytes):
+            shard_bytes = math.ceil(min(block_bytes, stored_bytes - block_offset) / k)
+            shards = self._shards(part, block_offset // block_bytes * stride, shard_bytes)
             block = shard_decoding.decode(shards, k, is_strict=is_strict)
-            yield block[max(0, start - at) : min(block_bytes, end - at)]
+            yield block[max(0, start - block_offset) : min(block_bytes, end - block_offset)]
 
     def _shards(self, part: int, start: int, shard_bytes: int) -> Iterator[Shard]:
         """Read one block's shard at the file offset `start` from each drive in turn, lazily."""
@@ -214,20 +225,24 @@ class VersionReader:
 
         The data shards thus come first, and need no decoding.
         """
-        wanted, by_number = self.opened.stored, {}
-        data_dir = xl_meta.id_text(wanted.data_dir)
-        # `place` is a drive's index in the lists of `found`, and `record` is that drive's entry for
-        # the version in its `xl.meta`. A drive whose record names another data folder has the
-        # shards of another write, and is skipped.
-        for place, record in self.found.held.records.items():
+        layout, by_number = self.opened.stored, {}
+        data_dir = xl_meta.id_text(layout.data_dir)
+        # Each drive's entry for the version in its `xl.meta`, by the drive's index in the lists of
+        # `found`.
+        entries_by_place = self.found.held.records
+        for place, entry in entries_by_place.items():
             with suppress(xl_meta.BadFormat):
-                own = xl_meta.parse_version(record).stored
-                if own and own.data_dir == wanted.data_dir and place < len(own.shard_numbers):
+                drive_layout = xl_meta.parse_version(entry).stored
+                # A drive whose entry names another data folder has the shards of another write.
+                if not drive_layout or drive_layout.data_dir != layout.data_dir:
+                    continue
+                if place < len(drive_layout.shard_numbers):
+                    # Inline shards are filed under the version's ID, or else under its data folder.
                     shards = xl_meta.inline_shards(self.found.files[place])
                     inline = shards.get(self.opened.version.version_id, shards.get(data_dir))
                     folder = f"{self.found.folders[place]}/{data_dir}"
                     # MinIO counts the shards from 1.
-                    number = own.shard_numbers[place] - 1
+                    number = drive_layout.shard_numbers[place] - 1
                     by_number[number] = _Holder(number, self.found.drives[place], folder, inline)
         return [by_number[number] for number in sorted(by_number)]
 

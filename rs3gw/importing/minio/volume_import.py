@@ -16,6 +16,8 @@ missing.
 - A *record* (`TakenVersion`) says what has become of one version. The version is *settled* if its
   copy is verified, or if a client has replaced it. Release 0.5.0 kept no records.
 - The *check* (`recheck`) is a job that verifies the copies, and fetches wrong or missing ones.
+- An import job is *open* until it has ended. `takeover_status.jobs()` returns all import jobs from
+  the drives, one for each bucket.
 - The *removal* deletes MinIO's files of settled versions when the operator asks for it.
 """
 
@@ -80,18 +82,18 @@ def take_over(say: Say, protect: Callable[[int], None]) -> None:
     _skip_silent_drives()
     jobs = takeover_status.jobs()
     present_traces = traces.read(settings.RS3GW_MINIO_DRIVES)
-    is_open = any(job.is_open for job in jobs)
-    if is_open and settings.RS3GW_CLUSTER_ENABLED:
+    has_open_import = any(job.is_open for job in jobs)
+    if has_open_import and settings.RS3GW_CLUSTER_ENABLED:
         raise Refused(volume_survey.NOT_ALONE)
     # Deal with what release 0.5.0 has imported: review its access keys, and mark its buckets as
     # unchecked.
     volume_contents.review_earlier_takeover(say)
-    unrecorded = recheck.adopt_unrecorded_imports()
+    unrecorded_jobs = recheck.adopt_unrecorded_imports()
     if present_traces:
         _update_old_catalog(say, was_served=bool(jobs))
         _import_what_is_new(say, protect, jobs, present_traces)
-        _retry_unfinished({job.bucket for job in unrecorded})
-    elif not is_open:
+        _retry_unfinished({job.bucket for job in unrecorded_jobs})
+    elif not has_open_import:
         # MinIO's files are gone, and no import needs their list any more.
         minio_catalog.delete()
     # The setting says that MinIO's entity tags are no MD5s. Copies that were judged wrong by their
@@ -108,19 +110,20 @@ def _skip_silent_drives() -> None:
 
 
 def _import_what_is_new(
-    say: Say, protect: Callable[[int], None], jobs: Sequence[CopyJob], now: traces.Traces
+    say: Say, protect: Callable[[int], None], jobs: Sequence[CopyJob], present_traces: traces.Traces
 ) -> None:
     """Run the first import, import MinIO's later changes, or only renew the catalog, as needed.
 
     Args:
         jobs: The existing import jobs from the drives.
-        now: MinIO's present traces.
     """
     state = minio_catalog.state()
     # Clients may have used the buckets if an import was set up completely, or has begun to copy.
-    was_served = bool(jobs and state and state.report) or any(job.worked_at for job in jobs)
-    has_minio_run = bool(state and traces.have_changed(state.traces, now))
-    if state and _is_imported(state, now):
+    was_set_up = bool(jobs and state and state.report)
+    has_begun_copying = any(job.worked_at for job in jobs)
+    was_served = was_set_up or has_begun_copying
+    has_minio_run = bool(state and traces.have_changed(state.traces, present_traces))
+    if state and _is_imported(state, present_traces):
         return
     if not was_served:
         # This is the first takeover. The parity is the number of drives that may fail.
@@ -133,9 +136,12 @@ def _import_what_is_new(
     elif not settings.RS3GW_CLUSTER_ENABLED:
         _import_changes(say, has_minio_run=has_minio_run)
     elif not has_minio_run:
-        # A node of a cluster cannot import MinIO's changes, but it can renew its catalog.
-        is_listed = bool(state and state.report and volume_survey.is_current(state, now))
-        if not is_listed:
+        # A node of a cluster cannot import MinIO's changes, so it does nothing if MinIO has run.
+        # Otherwise it can renew its catalog.
+        is_catalog_current = bool(
+            state and state.report and volume_survey.is_current(state, present_traces)
+        )
+        if not is_catalog_current:
             _list_again_in_cluster(say, state)
 
 
@@ -176,11 +182,13 @@ def _list_again_in_cluster(say: Say, before: minio_catalog.State | None) -> None
         return
     # Request the check before saving the state. If the process is killed in between, the next start
     # comes here again, so the check is never skipped.
-    names = [job.bucket for job in takeover_status.jobs()]
-    if unsettled := list(filter(taken_versions.has_unsettled_listed, names)):
-        recheck.check_again(unsettled)
-    no_report = msgspec.json.encode(Report(is_dry_run=False)).decode()
-    _save_state(survey, before.report if before and before.report else no_report)
+    buckets = [job.bucket for job in takeover_status.jobs()]
+    unsettled_buckets = list(filter(taken_versions.has_unsettled_listed, buckets))
+    if unsettled_buckets:
+        recheck.check_again(unsettled_buckets)
+    # A report of "" would mean that nothing was imported, so a lost one is replaced by a blank one.
+    blank_report = msgspec.json.encode(Report(is_dry_run=False)).decode()
+    _save_state(survey, before.report if before and before.report else blank_report)
 
 
 def _import_changes(say: Say, *, has_minio_run: bool) -> None:
@@ -195,14 +203,14 @@ def _import_changes(say: Say, *, has_minio_run: bool) -> None:
         say(f"What is on MinIO's drives cannot be imported now. {error.message}")
 
 
-def _is_imported(state: minio_catalog.State, now: traces.Traces) -> bool:
+def _is_imported(state: minio_catalog.State, present_traces: traces.Traces) -> bool:
     """Return whether the catalog is current, and everything in it has been handed to an import.
 
     The database may be older than the catalog, so the import jobs are checked too.
     """
     if not state.report or takeover_status.buckets_without_import(state):
         return False
-    return volume_survey.is_current(state, now)
+    return volume_survey.is_current(state, present_traces)
 
 
 def _retry_unfinished(unrecorded: Collection[str]) -> None:
@@ -218,8 +226,10 @@ def _retry_unfinished(unrecorded: Collection[str]) -> None:
         return
     for job in takeover_status.jobs():
         has_stopped = job.state == JobState.CANCELLED or (job.is_open and job.phase == Phase.READY)
-        is_unchecked = takeover_status.is_copying(job) and job.bucket in unrecorded
-        if (has_stopped or is_unchecked) and takeover_status.bucket_of(job):
+        copies_without_records = takeover_status.is_copying(job) and job.bucket in unrecorded
+        needs_restart = has_stopped or copies_without_records
+        if needs_restart and takeover_status.bucket_of(job) is not None:
+            # Withdraw any order to finish. An import from drives has no source region.
             options = replace(Options.from_json(job.options), is_finishing=False)
             import_jobs.start(
                 bucket=job.bucket, region="", options=options, author=AUTHOR, restart=True
@@ -230,12 +240,16 @@ def _retry_unsettled() -> None:
     """Check the wrong and missing versions again: a drive, a key or a setting may be back."""
     # An open import retries the missing versions of its bucket itself.
     retrying = {job.bucket for job in takeover_status.jobs() if job.is_open}
-    wrong, missing = (
-        set(taken_versions.in_state(state).values_list("bucket", flat=True).distinct())
-        for state in (TakenState.WRONG, TakenState.MISSING)
-    )
-    if wrong or missing - retrying:
-        recheck.check_again((wrong | missing) - retrying)
+    with_wrong, with_missing = _buckets_with(TakenState.WRONG), _buckets_with(TakenState.MISSING)
+    # The set that is passed may be empty. The check then only repeats its search of all buckets for
+    # the copies that clients have made of wrong versions.
+    if with_wrong or (with_missing - retrying):
+        recheck.check_again((with_wrong | with_missing) - retrying)
+
+
+def _buckets_with(state: TakenState) -> set[str]:
+    """Return the names of the buckets that have a record in this state."""
+    return set(taken_versions.in_state(state).values_list("bucket", flat=True).distinct())
 
 
 def _import(survey: Survey, say: Say, *, is_first: bool) -> None:
@@ -247,7 +261,8 @@ def _import(survey: Survey, say: Say, *, is_first: bool) -> None:
     state = replace(survey.state, buckets=sorted(survey.contents.buckets))
     if is_first and takeover_status.buckets_without_import(state):
         skipped = (item for item in report.items if item.result == Result.SKIPPED)
-        raise Refused(*(f"The {i.kind} {i.name}: {' '.join(i.notes)}" for i in skipped))
+        reasons = [f"The {item.kind} {item.name}: {' '.join(item.notes)}" for item in skipped]
+        raise Refused(*reasons)
     volume_contents.log_notes(report, say)
     _save_state(survey, msgspec.json.encode(report).decode())
     say("MinIO's buckets are here. Their objects are copied while clients use them; see the admin")
@@ -262,12 +277,12 @@ def _save_state(survey: Survey, report: str) -> None:
     state = replace(survey.state, buckets=sorted(survey.contents.buckets), report=report)
     state.total_keys, state.total_bytes = minio_catalog.totals()
     state.are_files_removed = state.are_files_removed or _has_removal_left_nothing(state)
-    scans = {
+    scan_times_by_bucket = {
         job.bucket: Options.from_json(job.options).scanned_ms for job in takeover_status.jobs()
     }
     state.outdated_buckets = [
         name
-        for name, scanned_ms in scans.items()
+        for name, scanned_ms in scan_times_by_bucket.items()
         if scanned_ms != state.scanned_ms and minio_catalog.has_versions_after(name, scanned_ms)
     ]
     minio_catalog.save_state(state)
@@ -279,7 +294,7 @@ def _has_removal_left_nothing(state: minio_catalog.State) -> bool:
     A new catalog does not know of earlier removals, so the records are asked. `LEFTOVER` marks the
     versions that are on too few drives to be read.
     """
-    if state.total_keys or minio_catalog.with_remark(minio_catalog.LEFTOVER).count:
+    if state.total_keys or minio_catalog.with_remark(minio_catalog.LEFTOVER).count > 0:
         return False
     return TakenVersion.objects.filter(is_removed=True).exists()
 

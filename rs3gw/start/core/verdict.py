@@ -14,6 +14,9 @@ The rules mostly look at these parts of the evidence:
 
 - `way` is the command that is starting, such as `serve`, `worker` or `migrate`. `Way.COMMAND` is
   any command without a value of its own. A node has a web process, which `serves`, and workers.
+  `SERVE_DRIVES` is `rs3gw server`. A command that `initialises` may create a missing node.
+- `data_dir` and the `drives`, which store the objects, are `Folder`s. A folder `is_unknown` if it
+  could not be examined: it is not mounted, cannot be read, or does not answer (`Reach.SILENT`).
 - `is_new` says that the data directory has no identity yet, which is the file that names the node.
 - `database.contents` says whose rows the database has: those of this data directory (`OWN`), of
   another one (`FOREIGN`), or none (`EMPTY`). `FORMER` is a database that this data directory has
@@ -21,7 +24,8 @@ The rules mostly look at these parts of the evidence:
 - `database.is_named` says that RS3GW_DATABASE_URL is set. Otherwise the database lies in the data
   directory.
 - `peers` is `NONE` for a lone node, `AWAITED` for a node that has yet to join, and `UNKNOWN` for a
-  node that has other members, since a start does not ask them for their state.
+  node that has other members, since a start does not ask them for their state. It is
+  `UNDECIDED` if the settings have a cluster's addresses, but do not say whether to use them.
 - `history.is_marked` says that the node is marked as unconfirmed already, and
   `history.stays_unconfirmed` that it can never be confirmed, as in the rehearsal of a restore.
 - `settings.takes_over` says that the node is to take over the drives of a stopped MinIO.
@@ -161,15 +165,16 @@ def _folders_in_use(evidence: Evidence) -> Verdict | None:
     not.
     """
     # A folder's `holder` describes the process that has locked it.
-    taken = next((folder for folder in evidence.own_folders if folder.holder), None)
-    if taken is None or evidence.way is Way.COMMAND:
+    locked = next((folder for folder in evidence.own_folders if folder.holder), None)
+    if locked is None or evidence.way is Way.COMMAND:
         return None
-    if evidence.data_dir.holder and not evidence.way.serves and evidence.way is not Way.RESTORE:
+    needs_folders_alone = evidence.way.serves or evidence.way is Way.RESTORE
+    if evidence.data_dir.holder and not needs_folders_alone:
         return None
-    owner = f"the node {taken.name}" if taken.name else "another node"
+    owner = f"the node {locked.name}" if locked.name else "another node"
     reason = (
-        f"{taken.path} is in use by {owner} ({taken.holder}). Two nodes on the same folders would "
-        "lose writes. Stop that node, or give this one folders of its own."
+        f"{locked.path} is in use by {owner} ({locked.holder}). Two nodes on the same folders "
+        "would lose writes. Stop that node, or give this one folders of its own."
     )
     is_service = evidence.way.serves or evidence.way is Way.WORK
     return Verdict(Action.WAIT if is_service else Action.REFUSE, reason)
@@ -224,7 +229,8 @@ def _join_by_token(evidence: Evidence) -> Verdict | None:
     awaits_join = evidence.peers is Peers.AWAITED
     if awaits_join and evidence.way is Way.INITIALISE:
         return _refuse(NOT_JOINED)
-    if evidence.way is not Way.JOIN and not (awaits_join and evidence.way.serves):
+    joins_now = evidence.way is Way.JOIN or (awaits_join and evidence.way.serves)
+    if not joins_now:
         return None
     if evidence.is_new and (reason := _why_no_new_node(evidence, is_member=True)):
         return _refuse(reason)
@@ -244,7 +250,8 @@ def _missing_cluster_secret(evidence: Evidence) -> Verdict | None:
 def _unusable_database(evidence: Evidence) -> Verdict | None:
     """Refuse a database that cannot be opened, or whose tables are of a newer release."""
     database = evidence.database
-    if database.contents is not Contents.UNKNOWN and database.tables is not Tables.NEWER:
+    is_unusable = database.contents is Contents.UNKNOWN or database.tables is Tables.NEWER
+    if not is_unusable:
         return None
     if evidence.way is Way.COMMAND:
         return Verdict(Action.GO_ON, "The command itself reports the database's problem.")
@@ -260,25 +267,34 @@ def _lost_index(evidence: Evidence) -> Verdict | None:
     if history.stays_unconfirmed:
         return None
     # An unconfirmed node overwrites no backup, so it may start. The operator is warned of the newer
-    # index before confirming the node.
+    # index before confirming the node. A proven copy (`copy_reason`) is about to be marked.
     is_unconfirmed = database.contents is Contents.OWN and bool(
         history.is_marked or history.copy_reason
     )
     # The database is not the node's own, and the data directory says that drives have a backup.
-    lacks_drives = database.contents is not Contents.OWN and database.expects_backups
-    is_behind = not is_unconfirmed and bool(database.newer_index or lacks_drives)
+    expects_drive_backup = database.contents is not Contents.OWN and database.expects_backups
+    is_behind = not is_unconfirmed and bool(database.newer_index or expects_drive_backup)
     if _recovers_unasked(evidence, is_behind=is_behind):
         return Verdict(Action.RECOVER, "The index is lost or old, and the drives have a backup.")
     if not is_behind:
         return None
-    # Each value of `Contents` is a text that completes the sentence "The database ...".
-    states = {Contents.OWN: "is older than the disks", Contents.FORMER: Contents.FOREIGN}
+    return _refuse_lost_index(evidence)
+
+
+def _refuse_lost_index(evidence: Evidence) -> Verdict:
+    """Return the refusal for a database that lacks what the backup on the drives has."""
+    database = evidence.database
+    # Each value of `Contents` is a text that completes the sentence "The database ...". Two of them
+    # are replaced here.
+    replaced_texts = {Contents.OWN: "is older than the disks", Contents.FORMER: Contents.FOREIGN}
+    database_state = replaced_texts.get(database.contents, database.contents)
     found = "It has kept a backup of its index on its disks: mount them."
+    # `newer_index` is a text such as "from 2026-01-02 03:04:05 UTC", or "" if there is none.
     if database.newer_index:
         found = f"Its disks have its index {database.newer_index}."
     return _refuse(
         "This node does not start, because its database "
-        f"{states.get(database.contents, database.contents)}. {found} Nothing on the disks was "
+        f"{database_state}. {found} Nothing on the disks was "
         "changed. If the right database is only not mounted or not named, correct that. Otherwise, "
         f"bring the node back with:\n  {evidence.settings.recovery_command}\nSee {RECOVERY_GUIDE}."
     )
@@ -294,8 +310,10 @@ def _recovers_unasked(evidence: Evidence, *, is_behind: bool) -> bool:
         is_behind: Whether the drives have, or should have, a newer index than the database.
     """
     has_backup = any(drive.has_backup for drive in evidence.drives)
-    if not (evidence.way is Way.SERVE_DRIVES and evidence.database.is_sqlite and has_backup):
+    can_recover = evidence.way is Way.SERVE_DRIVES and evidence.database.is_sqlite and has_backup
+    if not can_recover:
         return False
+    # `was_interrupted` says that a recovery has begun, but did not finish.
     if evidence.is_new or evidence.history.was_interrupted:
         return True
     return is_behind and evidence.database.contents not in {Contents.FOREIGN, Contents.FORMER}
@@ -318,13 +336,16 @@ def _new_node(evidence: Evidence) -> Verdict | None:
         )
     if reason := _why_no_new_node(evidence, is_member=is_member):
         return _refuse(reason)
-    if not evidence.way.initialises and evidence.way is not Way.MIGRATE:
+    may_create = evidence.way.initialises or evidence.way is Way.MIGRATE
+    if not may_create:
         return _refuse(f"{data_dir.path} has no node. This creates one:\n  rs3gw init-node")
-    unknown = next((drive for drive in evidence.drives if drive.is_unknown), None)
-    if unknown and not is_member and not evidence.settings.takes_over:
+    unexamined = next((drive for drive in evidence.drives if drive.is_unknown), None)
+    if unexamined and not is_member and not evidence.settings.takes_over:
         # The drive that could not be examined may hold all that is left of an earlier node.
-        may_return = unknown.reach is Reach.SILENT and evidence.way.serves
-        return Verdict(Action.WAIT if may_return else Action.REFUSE, new_nodes.why_unknown(unknown))
+        may_return = unexamined.reach is Reach.SILENT and evidence.way.serves
+        return Verdict(
+            Action.WAIT if may_return else Action.REFUSE, new_nodes.why_unknown(unexamined)
+        )
     if evidence.settings.takes_over:
         return Verdict(Action.TAKE_OVER, "A new node is created beside MinIO's files.")
     return Verdict(Action.CREATE, "A new node is created.", _doubt(evidence))
@@ -339,6 +360,7 @@ def _why_no_new_node(evidence: Evidence, *, is_member: bool) -> str:
     settings, data_dir = evidence.settings, evidence.data_dir
     if not settings.has_key and evidence.database.is_named:
         return NO_KEY
+    # `unsafe_folder` is a refusal for a folder that MinIO would show as a bucket, and could erase.
     reason = settings.unsafe_folder or new_nodes.why_not_here(
         data_dir,
         evidence.drives,
@@ -348,6 +370,7 @@ def _why_no_new_node(evidence: Evidence, *, is_member: bool) -> str:
     )
     if reason:
         return reason
+    # `unread_file` is the path of a settings file that exists, but that this start has not read.
     if settings.unread_file:
         return (
             f"{settings.unread_file} was not read, and may name the data of a node. No new node is "
@@ -378,6 +401,7 @@ def _mismatched_stores(evidence: Evidence) -> Verdict | None:
     path, contents = evidence.data_dir.path, evidence.database.contents
     # A node with other members may have an empty or a former database, because it catches up.
     is_alone = evidence.peers is not Peers.UNKNOWN
+    # `has_key` says that the node's secret key is set, or is stored in the data directory.
     if not evidence.settings.has_key and evidence.way is not Way.MIGRATE:
         return _refuse(NO_KEY)
     if contents is Contents.FOREIGN or (contents is Contents.FORMER and is_alone):
@@ -431,6 +455,7 @@ def _doubt(evidence: Evidence) -> Doubt | None:
     history = evidence.history
     if history.copy_reason:
         return Doubt(history.copy_reason)
+    # Without proof of a copy, a node that is marked already needs no second mark.
     if history.is_marked:
         return None
     if history.stays_unconfirmed:

@@ -1,10 +1,11 @@
 """Marks the files that may lie on a disk without a row in the node's table of files.
 
-These files are the copies and erasure-coded pieces of objects. A new file gets its name before its
-row is committed, and a replaced file loses its row before it is deleted. The garbage collector
+These files are the copies and erasure-coded pieces of objects. A new file is put in place before
+its row is committed, and a replaced file loses its row before it is deleted. The garbage collector
 finds files only by their rows, so a process that dies between the two steps would leave a file that
-is never deleted. A *mark* is an empty file in the data directory that exists between the two steps.
-`marked_files` later adds a row for each file whose mark was left behind.
+is never deleted. A *mark* is an empty file that exists between the two steps. It lies in the node's
+data directory, not beside the file, and is named `FILE_NAME@DISK_ID`. The module `marked_files`
+later adds a row for each file whose mark was left behind, so that the collector can find the file.
 
 Marks are not synced, so they add no wait to a write. A mark outlasts a killed process, but may be
 lost in a power failure. The file is then found only by the scrub, which reads all disks regularly.
@@ -19,6 +20,7 @@ from django.conf import settings
 
 # The folder within the data directory that has the marks.
 DIRECTORY_NAME = "unrecorded"
+# `O_TRUNC` renews the modification time of a mark that exists already.
 _CREATE_FLAGS = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
 # Separates the file's name from the disk's ID in the name of a mark. No name of a copy or a piece
 # contains this character.
@@ -38,6 +40,7 @@ class Mark(NamedTuple):
             try:
                 descriptor = os.open(self.path, _CREATE_FLAGS, 0o600)
             except FileNotFoundError:
+                # The first mark creates the folder.
                 Path(self.path).parent.mkdir(exist_ok=True)
                 descriptor = os.open(self.path, _CREATE_FLAGS, 0o600)
             os.close(descriptor)
@@ -63,8 +66,13 @@ def existing() -> list[Mark]:
         entries = os.listdir(_directory())  # noqa: PTH208  (only names)
     except FileNotFoundError:
         return []
-    parts = (entry.partition(_SEPARATOR) for entry in sorted(entries))
-    return [mark_for(disk_id, name) for name, _, disk_id in parts if disk_id]
+    marks = []
+    for entry in sorted(entries):
+        name, _, disk_id = entry.partition(_SEPARATOR)
+        # An entry without a disk's ID is not a mark.
+        if disk_id:
+            marks.append(mark_for(disk_id, name))
+    return marks
 
 
 def _directory() -> str:

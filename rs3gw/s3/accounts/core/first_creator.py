@@ -1,9 +1,9 @@
 """Chooses the node that creates the first admin login, or the first access key, of a new region.
 
 When several empty nodes start together, exactly one of them should generate and print each of these
-credentials. There is no leader, so every node collects the same reports (`first_credentials`) and
-applies the same rule. The nodes find each other through their seeds, the addresses of other nodes
-in their settings.
+credentials. A region is a cluster of nodes. It has no leader, so every node collects the same
+reports (in the module `first_credentials`) and applies the same rule. The nodes find each other
+through their seeds, the addresses of other nodes in their settings.
 
 An empty node cannot tell a new region from a region whose other nodes are down. So nothing is
 created until every node that it knows of has answered that it has no such credential either.
@@ -78,8 +78,8 @@ class Choice:
 def choose(credential: Credential, own: Report, answers: Mapping[str, Report | None]) -> Choice:
     """Decide whether a credential must be created, and by which node.
 
-    Among the eligible nodes that await the credential, the one with the lowest address is chosen.
-    So all waiting nodes come to the same choice.
+    Among the eligible nodes (see `_eligible_nodes`) that await the credential, the one whose
+    address sorts first is chosen. So all waiting nodes come to the same choice.
 
     Args:
         own: This node's report.
@@ -88,20 +88,26 @@ def choose(credential: Credential, own: Report, answers: Mapping[str, Report | N
     """
     reports = [own, *(report for report in answers.values() if report is not None)]
     # Look for the creator first, so that the result can name the node that has printed the secret.
-    for holding in (Holding.CREATED, Holding.PRESENT):
-        if holder := next((one for one in reports if one.holding(credential) is holding), None):
-            return Choice(Outcome.EXISTS, holder if holding is Holding.CREATED else None)
+    for report in reports:
+        if report.holding(credential) is Holding.CREATED:
+            return Choice(Outcome.EXISTS, creator=report)
+    if any(report.holding(credential) is Holding.PRESENT for report in reports):
+        return Choice(Outcome.EXISTS)
     if None in answers.values():
         return Choice(Outcome.UNKNOWN)
     candidates = [
-        one for one in _founders(own, answers) if one.holding(credential) is Holding.AWAITED
+        report
+        for report in _eligible_nodes(own, answers)
+        if report.holding(credential) is Holding.AWAITED
     ]
     if not candidates:
         return Choice(Outcome.NOBODY)
-    return Choice(Outcome.CHOSEN, min(candidates, key=lambda one: (one.address, one.node_id)))
+    return Choice(
+        Outcome.CHOSEN, min(candidates, key=lambda report: (report.address, report.node_id))
+    )
 
 
-def _founders(own: Report, answers: Mapping[str, Report | None]) -> list[Report]:
+def _eligible_nodes(own: Report, answers: Mapping[str, Report | None]) -> list[Report]:
     """Return the nodes that are eligible to be chosen, because they all know each other.
 
     A node knows the nodes that it reaches by following seeds, directly or through other nodes. A
@@ -111,19 +117,20 @@ def _founders(own: Report, answers: Mapping[str, Report | None]) -> list[Report]
 
     def known_to(start: Report) -> dict[str, Report]:
         """Return `start` and all nodes that can be reached from it through seeds, by node ID."""
-        known, unread = {start.node_id: start}, [start]
-        while unread:
-            for address in unread.pop().seeds:
+        known, to_visit = {start.node_id: start}, [start]
+        while to_visit:
+            for address in to_visit.pop().seeds:
                 seed = answers.get(address)
                 if seed is not None and seed.node_id not in known:
                     known[seed.node_id] = seed
-                    unread.append(seed)
+                    to_visit.append(seed)
         return known
 
-    # For each node that this node knows, the nodes that it knows in turn, including itself.
-    known = {node_id: known_to(report) for node_id, report in known_to(own).items()}
+    reports_by_id = known_to(own)
+    # For each node that this node knows, the IDs of the nodes that it knows, including its own.
+    known_ids = {node_id: set(known_to(report)) for node_id, report in reports_by_id.items()}
     return [
-        others[node_id]
-        for node_id, others in known.items()
-        if all(node_id in known[other] for other in others)
+        report
+        for node_id, report in reports_by_id.items()
+        if all(node_id in known_ids[other_id] for other_id in known_ids[node_id])
     ]
