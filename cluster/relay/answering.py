@@ -6,6 +6,9 @@ That node checks the login, packs the request into a `RequestEnvelope` and sends
 or REST view as the same person, and packs the response. Of Django's middleware, only the audit log,
 the current login and messages apply. A node that relays a request to itself calls `answer`
 directly.
+
+The region is the cluster of nodes. A request with `login.is_command` comes from an `rs3gw` command
+that was run on a node's machine. It has no login, and gets the rights of a superuser.
 """
 
 import io
@@ -48,19 +51,22 @@ def answer(envelope: RequestEnvelope) -> ResponseEnvelope:
     except relayed_logins.LoginUnknown as error:
         return ResponseEnvelope(status=HTTPStatus.FORBIDDEN, refusal=error.message)
     former_urlconf = get_urlconf()
-    is_page = request.path.startswith(node_urls.ADMIN)
-    set_urlconf(_urlconf_at_node(settings.ROOT_URLCONF, node_id) if is_page else None)
+    is_admin_page = request.path.startswith(node_urls.ADMIN)
+    # For a REST request, None selects Django's default URL configuration.
+    set_urlconf(_urlconf_at_node(settings.ROOT_URLCONF, node_id) if is_admin_page else None)
     try:
-        respond = _respond_to_command if envelope.login.is_command else _respond
+        respond = _respond_to_command if envelope.login.is_command else _respond_to_person
         response = respond(request)
     finally:
         set_urlconf(former_urlconf)
-    storage: Any = messages.get_messages(request)
+    # Django sets `used` on the request's messages when a template has displayed them.
+    queued: Any = messages.get_messages(request)
+    undisplayed = [] if queued.used else [Notice.from_message(message) for message in queued]
     return ResponseEnvelope(
         status=response.status_code,
         headers=dict(response.items()),
         body=response.getvalue(),
-        notices=[] if storage.used else [Notice.from_message(message) for message in storage],
+        notices=undisplayed,
     )
 
 
@@ -77,6 +83,7 @@ def _build_request(envelope: RequestEnvelope) -> RelayedRequest:
     request = RelayedRequest(
         {
             **{f"HTTP_{name}": value for name, value in headers.items()},
+            # The entries below take precedence, so `HTTP_COOKIE` has only the CSRF cookie.
             "REQUEST_METHOD": envelope.method,
             # WSGI wants the path's UTF-8 bytes as a Latin-1 string.
             "PATH_INFO": envelope.path.encode().decode("latin-1"),
@@ -94,9 +101,11 @@ def _build_request(envelope: RequestEnvelope) -> RelayedRequest:
     if envelope.login.is_command:
         request.user = User(username=envelope.login.name, is_staff=True, is_superuser=True)
     else:
+        # The token is the API token that limits the request; None if the person has used none.
         request.user, request.relayed_token = relayed_logins.admit(envelope.login)
     # Django's messages need a session. A plain dictionary holds them until the response is made.
     request.session = {}  # type: ignore[assignment]
+    # This only attaches the store for messages to the request. It does not call the view.
     MessageMiddleware(_call_view).process_request(request)
     for notice in envelope.notices:
         messages.add_message(request, notice.level, notice.content)
@@ -110,7 +119,8 @@ def _call_view(request: HttpRequest) -> HttpResponse:
         Http404: There is no such view, or the view cannot be used through the relay.
     """
     match = request.resolver_match = resolve(request.path_info, settings.ROOT_URLCONF)
-    if match.namespace == admin.site.name and not _may_be_relayed(match.route):
+    is_admin_page = match.namespace == admin.site.name
+    if is_admin_page and not _may_be_relayed(match.route):
         raise Http404
     response: HttpResponse = match.func(request, *match.args, **match.kwargs)
     if response.streaming:
@@ -124,7 +134,7 @@ _View = Callable[[HttpRequest], HttpResponse]
 # requests skip the middleware for the current login.
 _call_view_safely = cast("_View", convert_exception_to_response(_call_view))
 _respond_to_command: _View = AuditMiddleware(_call_view_safely)
-_respond: _View = AuditMiddleware(current_login.middleware(_call_view_safely))
+_respond_to_person: _View = AuditMiddleware(current_login.middleware(_call_view_safely))
 
 
 def _may_be_relayed(route: str) -> bool:
@@ -135,7 +145,7 @@ def _may_be_relayed(route: str) -> bool:
     request does not have.
     """
     route = route.removeprefix("admin/")
-    is_ours = any(route == own for own, _ in pages.registered.values())
+    is_ours = any(route == page_route for page_route, _view in pages.registered.values())
     # This node's name was already removed from the path. If the rest begins with `node/` again, the
     # address names two nodes, and the request would be relayed for ever.
     if is_ours and not route.startswith("node/"):
@@ -152,10 +162,12 @@ class _UrlConf:
 
     def __init__(self, root: Any, node_id: str) -> None:
         patterns = admin.site.get_urls()
-        owned = [one for one in patterns if str(one.pattern) in pages.node_owned_routes]
-        others = [one for one in patterns if one not in owned]
-        named = [path(f"node/{node_id}/", include(owned)), *others]
-        self.urlpatterns = [path("admin/", (named, "admin", admin.site.name)), *root.urlpatterns]
+        node_owned = [url for url in patterns if str(url.pattern) in pages.node_owned_routes]
+        others = [url for url in patterns if url not in node_owned]
+        admin_patterns = [path(f"node/{node_id}/", include(node_owned)), *others]
+        # This has the form of `admin.site.urls`: the patterns, the app's name and the namespace.
+        admin_urls = (admin_patterns, "admin", admin.site.name)
+        self.urlpatterns = [path("admin/", admin_urls), *root.urlpatterns]
         self.handler403 = getattr(root, "handler403", None)
         self.handler404 = getattr(root, "handler404", None)
 

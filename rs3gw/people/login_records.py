@@ -5,8 +5,8 @@ holds no secret, only a proof: the HMAC of the person's password hash under the 
 no key of a node or a region is enough to forge a cookie, and a new password ends the login.
 
 If possible, a record is stored as a register, a small value that is replicated to all nodes of the
-region. Otherwise it is a row in Django's session table on this node. The name of a replicated
-record contains a slash, and the name of a local record does not.
+region (the cluster). Otherwise it is a `LocalRow`, a row in Django's session table on this node.
+The name of a replicated record contains a slash, and the name of a local record does not.
 """
 
 import hmac
@@ -26,8 +26,8 @@ class LoginRecord(TypedDict):
         sign_on_id: The person's ID from single sign-on, or "" for a person with a password.
         proof: The HMAC of the person's password hash under the secret in the cookie.
         is_complete: False while the code of the second factor is still missing.
-        overflow: The session's data, encrypted with the cookie's secret, if they were too large
-            for the cookie. Otherwise "".
+        overflow: Usually "", because the cookie itself carries the session's data. If they are too
+            large for the cookie, they are here, encrypted with the cookie's secret.
     """
 
     username: str
@@ -37,8 +37,9 @@ class LoginRecord(TypedDict):
     overflow: str
 
 
-# The replicated records are kept by a higher layer, and `rs3gw.wiring` connects these callbacks to
-# it. This callback returns the name of the new record, or "" if the region cannot store it now.
+# The replicated records are kept by code that this module may not import. So each operation is a
+# `Slot`, a callback that `rs3gw.wiring` connects to that code; its type is `[arguments], result`.
+# `create_in_region` returns the name of the new record, or "" if the region cannot store it now.
 create_in_region: Slot[[LoginRecord], str] = Slot()
 # The first argument of these callbacks is the name of a record.
 read_in_region: Slot[[str], LoginRecord | None] = Slot()
@@ -67,9 +68,10 @@ def holder_of(record: LoginRecord, secret: str) -> User | None:
         user = User.objects.filter(person__sign_on_id=record["sign_on_id"]).first()
     else:
         user = User.objects.filter(username=record["username"]).first()
-    if user is None or not hmac.compare_digest(_proof(user, secret), record["proof"]):
+    if user is None:
         return None
-    return user
+    is_proven = hmac.compare_digest(_proof(user, secret), record["proof"])
+    return user if is_proven else None
 
 
 def _proof(user: User, secret: str) -> str:
@@ -88,12 +90,14 @@ def create(record: LoginRecord, *, for_region: bool) -> str:
     The record is replicated if `for_region` is set and the region can store it now. Otherwise it
     stays on this node, and expired local records are deleted on this occasion.
     """
-    if for_region and (name := create_in_region(record)):
-        return name
+    if for_region:
+        name = create_in_region(record)
+        if name:
+            return name
     LocalRow.clear_expired()
     row = LocalRow()
     row.update(dict(record))
-    row.create()
+    row.create()  # This saves the row under a new random `session_key`.
     return str(row.session_key)
 
 
@@ -112,6 +116,7 @@ def update(name: str, record: LoginRecord) -> None:
         update_in_region(name, record)
         return
     row = LocalRow(name)
+    # This test loads the row, which is empty if the login has ended.
     if "proof" in row:
         row.update(dict(record))
         row.save()

@@ -3,14 +3,16 @@
 The progress of a replication rule is computed from stored figures, which change in large steps.
 This module keeps two finer counts:
 
-- Parts. A large object waits in a stream, a side queue of the lane (the queue for one destination),
-  until all of it has arrived. The bytes sent so far are counted for each lane and stream.
+- Parts. A lane is the queue of changes for one destination, and a stream is a side queue of a lane.
+  A large object is sent in parts, and waits in a stream until all of it has arrived. The bytes sent
+  so far are counted for each lane and stream.
 - Runs. A job that copies existing objects saves its progress rarely. So the bytes of each rule are
   counted for its current run, which is a period of sending without a long pause.
 
 The counts are kept in `live_columns`, a store in memory that all processes of the node can read. If
 they are lost, progress is only shown later. The functions that change a count read it with
-`asks_others=False`, which skips fetching the values of the node's other processes.
+`asks_others=False`. They then continue from the latest value that this process knows, without first
+fetching the values of the node's other processes.
 """
 
 import threading
@@ -20,9 +22,11 @@ from rs3gw.common import clock, live_columns
 
 # A rule's run ends when nothing was sent for this many seconds.
 RUN_GAP_SECONDS = 60.0
-# The names of the two counts in `live_columns`. Parts map `lane/stream` to bytes. Runs map a rule's
-# name to the start of its run, the time of its last byte, and its bytes.
-_PARTS, _RUNS = "sent-parts", "sent-runs"
+# Under this name, `live_columns` has a dictionary from "<lane ID>/<stream>" to the bytes sent.
+_PARTS = "sent-parts"
+# Under this name, it has a dictionary from a rule's name to `(began_at, last_byte_at, run_bytes)`.
+# The times are in Unix seconds.
+_RUNS = "sent-runs"
 _lock = threading.Lock()
 
 
@@ -31,7 +35,8 @@ def count_part(lane_id: int, stream: str, size_bytes: int) -> None:
     key = f"{lane_id}/{stream}"
     with _lock:
         parts = live_columns.find_value(_PARTS, asks_others=False) or {}
-        live_columns.keep_value(_PARTS, {**parts, key: parts.get(key, 0) + size_bytes})
+        sent_bytes = parts.get(key, 0) + size_bytes
+        live_columns.keep_value(_PARTS, {**parts, key: sent_bytes})
 
 
 def end_parts(lane_id: int, stream: str) -> None:
@@ -40,29 +45,30 @@ def end_parts(lane_id: int, stream: str) -> None:
     with _lock:
         parts = live_columns.find_value(_PARTS, asks_others=False) or {}
         if key in parts:
-            live_columns.keep_value(
-                _PARTS, {other: count for other, count in parts.items() if other != key}
-            )
+            remaining = {other_key: sent for other_key, sent in parts.items() if other_key != key}
+            live_columns.keep_value(_PARTS, remaining)
 
 
 def part_bytes(lane_id: int, stream: str) -> int:
     """Return the bytes that a stream has sent of its unfinished objects."""
-    return int((live_columns.find_value(_PARTS) or {}).get(f"{lane_id}/{stream}", 0))
+    parts = live_columns.find_value(_PARTS) or {}
+    return int(parts.get(f"{lane_id}/{stream}", 0))
 
 
 def count_for_rule(name: str, size_bytes: int) -> None:
-    """Add sent bytes to the current run of a rule, or begin a new run after a long pause.
+    """Add sent bytes to the current run of the rule `name`, or begin a new run after a pause.
 
     When a new run begins, the ended runs of all rules are dropped.
     """
     now = clock.now()
     with _lock:
         runs = live_columns.find_value(_RUNS, asks_others=False) or {}
-        began, last, total_bytes = runs.get(name, (now, 0.0, 0))
-        if now - last > RUN_GAP_SECONDS:
-            began, total_bytes = now, 0
+        # A rule without a run counts as last active at the time 0, so it begins a new run.
+        began_at, last_byte_at, run_bytes = runs.get(name, (now, 0.0, 0))
+        if now - last_byte_at > RUN_GAP_SECONDS:
+            began_at, run_bytes = now, 0
             runs = {rule: run for rule, run in runs.items() if not _has_ended(run, now)}
-        live_columns.keep_value(_RUNS, {**runs, name: (began, now, total_bytes + size_bytes)})
+        live_columns.keep_value(_RUNS, {**runs, name: (began_at, now, run_bytes + size_bytes)})
 
 
 def _has_ended(run: Sequence[float], now: float) -> bool:
@@ -72,6 +78,9 @@ def _has_ended(run: Sequence[float], now: float) -> bool:
 
 
 def runs_by_rule() -> dict[str, tuple[float, int]]:
-    """Return the start of each rule's last run, in Unix seconds, and the bytes of that run."""
+    """Return the start of each rule's last run, in Unix seconds, and the bytes of that run.
+
+    The keys are the rules' names. A run that has ended is included until any rule begins a new run.
+    """
     runs = live_columns.find_value(_RUNS) or {}
-    return {name: (began, size_bytes) for name, (began, _, size_bytes) in runs.items()}
+    return {name: (began_at, run_bytes) for name, (began_at, _, run_bytes) in runs.items()}

@@ -113,50 +113,58 @@ def observe() -> None:
     Call this regularly. The file is written only when the record changes.
     """
     if not cluster.registered_peers():
+        # A node without other members keeps no record.
         _path().unlink(missing_ok=True)
         return
+    # None means that there is no valid record. An empty `Testimony()` is a record too, and is true
+    # in a condition. It says that this member vouches for no time.
     record = _load()
     if not _all_writes_wait():
-        wanted = Testimony()
+        updated = Testimony()
     elif record and record.since_ms is not None:
-        wanted = _with_updated_gaps(record)
+        updated = _with_updated_gaps(record)
     elif cluster.self_info().has_all_writes:
         # This member becomes a witness now. An empty record shows that the node has restarted or
         # that some writes did not wait until just now, so the margin applies.
         margin_ms = MARGIN_MS if record else 0
-        wanted = _with_updated_gaps(Testimony(since_ms=clock.now_ms() + margin_ms))
+        updated = _with_updated_gaps(Testimony(since_ms=clock.now_ms() + margin_ms))
     else:
         # This member still lacks writes from before it joined, so it cannot be a witness yet.
         return
-    if wanted != record:
-        _store(wanted)
+    if updated != record:
+        _store(updated)
 
 
 def begin_anew() -> None:
     """Clear this member's record when it starts, because it has seen nothing while it was down."""
-    if (record := _load()) and record.since_ms is not None:
+    record = _load()
+    if record and record.since_ms is not None:
         _store(Testimony())
 
 
 def _with_updated_gaps(record: Testimony) -> Testimony:
     """Return the record with a gap opened if a member is absent now, or closed if all are back."""
-    gaps, is_anybody_absent = record.gaps, bool(cluster.absent_peers())
-    is_open = bool(gaps) and gaps[-1].until_ms is None
-    if is_open and not is_anybody_absent:
-        return replace(record, gaps=(*gaps[:-1], replace(gaps[-1], until_ms=clock.now_ms())))
-    if is_open or not is_anybody_absent:
+    gaps = record.gaps
+    is_anybody_absent = bool(cluster.absent_peers())
+    has_open_gap = bool(gaps) and gaps[-1].until_ms is None
+    if has_open_gap == is_anybody_absent:
         return record
+    if has_open_gap:
+        *closed_gaps, open_gap = gaps
+        return replace(record, gaps=(*closed_gaps, replace(open_gap, until_ms=clock.now_ms())))
     if len(gaps) >= GAPS_MAX:
         # Forget the oldest gap, and vouch only for the time after it.
-        record = Testimony(max(record.since_ms or 0, gaps[0].until_ms or 0), gaps[1:])
+        oldest_gap, *later_gaps = gaps
+        since_ms = max(record.since_ms or 0, oldest_gap.until_ms or 0)
+        record = Testimony(since_ms, tuple(later_gaps))
     return replace(record, gaps=(*record.gaps, Gap(clock.now_ms())))
 
 
 def ask_witnesses() -> Testimony | None:
     """Ask the members for their records, and return the time in which no write can be lost.
 
-    The result is an empty `Testimony` if the witnesses are too few, or if a member's release is too
-    old. It is None if a reachable member has failed to answer, so that the caller should try again.
+    The result is an empty `Testimony` if the witnesses are too few, or if a member runs a release
+    below 0.6.0. It is None if a reachable member has failed to answer; the caller should try again.
     """
     if cluster.nodes_below(Level.V0_6_0):
         return Testimony()
@@ -165,18 +173,22 @@ def ask_witnesses() -> Testimony | None:
     if replies.errors:
         return None
     snapshot = cluster.snapshot()
-    members = {node.node_id for node in snapshot.registered}
-    answers = [_own_testimony(), *(one for name, one in replies.answers.items() if name in members)]
-    witnessed_ms = [one.since_ms for one in answers if one.since_ms is not None]
-    # `is_counted` says whether a node is included when the size of a majority is computed.
-    counted = sum(node.is_counted for node in snapshot.members)
-    since_ms = witnessed_since_ms(witnessed_ms, max(counted, len(members)))
+    # The registered members are those that are active, leaving, restarting or failed.
+    registered_ids = {node.node_id for node in snapshot.registered}
+    records = [_own_testimony()]
+    records += [record for node_id, record in replies.answers.items() if node_id in registered_ids]
+    witnessed_ms = [record.since_ms for record in records if record.since_ms is not None]
+    # `is_counted` says whether a node is included when the size of a majority is computed. That
+    # also holds for a former member that is filling a new disk. The larger count is the safe one.
+    counted_nodes = sum(node.is_counted for node in snapshot.members)
+    member_count = max(counted_nodes, len(registered_ids))
+    since_ms = witnessed_since_ms(witnessed_ms, member_count)
     if since_ms == math.inf:
         return Testimony()
     # A member that was removed may have taken the last record of a write with it. So nothing is
     # proven for the time before the latest removal.
-    removed_ms = max((one.at_ms + MARGIN_MS for one in snapshot.removals), default=0)
-    gaps = tuple(gap for one in answers for gap in one.gaps)
+    removed_ms = max((removal.at_ms + MARGIN_MS for removal in snapshot.removals), default=0)
+    gaps = tuple(gap for record in records for gap in record.gaps)
     return Testimony(max(removed_ms, int(since_ms)), gaps)
 
 
@@ -200,18 +212,17 @@ def handle_majority_query(_: Caller, __: None) -> dict[str, Any]:
 def _own_testimony() -> Testimony:
     """Return what this member can vouch for now, which may be less than its stored record says."""
     record = _load()
-    if (
-        record is None
-        or record.since_ms is None
-        or not cluster.has_vote()
-        or not _all_writes_wait()
-    ):
+    if record is None or record.since_ms is None:
+        return Testimony()
+    # A node has a vote if its confirmation of a write counts towards a majority.
+    can_vouch = cluster.has_vote() and _all_writes_wait()
+    if not can_vouch:
         return Testimony()
     # A bucket may have had another write mode for a moment between two calls of `observe`. So vouch
     # only for the time after the last change of any bucket's mode. `BUCKET_SETTINGS` has the latest
     # write of each replicated bucket setting, and `hlc` is the timestamp of that write.
     changes = registers.BUCKET_SETTINGS.current(name=bucket_consistency.SETTING)
-    changed_ms = (hlc.physical_ms(one.hlc) + MARGIN_MS for one in changes)
+    changed_ms = (hlc.physical_ms(change.hlc) + MARGIN_MS for change in changes)
     return replace(record, since_ms=max([record.since_ms, *changed_ms]))
 
 
@@ -231,15 +242,20 @@ def _all_writes_wait() -> bool:
 def _some_writes_skip_majority() -> bool:
     """Return whether some writes skip the majority, although the region's mode asks for it.
 
-    A single node acknowledges the changes that come from another region. It also acknowledges the
-    writes to a bucket that is asynchronous, or that may fall back to a weaker mode. The decorator
-    caches the result until the database changes.
+    One node alone acknowledges these writes:
+
+    - the changes that come from a paired region, which is another rs3gw cluster that this region
+      replicates with;
+    - the writes to a bucket that is asynchronous, or that may fall back to a weaker mode.
+
+    The decorator caches the result until the database changes.
     """
     paired = ReplicationRegion.objects.filter(kind=RegionKind.RS3GW).values_list("name", flat=True)
-    if not all(map(is_own_standby, paired)):
+    may_receive_changes = any(not is_own_standby(region_name) for region_name in paired)
+    if may_receive_changes:
         return True
-    changed = registers.BUCKET_SETTINGS.current(name=bucket_consistency.SETTING, is_deleted=False)
-    for setting in changed:
+    overrides = registers.BUCKET_SETTINGS.current(name=bucket_consistency.SETTING, is_deleted=False)
+    for setting in overrides:
         # `part` is the incarnation of the setting's bucket: an ID that, unlike the bucket's name,
         # is not used again after the bucket was deleted.
         if bucket := selectors.find_incarnation(setting.part):

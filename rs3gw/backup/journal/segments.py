@@ -3,9 +3,13 @@
 The journal is a log of changed database rows, which a node writes to several of its object disks so
 that it can recover a lost database. Its files are called segments. Each process appends to a
 segment of its own, in a folder that is named after the ID of the encryption key. Segments have
-random names, because the records carry their own order.
+random names, because the records carry their own order: each change has a position, a number that
+only grows, and a record has the changes between two positions.
 
-A segment is never continued after a failed write, so only its end can be torn.
+A segment is never continued after a failed write, so only its end can be half written.
+
+An object disk is a disk that stores the contents of objects. A `Folder` is the node's folder on one
+such disk, and the segments lie in `<folder.root>/index/journal-<key ID>/`.
 """
 
 import errno
@@ -13,7 +17,6 @@ import os
 import secrets
 import shutil
 from collections.abc import Iterable
-from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -54,10 +57,11 @@ class Segment:
     """
 
     def __init__(self, folder: Folder, key_id: str) -> None:
-        self._folder, self._path = folder, _new_path(folder, key_id, SUFFIX)
+        self._folder = folder
+        self._path = _new_path(folder, key_id, SUFFIX)
         self._size_bytes = 0
         # The size up to which the file may grow before the disk's free space is checked again.
-        self._room_bytes = 0
+        self._checked_up_to_bytes = 0
 
     @property
     def is_full(self) -> bool:
@@ -68,20 +72,24 @@ class Segment:
 
         The file is not kept open between appends, so that its disk can be unmounted.
         """
-        is_new, data = not self._size_bytes, journal_format.padded(records)
-        if self._size_bytes + len(data) > self._room_bytes:
+        is_new = self._size_bytes == 0
+        # Padding to whole blocks keeps these records intact if a crash interrupts the next append.
+        data = journal_format.padded(records)
+        size_after_bytes = self._size_bytes + len(data)
+        if size_after_bytes > self._checked_up_to_bytes:
             self._require_room(len(data))
-            self._room_bytes = self._size_bytes + len(data) + UNCHECKED_BYTES
+            self._checked_up_to_bytes = size_after_bytes + UNCHECKED_BYTES
         if is_new:
             self._folder.make_directory(self._path.parent)
         flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL if is_new else os.O_WRONLY
-        file = os.open(self._path, flags, 0o600)
+        descriptor = os.open(self._path, flags, 0o600)
         try:
-            if os.pwrite(file, data, self._size_bytes) < len(data):
+            written_bytes = os.pwrite(descriptor, data, self._size_bytes)
+            if written_bytes < len(data):
                 raise OSError(errno.ENOSPC, "Its disk is full")
-            os.fdatasync(file)
+            os.fdatasync(descriptor)
         finally:
-            os.close(file)
+            os.close(descriptor)
         if is_new:
             sync_directory(self._path.parent)
         self._size_bytes += len(data)
@@ -89,7 +97,8 @@ class Segment:
     def _require_room(self, size_bytes: int) -> None:
         """Raise `OSError` if this many bytes would take the space that the journal leaves free."""
         disk = shutil.disk_usage(self._folder.root)
-        if disk.free - size_bytes < RESERVE_KEPT * disk_reserve.reserve_bytes(disk.total):
+        kept_free_bytes = RESERVE_KEPT * disk_reserve.reserve_bytes(disk.total)
+        if disk.free - size_bytes < kept_free_bytes:
             raise OSError(errno.ENOSPC, "Its disk is full")
 
 
@@ -114,7 +123,7 @@ class OnDisk:
         records: The intact records of all segments, in no particular order.
         damaged: The paths of the files that cannot be read, or are damaged before their end.
         may_lack_end: Whether the newest records may be missing here, because the journal has gone
-            on without this disk, or a file cannot be read at all.
+            on without this disk, or a damaged file has yielded no record at all.
     """
 
     records: list[Record] = field(default_factory=list)
@@ -133,29 +142,34 @@ def read_disk(path: str, key_ids: Iterable[str] = ("*",)) -> OnDisk:
         OSError: The disk does not answer.
     """
     on_disk = OnDisk()
-    # `run` calls a function that accesses the disk, and raises `OSError` if the disk hangs.
-    run = disk_folder(disk_probes.new_disk(path)).run
+    # `run_on_disk` calls a function that accesses the disk, and raises `OSError` if the disk hangs.
+    # Its `size_bytes` says how much the function may read.
+    run_on_disk = disk_folder(disk_probes.new_disk(path)).run
     for key_id in key_ids:
-        for file in run(partial(files_on, path, f"{folder_name(key_id)}/*")):
-            on_disk.may_lack_end |= file.suffix == PASSED_OVER_SUFFIX
-            if file.suffix == SUFFIX:
-                records, is_damaged = run(partial(_scan, file), size_bytes=SEGMENT_BYTES)
+        # The default ID "*" makes this glob pattern match the folders of all keys.
+        pattern = f"{folder_name(key_id)}/*"
+        for file in run_on_disk(partial(files_on, path, pattern)):
+            if file.suffix == PASSED_OVER_SUFFIX:
+                on_disk.may_lack_end = True
+            elif file.suffix == SUFFIX:
+                records, is_damaged = run_on_disk(partial(_scan, file), size_bytes=SEGMENT_BYTES)
                 on_disk.records += records
                 if is_damaged:
                     on_disk.damaged.append(str(file))
-                on_disk.may_lack_end |= is_damaged and not records
+                if is_damaged and not records:
+                    on_disk.may_lack_end = True
     return on_disk
 
 
 def _scan(file: Path) -> tuple[list[Record], bool]:
     """Return a segment's intact records, and whether the file is damaged or unreadable."""
     try:
+        return journal_format.scan(str(file), file.read_bytes())
+    except FileNotFoundError:
         # A new backup may have deleted the segment meanwhile, which is no damage.
-        with suppress(FileNotFoundError):
-            return journal_format.scan(str(file), file.read_bytes())
+        return [], False
     except OSError:
         return [], True
-    return [], False
 
 
 def read_record(record: Record) -> bytes:

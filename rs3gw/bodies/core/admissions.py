@@ -28,21 +28,30 @@ class Admitted:
 def storing(nodes: Sequence[NodeView]) -> list[str]:
     """Return the names of the nodes that offer to store bodies, the largest node first.
 
-    A node with the weight 0 takes no new bodies. `node.disks` has the size of each disk, negated if
-    the disk has failed; failed disks count towards the node's size too.
+    A node that is leaving the region, or has the weight 0, takes no new bodies and is left out.
     """
-    by_size = sorted(nodes, key=lambda node: (-sum(map(abs, node.disks)), node.node_id))
-    return [node.node_id for node in by_size if node.weight > 0 and not node.is_leaving]
+    largest_first = sorted(nodes, key=lambda node: (-_size_of_all_disks(node), node.node_id))
+    return [node.node_id for node in largest_first if node.weight > 0 and not node.is_leaving]
+
+
+def _size_of_all_disks(node: NodeView) -> int:
+    """Return the total size of a node's disks, including those that have failed."""
+    # `node.disks` has the size of each disk, negated if the disk has failed.
+    return sum(abs(size) for size in node.disks)
 
 
 def factor_in_force(admitted: Admitted | None, factor: int) -> int:
     """Return the replication factor that applies: the lower of the admitted and the configured.
 
     A factor of 0 means "a copy on every node", and so counts as the highest factor.
+
+    Args:
+        admitted: What the region has admitted so far. With None, the configured factor applies.
+        factor: The configured replication factor.
     """
     if admitted is None:
         return factor
-    limited_factors = [one for one in (admitted.factor, factor) if one != 0]
+    limited_factors = [candidate for candidate in (admitted.factor, factor) if candidate != 0]
     return min(limited_factors, default=0)
 
 
@@ -55,24 +64,32 @@ def waiting_nodes(
 
     Args:
         admitted: What the region has admitted so far. With None, no node waits.
-        goal: How many disks and nodes may fail without a loss of data.
+        goal: How many disks and nodes may fail without a loss of data. If `goal.nodes` is None,
+            the number of nodes follows from the replication factor.
+        factor: The replication factor; 0 means a copy on every node.
     """
     if admitted is None:
         return ()
     # The admitted nodes come first, and then the new nodes, the largest first.
     names = sorted(storing(nodes), key=lambda name: name not in admitted.nodes)
-    # This many nodes never wait: as many as were admitted, so that a new node can replace one that
-    # has left, and at least as many as the goal needs to survive its node failures.
-    places = max(len(admitted.nodes), (goal.nodes or 0) + 1)
-    is_demand_unchanged = _demand(goal, len(names), factor) == _demand(goal, places, factor)
-    return () if is_demand_unchanged else tuple(sorted(names[places:]))
+    # To survive the node failures that the goal names, one further node must remain.
+    needed_by_goal = (goal.nodes or 0) + 1
+    # The first `exempt_count` names never wait. They are at least as many as were admitted, so that
+    # a new node can replace one that has left.
+    exempt_count = max(len(admitted.nodes), needed_by_goal)
+    if _demand(goal, len(names), factor) == _demand(goal, exempt_count, factor):
+        return ()
+    return tuple(sorted(names[exempt_count:]))
 
 
 def _demand(goal: Goal, node_count: int, factor: int) -> tuple[int, int]:
     """Return what a goal demands of a region with `node_count` nodes.
 
     Returns:
-        How many nodes may fail, and how many nodes get a copy of a body that is not erasure-coded.
+        How many nodes may fail, and how many nodes get a copy of a body that is kept as whole
+        copies (and not as the pieces of an erasure code).
     """
-    disks, nodes = goal.failures(node_count, factor)
-    return nodes, min(disks + 1, node_count)
+    disk_failures, node_failures = goal.failures(node_count, factor)
+    # One copy must remain after the disk failures, and the copies are spread over the nodes.
+    nodes_with_copy = min(disk_failures + 1, node_count)
+    return node_failures, nodes_with_copy

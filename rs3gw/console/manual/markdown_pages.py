@@ -2,6 +2,10 @@
 
 The HTML has no inline style or script, which the admin's content security policy would refuse.
 HTML that is written in a page is shown as text, and HTML comments are left out.
+
+The library markdown-it parses a page into a flat list of tokens. A token of the type "inline" has
+the contents of a paragraph, heading or table cell as its `children`. A heading is three tokens: its
+opening tag, its inline contents and its closing tag.
 """
 
 import re
@@ -40,7 +44,7 @@ def anchor_of(heading: str) -> str:
 
 
 def sections_of(markdown: str) -> list[Section]:
-    """Return the sections of a page in their order."""
+    """Return the sections of a page in their order; text before the first heading is in none."""
     return [section for _, section in _split_at_headings(_parser().parse(markdown))]
 
 
@@ -49,11 +53,11 @@ def render_page(markdown: str, resolve_link: ResolveLink) -> tuple[SafeString, l
     parser = _parser()
     tokens = parser.parse(markdown)
     sections = []
-    for heading, section in _split_at_headings(tokens):
-        heading.attrSet("id", section.anchor)
+    for heading_open, section in _split_at_headings(tokens):
+        heading_open.attrSet("id", section.anchor)
         sections.append(section)
     if tokens and tokens[0].tag == "h1":
-        # A heading consists of three tokens: its opening tag, its text and its closing tag.
+        # Leave out the three tokens of the title.
         tokens = tokens[3:]
     return _render(parser, tokens, resolve_link), sections
 
@@ -66,11 +70,13 @@ def render_sentences(markdown: str, resolve_link: ResolveLink) -> SafeString:
 
 @cache
 def _parser() -> "MarkdownIt":
+    """Return the parser, which all threads share."""
     # The library is imported here, so that a node loads it only when somebody reads the manual.
     from markdown_it import MarkdownIt
 
     parser = MarkdownIt("commonmark").enable(["table", "strikethrough"])
     # A parser compiles its rules at their first use, which is not safe in several threads at once.
+    # So use it once before it is shared.
     parser.render("*Compile the rules.*")
     return parser
 
@@ -79,16 +85,19 @@ def _split_at_headings(tokens: Sequence["Token"]) -> Iterator[tuple["Token", Sec
     """Yield the opening token of each heading with its section, which has GitHub's anchor."""
     starts = [index for index, token in enumerate(tokens) if token.type == "heading_open"]
     uses: Counter[str] = Counter()
-    for start, end in zip(starts, [*starts[1:], len(tokens)], strict=False):
-        heading = _plain_text(tokens[start + 1])
+    ends = [*starts[1:], len(tokens)]
+    # On a page without headings, `starts` is empty although `ends` is not.
+    for start, end in zip(starts, ends, strict=False):
+        heading_open, heading_inline, _heading_close, *contents = tokens[start:end]
+        heading = _plain_text(heading_inline)
         slug = anchor_of(heading)
         # GitHub numbers repeated headings: "usage", "usage-1", "usage-2".
         anchor = f"{slug}-{uses[slug]}" if uses[slug] else slug
         uses[slug] += 1
-        words = " ".join(map(_plain_text, tokens[start + 2 : end])).split()
+        words = " ".join(map(_plain_text, contents)).split()
         text = " ".join(words)
-        level = int(tokens[start].tag.removeprefix("h"))
-        yield tokens[start], Section(level, heading, anchor, text)
+        level = int(heading_open.tag.removeprefix("h"))
+        yield heading_open, Section(level, heading, anchor, text)
 
 
 def _plain_text(token: "Token") -> str:
@@ -103,7 +112,10 @@ def _plain_text(token: "Token") -> str:
 
 
 def _render(parser: "MarkdownIt", tokens: Sequence["Token"], resolve: ResolveLink) -> SafeString:
-    """Return the HTML of parsed Markdown, after making it harmless and resolving its links."""
+    """Return the HTML of parsed Markdown, after making it harmless and resolving its links.
+
+    The tokens are changed in place.
+    """
     for token in tokens:
         _make_harmless(token)
         if token.children:
@@ -123,6 +135,7 @@ def _make_harmless(token: "Token") -> None:
     if token.type in ("html_block", "html_inline"):
         token.type = "text"
         token.content = _COMMENT.sub("", token.content)
+    # The parser gives the cells of an aligned column a style such as "text-align:right".
     if style := token.attrs.pop("style", None):
         token.attrSet("class", str(style).replace("text-align:", "align-"))
 
@@ -130,19 +143,26 @@ def _make_harmless(token: "Token") -> None:
 def _with_resolved_links(tokens: Sequence["Token"], resolve: ResolveLink) -> Iterator["Token"]:
     """Yield the tokens of a paragraph with the addresses that its links have in the admin.
 
-    A link without a target leaves only its text, and a picture without a file leaves nothing.
+    A link for which `resolve` finds no address leaves only its text. A picture that this node does
+    not serve leaves nothing.
     """
+    # Whether the link that was opened last has an address. Links cannot be nested.
     has_target = True
     for token in tokens:
         if token.type == "link_open":
             url = resolve(str(token.attrs["href"]))
             token.attrSet("href", url)
             has_target = bool(url)
-        if token.type == "image":
+            if has_target:
+                yield token
+        elif token.type == "link_close":
+            if has_target:
+                yield token
+        elif token.type == "image":
             url = resolve(str(token.attrs["src"]))
             token.attrSet("src", url)
             # The content security policy allows only the node's own pictures.
             if url.startswith("/"):
                 yield token
-        elif has_target or token.type not in ("link_open", "link_close"):
+        else:
             yield token

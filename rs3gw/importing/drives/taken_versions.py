@@ -1,14 +1,21 @@
 """Reads and writes the `TakenVersion` records, which say what became of each of MinIO's versions.
 
-A takeover copies the object versions on the drives of a stopped MinIO into this region. The catalog
-(`minio_catalog`) lists those versions, and each gets a record in the database with a `TakenState`.
-A state is "settled" if MinIO's files of the version are no longer needed: the copy is verified or
-repaired, or a client has replaced it. The other states are wrong, unverified, missing and
-unexplained.
+A takeover copies the object versions on the drives of a stopped MinIO into this region (cluster).
+The catalog (`minio_catalog`) lists those versions as `ListedVersion`s, and each gets a record in
+the database with a `TakenState`. A state is "settled" if MinIO's files of the version are no longer
+needed: the copy is verified or repaired, or a client has replaced it. The unsettled states are:
+
+- wrong: the copy has wrong bytes;
+- unverified: MinIO has recorded nothing that could verify the copy;
+- missing: the version could not be copied;
+- unexplained: there is no copy, and it is unknown whether a client has deleted it.
+
+`commit.run` calls a function in a write transaction.
 """
 
 from collections.abc import Sequence
 from functools import partial
+from itertools import chain
 
 from django.db.models import Exists, OuterRef, QuerySet
 
@@ -27,27 +34,29 @@ ROWS_PER_COMMIT = 200
 # A record in one of these states applies only while the stored version still has this field in its
 # `headers.imported`. Every imported version has the field "etag" there, and a version that a client
 # has written does not.
-_MARKS = {TakenState.WRONG: WRONG_BYTES, TakenState.UNVERIFIED: "etag"}
+_REQUIRED_IMPORT_FIELDS = {TakenState.WRONG: WRONG_BYTES, TakenState.UNVERIFIED: "etag"}
 
 
 def of_keys(bucket: str, keys: Sequence[str]) -> Records:
     """Return the records of all versions of these keys, by key and version id."""
-    found, step = Records(), selectors.KEYS_PER_BATCH
-    for start in range(0, len(keys), step):
-        rows = TakenVersion.objects.filter(bucket=bucket, key__in=keys[start : start + step])
-        found |= {(row.key, row.version_id): row for row in rows}
-    return found
+    records: Records = {}
+    for start in range(0, len(keys), selectors.KEYS_PER_BATCH):
+        batch = keys[start : start + selectors.KEYS_PER_BATCH]
+        for record in TakenVersion.objects.filter(bucket=bucket, key__in=batch):
+            records[record.key, record.version_id] = record
+    return records
 
 
 def record_of(records: Records, version: ListedVersion) -> TakenVersion | None:
-    """Return the record of a version, unless MinIO has overwritten the version since.
+    """Return the record of a version; None if it has none, or MinIO has overwritten it since.
 
     Only the version with the id `null`, of a bucket without versioning, can be overwritten.
     """
-    row = records.get((version.key, version.version_id))
-    if row and version.version_id == NULL_VERSION and row.modified_ms < version.modified_ms:
+    record = records.get((version.key, version.version_id))
+    if record is None:
         return None
-    return row
+    is_overwritten = version.version_id == NULL_VERSION and record.modified_ms < version.modified_ms
+    return None if is_overwritten else record
 
 
 def new_record(bucket: str, version: ListedVersion, state: TakenState) -> TakenVersion:
@@ -84,22 +93,25 @@ def forget_unlisted(bucket: str) -> None:
     missing = TakenVersion.objects.filter(bucket=bucket, state=TakenState.MISSING)
     for pk, key, version_id in list(missing.values_list("pk", "key", "version_id")):
         # Read the versions of one key: this key, or else the next key in the catalog.
-        listed = [one for versions in minio_catalog.keys_from(bucket, key, 1) for one in versions]
-        if not any((one.key, one.version_id) == (key, version_id) for one in listed):
+        versions_per_key = minio_catalog.keys_from(bucket, key, 1)
+        listed_ids = {(version.key, version.version_id) for version in chain(*versions_per_key)}
+        if (key, version_id) not in listed_ids:
             commit.run(TakenVersion.objects.filter(pk=pk).delete)
 
 
 def has_unsettled_listed(bucket: str) -> bool:
-    """Return whether the catalog lists a version in a bucket that has no settled record."""
-    first = ""
-    while listed := minio_catalog.keys_from(bucket, first, selectors.KEYS_PER_BATCH):
-        keys = [versions[0].key for versions in listed]
+    """Return whether the catalog lists any version of this bucket without a settled record."""
+    from_key = ""
+    # Each batch has one list of versions for each key.
+    while versions_per_key := minio_catalog.keys_from(bucket, from_key, selectors.KEYS_PER_BATCH):
+        keys = [versions[0].key for versions in versions_per_key]
         records = of_keys(bucket, keys)
-        found = (record_of(records, one) for versions in listed for one in versions)
-        if any(record is None or record.state not in SETTLED_STATES for record in found):
-            return True
+        for version in chain(*versions_per_key):
+            record = record_of(records, version)
+            if record is None or record.state not in SETTLED_STATES:
+                return True
         # Continue with the smallest possible key after the last one.
-        first = f"{keys[-1]}\0"
+        from_key = f"{keys[-1]}\0"
     return False
 
 
@@ -112,20 +124,23 @@ def in_state(state: TakenState) -> QuerySet[TakenVersion]:
     rows = TakenVersion.objects.filter(state=state)
     if state in SETTLED_STATES:
         return rows
-    if state not in _MARKS:
+    if state not in _REQUIRED_IMPORT_FIELDS:
+        # The state is missing or unexplained.
         return rows.filter(bucket__in=Bucket.objects.filter(state=BucketState.LIVE).values("name"))
-    entries = ObjectVersion.objects.filter(
+    still_imported = ObjectVersion.objects.filter(
         bucket__name=OuterRef("bucket"),
         key=OuterRef("key"),
         version_id=OuterRef("version_id"),
-        headers__imported__has_key=_MARKS[state],
+        headers__imported__has_key=_REQUIRED_IMPORT_FIELDS[state],
     )
-    return rows.filter(Exists(entries))
+    return rows.filter(Exists(still_imported))
 
 
 def named(state: TakenState, names_max: int = minio_catalog.NAMED_MAX) -> minio_catalog.Named:
-    """Return the number of versions in a state, and the first few as `bucket/key`."""
+    """Return the number of versions in a state, and up to `names_max` of them as `bucket/key`."""
     rows = in_state(state)
-    first = rows.values_list("bucket", "key")[:names_max]
-    names = sorted(f"{bucket}/{key}" for bucket, key in first)
-    return minio_catalog.Named(rows.count() if names else 0, names)
+    examples = rows.values_list("bucket", "key")[:names_max]
+    names = sorted(f"{bucket}/{key}" for bucket, key in examples)
+    # Without any name, the query for the count is saved.
+    count = rows.count() if names else 0
+    return minio_catalog.Named(count, names)

@@ -2,9 +2,12 @@
 
 In a takeover, a node copies the objects on the drives of a stopped MinIO into rs3gw. The page shows
 the progress. It lets an admin start the "check", which verifies and repairs the copies, and the
-removal of MinIO's files. Only one node has the drives, so these requests must name their node.
-"Misfits" are the imported items that have notes, because they were left out or work differently
-here.
+removal of MinIO's files. "Misfits" are those items of MinIO's setup, such as users and buckets,
+that have notes in the import's report, because they were left out or work differently here.
+
+Only one node has the drives. `of_node=True` declares a page as belonging to one node, so that other
+nodes relay its requests, and `needs_named_node` refuses a request whose address names no node.
+`errors_as_messages` leaves its block at a refusal, and shows the reason on the next page.
 """
 
 from collections.abc import Iterable
@@ -31,25 +34,29 @@ def with_advice(jobs: Iterable[CopyJob]) -> list[tuple[CopyJob, str]]:
 
 
 def show(request: HttpRequest, takeover: takeover_status.Takeover) -> HttpResponse:
-    """Render the page with the takeover's progress, its imports and the keys to decide about."""
-    # The report of the import names users and their keys.
+    """Render the page with the takeover's progress, its import jobs and its report."""
     is_admin = request.user.has_perm(ADMIN_ONLY)
+    # Only admins see the report of the import, because it names users and their access keys.
     report = volume_import.last_report() if is_admin else None
+    on_node = with_own_node("on")  # Such as " on node-1"; "" if the cluster has only one node.
     context = {
-        "title": f"Move from MinIO{with_own_node('on')}",
+        "title": f"Move from MinIO{on_node}",
         "takeover": takeover,
         "is_admin": is_admin,
+        # The unfinished job that removes MinIO's files, or None.
         "removal": takeover_status.open_job(JobKind.REMOVAL),
         # The function is passed uncalled, and the template calls it. So the part of the page that
         # refreshes itself avoids the cost of counting the versions.
         "versions": takeover_report.current if is_admin else None,
+        # The name of the state that an admin can decide about; see `check`.
         "unexplained": TakenState.UNEXPLAINED.value,
         "report": report,
         "misfits": [item for item in report.items if item.notes] if report else None,
         "jobs": with_advice(takeover_status.jobs()),
+        # This adds "key_review", the imported access keys that an admin has to decide about.
         **key_buttons.page_context(request),
     }
-    # `live` names the part of the page that refreshes itself.
+    # `live` names the part of the page that refreshes itself: `minio/_takeover.html`.
     return respond(request, "minio/takeover.html", context, live=("takeover",))
 
 
@@ -60,12 +67,14 @@ def check(request: HttpRequest) -> HttpResponse:
     """Start a new check of the versions that were taken over, and return to the page."""
     _require_admin(request)
     # The admin may have decided what to do with "unexplained" versions, which MinIO has but this
-    # node lacks for an unknown reason: fetch them, or count them as deleted. Otherwise this is
-    # None.
-    decision = {one.value: one for one in Decision}.get(request.POST.get("unexplained", ""))
+    # node lacks for an unknown reason: fetch them, or count them as deleted.
+    decisions_by_value = {decision.value: decision for decision in Decision}
+    decision_or_none = decisions_by_value.get(request.POST.get("unexplained", ""))
     with errors_as_messages(request):
-        takeover_report.start_check(unexplained=decision, author=request.user.get_username())
-        show_result(request, "The check has started.", [])
+        takeover_report.start_check(
+            unexplained=decision_or_none, author=request.user.get_username()
+        )
+        show_result(request, "The check has started.", warnings=[])
     return HttpResponseRedirect(page_url("admin:minio"))
 
 
@@ -75,11 +84,12 @@ def remove_files(request: HttpRequest) -> HttpResponse:
     """Show what a removal of MinIO's files would delete (GET), or start the removal (POST)."""
     _require_admin(request)
     if takeover_status.current() is None:
+        # There is no takeover, or nothing is left of it.
         return HttpResponseRedirect(page_url("admin:minio"))
     if request.method == "POST":
         with errors_as_messages(request):
             file_removal.start(request.user.get_username())
-            show_result(request, "The removal of MinIO's files has started.", [])
+            show_result(request, "The removal of MinIO's files has started.", warnings=[])
         return HttpResponseRedirect(page_url("admin:minio"))
     context = {
         "title": "Remove MinIO's files" + with_own_node("on"),

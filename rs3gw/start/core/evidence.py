@@ -4,12 +4,14 @@
 to create, upgrade, recover or serve the node, or to refuse the start.
 
 A node has a data directory with its identity and usually its database, and may have further drives
-for the contents of objects. The index is the metadata of all objects in the database; a node
-without peers can keep a backup of the index on its drives. An unconfirmed node is a restored or
-copied node, which deletes and sends nothing until an operator confirms it.
+for the contents of objects. Here, "drive" and "disk" both mean such a further folder, and "folder"
+means a drive or the data directory. The index is the metadata of all objects in the database. A
+node without peers (other members of its cluster) can keep a backup of the index on its drives. An
+unconfirmed node is a restored or copied node, which deletes and sends nothing until an operator
+confirms it.
 
-A fact that could not be determined has a value of its own. It is never recorded as "nothing there",
-because a new node could then be created over existing data.
+A fact that could not be determined has a value of its own, such as `Reach.SILENT`. It is never
+recorded as "nothing there", because a new node could then be created over existing data.
 """
 
 from dataclasses import dataclass
@@ -17,7 +19,7 @@ from enum import StrEnum
 
 from rs3gw.storage.core.generations import Age
 
-# The free space that a new node needs for the empty tables of its database and their log.
+# The free space that a new node needs for the empty tables and the write-ahead log of its database.
 NEW_NODE_BYTES = 8 * 2**20
 
 
@@ -38,7 +40,7 @@ class Way(StrEnum):
 
     @property
     def serves(self) -> bool:
-        """Whether the command opens the node's ports, and so must own its folders."""
+        """Whether the command opens the node's ports, and so needs its folders for itself."""
         return self in {Way.SERVE, Way.CREATE_AND_SERVE, Way.SERVE_DRIVES}
 
     @property
@@ -75,12 +77,13 @@ class Folder:
     """What was found in the data directory or on one drive.
 
     Attributes:
+        reach: Whether the folder could be examined.
         problem: The operating system's error text, if the folder cannot be read.
         node: The node's name in the folder's `identity.json`; "" if that file is damaged, and None
             if the folder is no node's data directory.
-        index_made_at: When `identity.json` was written, in Unix seconds.
-        disk_of: The node's name in the disk marker, the file by which a node claims a drive; None
-            without a marker.
+        index_made_at: When `identity.json` was written, in Unix seconds; 0 without that file.
+        disk_of: The node's name in the disk marker, the file by which a node claims a drive; "" if
+            the marker names no node, and None without a marker.
         cluster_id: The cluster's ID in the disk marker; "" for a node without a cluster.
         has_backup: Whether the folder has a backup of an index.
         has_key: Whether the folder has a secret key that a node has generated.
@@ -88,10 +91,12 @@ class Folder:
         trace: A file of any object store, if the folder has neither an identity nor a marker.
         holder: A description of the running process that has locked the folder; "" if none has.
         can_map: Whether the file system can map files into memory, which SQLite needs.
+        free_bytes: The free space of the file system. The default is enough for a new node.
         device: The device number of the file system; 0 for the root file system.
         is_expected: Whether the node's list of disks says that a known disk belongs at this path.
-        age: Whether the folder's stamp, a file with a generation number, is older or newer than
-            the database expects; None if that is not known.
+        age: How the folder's stamp compares with the database; None if that is not known. The stamp
+            is a file with a generation number, which shows whether the folder is older or newer
+            than the database expects.
         was_alone: Whether the node that wrote the stamp had no peers at that time.
     """
 
@@ -211,16 +216,17 @@ class Settings:
     Each text is "" if there is nothing to report.
 
     Attributes:
-        has_key: Whether the secret key is set, or stored in the data directory.
+        has_key: Whether the node's secret key is set, or stored in the data directory.
         cluster_id: The cluster's ID, which is derived from its secret and its region.
         lacks_cluster_secret: Whether clustering is turned on without a secret.
         name_problem: Why the node's stored identity cannot be used with these settings.
         takes_over: Whether the node is to take over the drives of a MinIO server.
-        unsafe_folder: A message that names a folder of the node which MinIO would show as a
-            bucket, and could erase.
-        unread_file: The path of a settings file, in the current folder or of the system service,
-            that exists but was not read.
-        other_volume: A folder that MinIO's variables or image use, and this node would not.
+        unsafe_folder: A message about a folder of this node that lies where MinIO would show it as
+            a bucket, and could erase it.
+        unread_file: The path of a settings file that exists but was not read. It is either the file
+            in the current folder or that of the system service.
+        other_volume: The path of a folder that MinIO's environment variables or its container image
+            use for data, but that this node would not use.
         recovery_command: The shell command that recovers this node from its drives.
     """
 
@@ -255,18 +261,25 @@ class Evidence:
     @property
     def own_folders(self) -> tuple[Folder, ...]:
         """The data directory, and the drives except those that are marked as another node's."""
+        if self.is_new:
+            # A new node has no name yet to compare the markers with, so all drives count.
+            return (self.data_dir, *self.drives)
+        # A drive without a marker (None), or whose marker names nobody (""), counts as this node's.
         own_names = (None, "", self.data_dir.node)
-        drives = (drive for drive in self.drives if self.is_new or drive.disk_of in own_names)
-        return (self.data_dir, *drives)
+        own_drives = [drive for drive in self.drives if drive.disk_of in own_names]
+        return (self.data_dir, *own_drives)
 
     @property
     def compared_drives(self) -> tuple[Folder, ...]:
         """The drives whose backups of the index are compared with the database.
 
-        These are all drives except those marked as another node's. If no drive is marked as this
-        node's, all drives are compared.
+        These are the drives that are marked as this node's, and those without a marker. If no drive
+        is marked as this node's, all drives are compared.
         """
-        name = self.data_dir.name
-        if name is None or all(drive.disk_of != name for drive in self.drives):
+        own_name = self.data_dir.name
+        has_own_drive = own_name is not None and any(
+            drive.disk_of == own_name for drive in self.drives
+        )
+        if not has_own_drive:
             return self.drives
-        return tuple(drive for drive in self.drives if drive.disk_of in (None, name))
+        return tuple(drive for drive in self.drives if drive.disk_of in (None, own_name))

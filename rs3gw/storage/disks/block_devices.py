@@ -6,6 +6,10 @@ together, and to tell the operator which drive to replace.
 The module reads only what Linux keeps in memory and shows to every user, in /sys and in udev's
 database. It opens nothing in /dev, which containers and the systemd units hide, and so it wakes no
 sleeping drive.
+
+A "volume" is any block device that a file system or another volume lies on: a partition, a device
+of LVM, encryption or RAID, or a whole drive. Both volumes and drives are passed around as the paths
+of their folders in /sys. A variable named `whole` is the folder of a whole drive.
 """
 
 import os
@@ -42,8 +46,9 @@ def drives_under(device: int, source: str) -> tuple[Drive, ...]:
         source: The file system's source in the table of mounts, such as /dev/mapper/data.
     """
     try:
-        found = {whole for volume in _volumes(device, source) for whole in _whole_devices(volume)}
-        return tuple(map(_identify, sorted(found)))
+        volumes = _volumes(device, source)
+        whole_drives = {whole for volume in volumes for whole in _whole_devices(volume)}
+        return tuple(map(_identify, sorted(whole_drives)))
     except OSError:
         return ()
 
@@ -61,15 +66,17 @@ def request_counts(drive: Drive) -> tuple[str, ...]:
 
 def _volumes(device: int, source: str) -> list[Path]:
     """Return the folders in /sys of the block devices that a file system lies on directly."""
-    if os.major(device):
+    # The major number is 0 if the device number is not that of a block device, as with btrfs.
+    if os.major(device) != 0:
         return [SYSFS / f"dev/block/{os.major(device)}:{os.minor(device)}"]
     if not source.startswith("/dev/"):
         return []
     # A btrfs has a number of its own, and its source names only one of its devices.
-    name = Path(os.path.realpath(source)).name
-    for file_system in SYSFS.glob("fs/btrfs/*/devices"):
-        members = list(file_system.iterdir())
-        if any(name in (member.name, _read(member / "dm/name")) for member in members):
+    source_name = Path(os.path.realpath(source)).name
+    for devices_folder in SYSFS.glob("fs/btrfs/*/devices"):
+        members = list(devices_folder.iterdir())
+        # A device of the device mapper has two names, such as "dm-0" and, in `dm/name`, "data".
+        if any(source_name in (member.name, _read(member / "dm/name")) for member in members):
             return members
     return []
 
@@ -79,6 +86,7 @@ def _whole_devices(volume: Path) -> Iterator[Path]:
     volume = volume.resolve(strict=True)
     if (volume / "partition").exists():
         volume = volume.parent
+    # The kernel lists the volumes that this one is built on in `slaves`.
     lower_volumes = list(volume.glob("slaves/*"))
     if not lower_volumes:
         yield volume
@@ -93,9 +101,12 @@ def _read_labels(whole: Path, _version: tuple[int, str]) -> tuple[str, str]:
 
     Udev's values are preferred, because in /sys SCSI cuts models short and USB hides serial
     numbers. The argument `_version` is only part of the cache key. It changes when another drive
-    takes the same name.
+    takes the same name. `resettable` lets the cache be cleared with the process's other state.
     """
-    udev = dict(re.findall(r"E:(\w+)=(.*)", _read(UDEV_DATA / f"b{_read(whole / 'dev')}")))
+    # Udev has a file "b<major>:<minor>" for each block device, with lines such as "E:ID_MODEL=x".
+    major_and_minor = _read(whole / "dev")
+    udev_text = _read(UDEV_DATA / f"b{major_and_minor}")
+    udev = dict(re.findall(r"E:(\w+)=(.*)", udev_text))
     model = udev.get("ID_MODEL") or _read(whole / "device/model") or _read(whole / "device/name")
     serial = (
         udev.get("ID_SCSI_SERIAL")
@@ -110,19 +121,26 @@ def _read_labels(whole: Path, _version: tuple[int, str]) -> tuple[str, str]:
 def _identify(whole: Path) -> Drive:
     """Build the `Drive` for the folder of a whole drive in /sys.
 
-    Its key contains the serial number if that is unique. Otherwise the key is valid only until the
-    next boot.
+    Its `key` is the text by which callers tell whether two drives are the same. The key contains
+    the serial number if that is unique. Otherwise the key is valid only until the next boot.
     """
-    # The kernel gives each drive that appears a new inode here, and since Linux 5.15 a number.
-    inode, number = whole.stat().st_ino, _read(whole / "diskseq")
-    model, serial = _read_labels(whole, (inode, number))
-    is_virtual, name = _is_virtual(whole, model), whole.name
+    # Each time that a drive is attached, its folder in /sys gets a new inode. Since Linux 5.15, the
+    # drive also gets a new sequence number.
+    inode = whole.stat().st_ino
+    sequence_number = _read(whole / "diskseq")
+    model, serial = _read_labels(whole, (inode, sequence_number))
+    is_virtual = _is_virtual(whole, model)
+    name = whole.name
     if name.startswith("nvme") and not is_virtual:
-        # Namespaces are parts of one drive. In a cloud, they are unrelated volumes.
+        # The NVMe namespaces nvme0n1 and nvme0n2 are parts of one drive, so both get the name of
+        # their parent device. In a cloud, they are unrelated volumes and keep their names.
         name = (whole / "device").resolve().name
     # Some USB enclosures give all their drives one serial.
     is_serial_unique = bool(serial) and "/usb" not in str(whole)
-    key = f"{name} {serial}" if is_serial_unique else f"{name} {_read(BOOT_ID)} {number or inode}"
+    if is_serial_unique:
+        key = f"{name} {serial}"
+    else:
+        key = f"{name} {_read(BOOT_ID)} {sequence_number or inode}"
     return Drive(
         key=key,
         device=f"/dev/{whole.name}",
@@ -138,8 +156,11 @@ def _is_virtual(whole: Path, model: str) -> bool:
     if not hardware.exists() or _VIRTUAL_BUS.search(str(whole)):
         return True
     if whole.name.startswith("nvme"):
-        transports = {_read(one / "transport") for one in (hardware, *hardware.glob("nvme*"))}
-        if transports - {"", "pcie"}:
+        # `hardware` is either the NVMe controller, or a subsystem with its controllers inside.
+        controllers = (hardware, *hardware.glob("nvme*"))
+        transports = {_read(controller / "transport") for controller in controllers}
+        network_transports = transports - {"", "pcie"}
+        if network_transports:
             return True
     return bool(_VIRTUAL_MODEL.search(f"{_read(hardware / 'vendor')} {model}"))
 
