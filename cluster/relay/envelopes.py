@@ -1,9 +1,10 @@
 """Defines the messages in which an HTTP request and its response travel between two nodes.
 
 A request to the admin or the REST API for data that belongs to one node, such as its disks, may
-reach any node of the region. That node checks the login and relays the request to the owning node
-as a `RequestEnvelope`, through the endpoint `RELAY`. The owning node runs the view and returns a
-`ResponseEnvelope`. The two sides are `cluster.relay.sending` and `cluster.relay.answering`.
+reach any node of the region (the cluster). That node, the relaying node, checks the login and sends
+the request to the owning node as a `RequestEnvelope`, through the endpoint `RELAY`. The owning node
+runs the Django view and returns a `ResponseEnvelope`. The two sides are `cluster.relay.sending` and
+`cluster.relay.answering`.
 """
 
 from dataclasses import dataclass, field
@@ -30,10 +31,10 @@ class Notice:
     @classmethod
     def from_message(cls, message: Any) -> Self:
         """Convert a Django message, and remember whether its text is safe HTML."""
-        # The JSON codec takes no subclass of `str`. `str` returns a `SafeString` unchanged, so the
-        # `join` is needed to make a plain string of it.
+        # The JSON codec accepts only plain strings. Calling `str()` on a `SafeString` returns that
+        # same `SafeString`, so the `join` is needed to get a plain string.
         text = "".join(str(message.message))
-        return cls(message.level, text, isinstance(message.message, SafeData))
+        return cls(message.level, text, is_html=isinstance(message.message, SafeData))
 
     @property
     def content(self) -> str:
@@ -43,11 +44,12 @@ class Notice:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RequestEnvelope:
-    """A relayed HTTP request. The sending node has already checked the login and the CSRF token.
+    """A relayed HTTP request. The relaying node has checked the login and the CSRF token.
 
     Attributes:
         node_id: The only node that may answer.
-        login: The person, or the command, as whom the view runs.
+        login: Who has sent the request: a person, or an `rs3gw` command that was run on a node.
+            The view runs with the rights of this sender.
         host: The host name that the client has used, for links in the response.
         is_secure: Whether the client has used HTTPS, for the same links.
         client_address: The client's IP address, for the audit log.
@@ -76,8 +78,8 @@ class ResponseEnvelope:
     Attributes:
         notices: The messages that the response has not shown. The relaying node keeps them for the
             person's next page.
-        refusal: Why the node has not run the view, as words that complete a sentence which begins
-            with the node's name. It is empty if the view has run.
+        refusal: Why the owning node has not run the view; "" if the view has run. The text is shown
+            after the node's name, so it reads like "does not know the login of alice".
     """
 
     status: int
@@ -95,7 +97,7 @@ class RelayedRequest(WSGIRequest):
         relayed_token: The API token that limits the request, if the client has used a token.
     """
 
-    # Django skips its CSRF check. The node that the browser has reached has checked the token.
+    # This flag makes Django skip its CSRF check, which the relaying node has already done.
     csrf_processing_done = True
     envelope: RequestEnvelope
     relayed_token: ApiToken | None = None
@@ -114,6 +116,7 @@ class RelayedRequest(WSGIRequest):
 RELAY = Endpoint(
     "POST",
     "/_cluster/relay",
+    # Both messages travel as JSON objects. `converted` takes a decoder and an encoder for them.
     request=JSON_OBJECT.converted(partial(json_codec.decode, RequestEnvelope), json_codec.encode),
     answer=JSON_OBJECT.converted(partial(json_codec.decode, ResponseEnvelope), json_codec.encode),
     is_idempotent=False,

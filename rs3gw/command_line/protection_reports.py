@@ -17,21 +17,26 @@ from rs3gw.common.units import format_bytes, format_duration
 def status(report: Report) -> Iterator[str]:
     """Yield the wanted and the actual protection, the space in use, and advice on failed disks."""
     wanted = report["wanted"]
+    # The guide is the advice on the disks. It is None for a user who may not see the nodes.
     guide = report.get("guide")
     if "may_fail" in report:
+        # These lines say how many disks and nodes may fail now, and how much room is left.
         yield from shared_reports.answers(report)
     elif guide:
         yield f"{guide['headline']}."
     yield f"Wanted:   {_summary(wanted)}"
-    yield f"Counted:  {' '.join(shared_reports.protection(report))}"
+    actual_protection = " ".join(shared_reports.protection(report))
+    yield f"Counted:  {actual_protection}"
     if report.get("uncoded_bytes"):
         yield f"To code:  {format_bytes(report['uncoded_bytes'])}"
     yield from _space(wanted)
     if wanted["shortfall"]:
+        # This is a sentence that says which disks or nodes must be added.
         yield wanted["shortfall"]
     yield from _held_back(wanted)
     yield from _not_covered(wanted)
     if not wanted["is_set"]:
+        # Nobody has chosen a protection yet.
         yield "This follows RS3GW_REPLICATION_FACTOR. `rs3gw protection set` changes it."
     if guide:
         yield from disk_guides.steps(guide)
@@ -39,14 +44,16 @@ def status(report: Report) -> Iterator[str]:
 
 def change(report: Report) -> Iterator[str]:
     """Yield the preview of a new setting: the old and new protection, space and duration."""
-    yield f"Wanted:   {_summary(report['before'])}"
+    old_setting = report["before"]
+    yield f"Wanted:   {_summary(old_setting)}"
     if not report["is_change"]:
         yield "That is set already."
-        yield from _held_back(report["before"])
+        yield from _held_back(old_setting)
         return
-    yield f"Instead:  {_summary(report['after'])}"
-    yield from _space(report["after"])
-    if capacity_bytes := report["after"]["capacity_bytes"]:
+    new_setting = report["after"]
+    yield f"Instead:  {_summary(new_setting)}"
+    yield from _space(new_setting)
+    if capacity_bytes := new_setting["capacity_bytes"]:
         yield f"          Empty disks hold about {format_bytes(capacity_bytes)} of large objects."
     if report["written_bytes"]:
         yield (
@@ -54,7 +61,7 @@ def change(report: Report) -> Iterator[str]:
             f"{format_bytes(report['written_bytes'])}, while the region runs."
         )
     yield from report["notes"]
-    yield from _not_covered(report["after"])
+    yield from _not_covered(new_setting)
     if report["is_lowering"]:
         yield "This lowers the protection: copies or pieces are deleted."
 
@@ -74,11 +81,14 @@ def _summary(wanted: Report) -> str:
 
 def _space(wanted: Report) -> Iterator[str]:
     """Yield how much disk space the objects take now, and will take in their final form."""
-    stored = format_bytes(wanted["small_bytes"] + wanted["large_bytes"])
+    # `object_size` counts each object once. `used` and `final` include all copies and pieces.
+    object_size = format_bytes(wanted["small_bytes"] + wanted["large_bytes"])
     used, final = format_bytes(wanted["used_bytes"]), format_bytes(wanted["final_bytes"])
     later = "" if used == final else f" now, and {final} in their final form"
-    yield f"Space:    {stored} of objects take {used}{later}."
-    if wanted["scheme"] and wanted["small_bytes"]:
+    yield f"Space:    {object_size} of objects take {used}{later}."
+    # The scheme is the numbers of data and parity pieces, such as "4+2", or "" for copies.
+    is_erasure_coded = bool(wanted["scheme"])
+    if is_erasure_coded and wanted["small_bytes"]:
         yield f"          {format_bytes(wanted['small_bytes'])} of them are too small to be coded."
 
 

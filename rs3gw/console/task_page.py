@@ -1,8 +1,11 @@
 """The admin page "Background tasks", which shows the state of the workers' scheduled tasks.
 
-The page has two views: all tasks of one node, or for each node of the region only the tasks that
-have a problem. For the second view, `with_node_values` gets a `TaskSummary` from every node, by
-requesting this same page there with `VALUE_PARAMETER` in the query.
+A worker is the process that runs a node's background tasks, and a region is a cluster of nodes.
+
+The page has two forms: all tasks of one node, or for each node of the region only the tasks that
+have a problem. For the second form, the decorator `with_node_values` collects a `TaskSummary` from
+every node, by requesting this same page there with `VALUE_PARAMETER` in the query. On the asked
+node, the same decorator answers with `_own_summary` as JSON, and does not render the page.
 """
 
 from collections.abc import Mapping, Sequence
@@ -21,7 +24,7 @@ from rs3gw.common.units import format_exact_duration
 from rs3gw.common.web.pages import page, respond
 from rs3gw.monitoring import task_list
 
-# The colour of the badge for each state of a task. Other states are grey ("off").
+# The style that colours the badge for each state of a task. Other states are grey ("off").
 TONES: dict[str, str] = {
     **dict.fromkeys(PROBLEM_STATES, "bad"),
     TaskState.RUNNING: "info",
@@ -44,9 +47,9 @@ def tasks_page(request: HttpRequest) -> HttpResponse:
     """Show all tasks of one node, or the tasks of every node that have a problem."""
     if node_id := request.GET.get("node"):
         return _node_tasks_page(request, node_id)
-    # The address names this node, or the region has no other node. A request with `VALUE_PARAMETER`
-    # wants only the summary, which the decorator of `_region_tasks_page` returns.
-    if is_for_one_node(request) and VALUE_PARAMETER not in request.GET:
+    is_request_for_summary = VALUE_PARAMETER in request.GET
+    # A request is for one node if its path names this node, or if the region has no other node.
+    if is_for_one_node(request) and not is_request_for_summary:
         return _node_tasks_page(request, identity.load().node_id)
     return _region_tasks_page(request)
 
@@ -63,13 +66,18 @@ def _own_summary(request: HttpRequest) -> TaskSummary:
 
 @with_node_values(TaskSummary, _own_summary)
 def _region_tasks_page(request: HttpRequest, nodes: NodeValues[TaskSummary]) -> HttpResponse:
-    """Render one card for each node, with the tasks that have a problem there."""
+    """Render one card for each node, with the tasks that have a problem there.
+
+    Args:
+        nodes: The decorator supplies it. Its `known` has the summary of each node that has
+            answered, and its `unknown` says for each other node why there is none.
+    """
     cards = [
         {
             "node_id": node_id,
             "count": summary.count,
             "is_worker_stopped": summary.is_worker_stopped,
-            # Without a worker every task has the same problem, which one sentence states.
+            # Without a worker every task has the same problem, so the card lists none.
             "rows": [] if summary.is_worker_stopped else _rows(summary.problems),
         }
         for node_id, summary in nodes.known.items()
@@ -80,12 +88,12 @@ def _region_tasks_page(request: HttpRequest, nodes: NodeValues[TaskSummary]) -> 
 def _node_tasks_page(request: HttpRequest, node_id: str) -> HttpResponse:
     """Render all tasks of one node, or the error if that node cannot be asked."""
     try:
-        tasks, problem = task_list.tasks_of_node(node_id), ""
+        tasks, error_text = task_list.tasks_of_node(node_id), ""
     except Rs3gwError as error:
-        tasks, problem = [], error.message
+        tasks, error_text = [], error.message
     card = {
         "node_id": node_id,
-        "problem": problem,
+        "problem": error_text,
         "is_worker_stopped": task_states.is_scheduler_stopped(tasks),
         "rows": _rows(tasks),
     }
@@ -101,9 +109,10 @@ def _respond(request: HttpRequest, context: Mapping[str, object]) -> HttpRespons
 
 def _rows(tasks: Sequence[TaskStatus]) -> list[tuple[TaskStatus, str, str]]:
     """Return each task with its badge's colour and its interval, those with a problem first."""
+    problems_first = sorted(tasks, key=lambda task: task.state not in PROBLEM_STATES)
     return [
         (task, TONES.get(task.state, "off"), _interval_text(task.interval_seconds))
-        for task in sorted(tasks, key=lambda task: task.state not in PROBLEM_STATES)
+        for task in problems_first
     ]
 
 

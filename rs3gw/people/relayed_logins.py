@@ -4,6 +4,9 @@ A request for data that belongs to one node is relayed there by whichever node r
 (`cluster.relay`). The receiving node checks the password, API token or session, and calls
 `describe`. The owning node calls `admit` with that description. No password, token or cookie
 travels between the nodes.
+
+A *login* is a person's account. The *staff* are the people who may see the state of nodes. A region
+is a cluster of nodes. Two regions can be paired, so that one is the standby of the other.
 """
 
 from dataclasses import dataclass, field
@@ -29,8 +32,9 @@ class RelayedToken:
 
     Attributes:
         digest: The hash by which the token is stored.
+        role: The role to which the token limits its user.
         sources: The IDs of the login and the tokens from which this token was made. The token is
-            invalid once any of them has been ended.
+            invalid once any of them has been ended, for example by revoking it.
     """
 
     digest: str
@@ -66,16 +70,18 @@ def describe(request: HttpRequest) -> RelayedLogin:
     Raises:
         NotForMember: The user is not of the staff, who alone may see the state of nodes.
     """
-    user, used = request.user, getattr(request, "auth", None)
+    user = request.user
+    # The REST framework sets `auth` to the credential with which the request was authenticated.
+    credential = getattr(request, "auth", None)
     if not isinstance(user, User) or not user.is_staff:
         raise members.NotForMember("Only the staff can ask for the state of a node.")
     token = None
-    if isinstance(used, ApiToken):
+    if isinstance(credential, ApiToken):
         token = RelayedToken(
-            digest=used.digest,
-            role=used.role,
-            expires_at=used.expires_at,
-            sources=used.sources or [],
+            digest=credential.digest,
+            role=credential.role,
+            expires_at=credential.expires_at,
+            sources=credential.sources or [],
         )
     return RelayedLogin(
         name=user.get_username(),
@@ -99,7 +105,9 @@ def admit(login: RelayedLogin) -> tuple[User, ApiToken | None]:
     is still being replicated, or where two different people have the same name.
 
     Raises:
-        LoginUnknown: The person is unknown or blocked here, or has other rights here.
+        LoginUnknown: The person is unknown or blocked here, has other rights here, or has used a
+            token that has been ended. The message has no subject, because it is shown after this
+            node's name.
     """
     user = User.objects.filter(username=login.name, is_active=True, is_staff=True).first()
     token = login.token
@@ -108,8 +116,9 @@ def admit(login: RelayedLogin) -> tuple[User, ApiToken | None]:
     # A login that is replicated between regions must not act as a local login of the same name,
     # which may be allowed more.
     is_local_only_here = login.is_shared and not services.is_shared_with_regions(user)
-    rights = (services.role_of(user) or "", _individual_permissions(user))
-    if rights != (login.role, login.permissions) or is_local_only_here:
+    rights_here = (services.role_of(user) or "", _individual_permissions(user))
+    relayed_rights = (login.role, login.permissions)
+    if rights_here != relayed_rights or is_local_only_here:
         raise LoginUnknown(f"knows the login of {login.name} with other rights")
     if token is None:
         return user, None

@@ -3,10 +3,12 @@
 A body is the bytes of an object or of one part of a multipart upload. The write mode says how many
 nodes must have a write before the client is answered: one (`async`), a majority (`quorum`) or all
 (`sync`). This module translates the mode into a `Need`, the requirements for the package
-`rs3gw.bodies.placing`, which writes the body's files onto the nodes.
+`rs3gw.bodies.placing`, which writes the body's files onto the nodes of the region (the cluster).
+The files of a body are whole copies or erasure-coded pieces.
 
 A body is stored in two steps. `receive` "stages" it, which means that the bytes are held
-temporarily. `place`, or the body's own `install`, then stores it for good.
+temporarily. The staged body's method `install` then stores it for good. `place` is a wrapper around
+`install` for bodies that replication will not copy to other nodes.
 """
 
 from collections.abc import Collection, Iterable
@@ -32,13 +34,19 @@ def receive(
     expected_bytes: int = 0,
     expected_sha256: str = "",
 ) -> StagedBody:
-    """Read a body from `chunks` and stage it; `arriving_bodies.receive` explains the arguments.
+    """Read a body from `chunks` and stage it.
 
-    The bucket's write mode decides on how many nodes the body must be stored. If `bucket` is None,
-    one copy is enough.
+    Args:
+        bucket: Its write mode says how many nodes must store the body. With None, one is enough.
+        algorithms: The checksums to compute besides MD5 and SHA-256.
+        key: The key with which the body is encrypted, if any.
+        expected_bytes: The size that the sender has announced; 0 if it is not known.
+        expected_sha256: The hash that the sender has announced, or "". The caller must compare it
+            with the real hash before it installs the body.
     """
     return arriving_bodies.receive(
         chunks,
+        # This is a function because the need is computed again at the end of a long upload.
         partial(_need_of, bucket),
         algorithms=algorithms,
         key=key,
@@ -48,7 +56,7 @@ def receive(
 
 
 def _need_of(bucket: Bucket | None) -> Need:
-    """Return the redundancy that a bucket's write mode requires; that of `async` for None."""
+    """Return the redundancy that a bucket's write mode requires. None counts as `async`."""
     mode = bucket_consistency.write_mode(bucket) if bucket else ReplicationMode.ASYNCHRONOUS
     return write_modes.need_of(mode)
 
@@ -69,13 +77,15 @@ def place(body: StagedBody) -> frozenset[str]:
     body.install()
     own_id = identity.load().node_id
     if not isinstance(body, NewBody):
-        # Only a `NewBody` can be on other nodes. Any other is in a file here or in the database.
+        # A `NewBody` is a staged body that may have gone to other nodes. Any other staged body is
+        # in a file on this node, or is `inline`, which means that its bytes go into the database.
         has_file = body.inline is None
         return frozenset([own_id] if has_file else [])
-    is_only_here = body.stored == {own_id: holdings.ONE_COPY}
+    files_by_node = body.stored
+    is_only_here = files_by_node == {own_id: holdings.ONE_COPY}
     if is_only_here:
-        # The body should reach at least two nodes. `is_accepted` says that it is stored already,
-        # and so must not be refused for lack of room.
+        # No client waits for the further files, which should reach at least two nodes in all.
+        # `is_accepted` says that the body is stored already, so lack of room must not refuse it.
         need = planners.need_without_client(is_accepted=True, copies=2)
         async_writes.start_spreading((body.sha256_hex, body.stored_bytes), need)
-    return frozenset(body.stored)
+    return frozenset(body.stored.keys())

@@ -5,11 +5,13 @@ its index refers to. `unknown_files` puts them on a list, which protects them fr
 collection, because they may be the only copies of objects whose entries were lost. Most of them are
 merely left over from deleted objects.
 
-This module asks the other members (nodes of the region), and takes a file off the list if:
+This module asks the other members (nodes of the region), and takes a file off the list in three
+cases. The last two apply only to a file that came with the disk.
 
-- an object refers to the file again, or
-- a member has seen the file's object being deleted (`deleted_bodies`), or
-- no write that was acknowledged at the file's time can have been lost (`majority_writes`).
+- An object refers to the file again.
+- A member has seen the file's object being deleted (`deleted_bodies`).
+- The members can prove that no acknowledged write from the time when the file was written has been
+  lost (`majority_writes`). If the file's object still existed, a member would then know it.
 
 Any other file stays on the list until a person releases it.
 
@@ -46,13 +48,13 @@ class _Pass:
     """The progress of one pass through the list of unknown files.
 
     Attributes:
-        after: The name of the last file that was reviewed.
+        last_name: The name of the last file that was reviewed.
         due_at: When the pass may begin, by `clock.monotonic`.
         must_repeat: Whether some files could not be decided, so that another pass must follow.
         is_done: Whether no further pass is needed.
     """
 
-    after: str = ""
+    last_name: str = ""
     due_at: float = 0.0
     must_repeat: bool = False
     is_done: bool = False
@@ -70,16 +72,11 @@ def take_turn() -> None:
     region with several nodes. The list is gone through once, and again whenever the disks or the
     reachable members change.
     """
-    # A disk counts once all its files are in the database, and only as long as the members still
-    # remember the deletions from the time of its takeover.
-    taken_ms = {
-        disk.id: disk.taken_ms
-        for disk in disk_list.all_disks()
-        if disk.is_indexed and disk.taken_ms > clock.now_ms() - deleted_bodies.KEPT_MS
-    }
-    if not taken_ms or len(cluster.snapshot().rows) < 2 or not cluster.has_vote():
+    takeover_ms_by_disk = _recent_takeovers()
+    if not takeover_ms_by_disk or not _is_active_among_several_nodes():
         return
-    pass_key = (*taken_ms.items(), *(node.node_id for node in cluster.routable()))
+    reachable_ids = [node.node_id for node in cluster.routable()]
+    pass_key = (*takeover_ms_by_disk.items(), *reachable_ids)
     if pass_key not in _passes:
         _passes.clear()
     current = _passes.setdefault(pass_key, _Pass())
@@ -87,10 +84,12 @@ def take_turn() -> None:
     # `FOLDERS` selects the files on this node's disks.
     listed = unknown_files.waiting().filter(store=unknown_files.FOLDERS).order_by("name")
     while not current.is_done and current.due_at <= clock.monotonic() < ends_at:
-        if page := list(listed.filter(name__gt=current.after)[: unknown_files.BATCH_ROWS]):
-            if not _review(page, taken_ms):
+        page = list(listed.filter(name__gt=current.last_name)[: unknown_files.BATCH_ROWS])
+        if page:
+            is_final = _review(page, takeover_ms_by_disk)
+            if not is_final:
                 current.must_repeat = True
-            current.after = page[-1].name
+            current.last_name = page[-1].name
         else:
             # The pass has ended. Deletes that were put off because of the list may run now.
             unknown_files.wake_deletes()
@@ -99,14 +98,30 @@ def take_turn() -> None:
             _passes[pass_key] = current
 
 
-def _review(page: Sequence[UnknownFile], taken_ms: Mapping[str, int]) -> bool:
+def _recent_takeovers() -> dict[str, int]:
+    """Return when this node took over each disk, in Unix milliseconds, by the disk's ID.
+
+    A disk counts once all its files are in the index, and only as long as the members still
+    remember the deletions from the time of its takeover, which they do for `KEPT_MS`.
+    """
+    return {
+        disk.id: disk.taken_ms
+        for disk in disk_list.all_disks()
+        if disk.is_indexed and disk.taken_ms > clock.now_ms() - deleted_bodies.KEPT_MS
+    }
+
+
+def _is_active_among_several_nodes() -> bool:
+    """Return whether the region has several nodes, and this one counts in their majorities."""
+    node_count = len(cluster.snapshot().rows)
+    return node_count >= 2 and cluster.has_vote()
+
+
+def _review(page: Sequence[UnknownFile], takeover_ms_by_disk: Mapping[str, int]) -> bool:
     """Take the files of one page off the list if they belong to no lost object.
 
     Return False if the page must be reviewed again: a member has not answered, or a member uses a
     file's body for an object that has not reached this node yet.
-
-    Args:
-        taken_ms: When each disk was taken over, in Unix milliseconds, by the disk's ID.
     """
     hashes = sorted({pieces.hash_of(row.name) for row in page})
     peers = body_requests.reachable_peers()
@@ -118,22 +133,24 @@ def _review(page: Sequence[UnknownFile], taken_ms: Mapping[str, int]) -> bool:
     # One answer for each node. It maps a hash to the time at which the body lost its last object,
     # or to `IN_USE` if an object still needs the body.
     answers = [deleted_bodies.times_of(hashes), *replies.answers.values()]
-    disks = body_locations.disks_of([row.name for row in page])
+    disk_id_by_file = body_locations.disks_of([row.name for row in page])
     # A region that was restored from a backup has forgotten the objects that were written after
     # that backup. So the members' answers prove nothing about a file from before the restore.
     restored_ms = cluster.snapshot().removals.restored_ms
-    explained, is_final = [], True
+    names_to_release, is_final = [], True
     for row in page:
         sha256, written_ms = pieces.hash_of(row.name), clock.to_ms(row.written_at)
-        times_ms = [answer[sha256] for answer in answers if sha256 in answer]
-        disk_taken_ms = taken_ms.get(disks.get(row.name, ""), 0)
-        came_with_disk = restored_ms < written_ms <= disk_taken_ms
-        was_deleted = bool(times_ms) and written_ms <= max(times_ms) + LATE_FILE_MS
+        deletions_ms = [answer[sha256] for answer in answers if sha256 in answer]
+        # This is 0 if the file's disk is unknown, or was not taken over lately.
+        takeover_ms = takeover_ms_by_disk.get(disk_id_by_file.get(row.name, ""), 0)
+        came_with_disk = written_ms <= takeover_ms
+        can_be_judged = came_with_disk and written_ms > restored_ms
+        was_deleted = bool(deletions_ms) and written_ms <= max(deletions_ms) + LATE_FILE_MS
         if is_referenced(sha256):
-            explained.append(row.name)
-        elif IN_USE in times_ms:
+            names_to_release.append(row.name)
+        elif IN_USE in deletions_ms:
             is_final = False
-        elif came_with_disk and (was_deleted or safe_times.covers(written_ms)):
-            explained.append(row.name)
-    unknown_files.forget(explained)
+        elif can_be_judged and (was_deleted or safe_times.covers(written_ms)):
+            names_to_release.append(row.name)
+    unknown_files.forget(names_to_release)
     return is_final

@@ -44,13 +44,13 @@ WAIT_SECONDS_MAX = 60.0
 # The further wait if several disks, or all, are late. A single late disk is passed over after
 # `SLOW_SECONDS`, but with several the machine is more likely busy than broken.
 SEVERAL_LATE_SECONDS = 10.0
-# How long to wait for the marker on a disk that is passed over. A disk that is only full gets its
-# marker within this time, and so before the node answers; a disk that hangs delays little.
+# How long `_pass_over` waits for its marker to be written to a disk. That is enough for a disk that
+# is only full, and short enough that a disk that hangs hardly delays the node's answer.
 MARK_SECONDS = 0.25
 # The longest error text that is kept for a disk, because the shared state has a fixed size.
 PROBLEM_CHARS_MAX = 120
-# This process's open segment for each disk ID, with a text that names the cut, path and key that
-# the segment belongs to. When that text changes, a new segment is begun.
+# For each disk ID, a label and this process's open segment. The label names the cut, the disk's
+# path and the encryption key. When the label changes, a new segment is begun.
 _segments: dict[str, tuple[str, Segment]] = process_state.resettable({})
 
 
@@ -64,10 +64,10 @@ class _Rounds:
     def __init__(self) -> None:
         self._changed = threading.Condition()
         # The numbers of the last round that has begun, and of the last that has succeeded.
-        self._begun = self._ended = 0
+        self._last_begun = self._last_succeeded = 0
         self._is_running = False
         # The database's commit marker, which changes with each commit, from before the last round.
-        self._written: object = None
+        self._written_marker: object = None
 
     def take_part(self) -> None:
         """Return once a round has written all that is committed now; run that round if none runs.
@@ -75,24 +75,27 @@ class _Rounds:
         This returns at once if nothing was committed since the last round began.
         """
         marker = commit_detection.marker()
-        if marker is not None and marker == self._written:
+        # The marker is None if this thread cannot tell, for example inside a transaction.
+        if marker is not None and marker == self._written_marker:
             return
         with self._changed:
-            wanted = self._begun + 1
-            if not self._changed.wait_for(
-                lambda: self._ended >= wanted or not self._is_running, WAIT_SECONDS_MAX
-            ):
+            wanted_round = self._last_begun + 1
+            may_go_on = self._changed.wait_for(
+                lambda: self._last_succeeded >= wanted_round or not self._is_running,
+                WAIT_SECONDS_MAX,
+            )
+            if not may_go_on:
                 raise OperationalError("the journal has not been written for a minute")
-            if self._ended >= wanted:
+            if self._last_succeeded >= wanted_round:
                 return
             # No other thread has run the wanted round, and none runs now, so this thread runs it.
             self._is_running = True
-            self._begun += 1
+            self._last_begun += 1
         try:
             marker, state = commit_detection.marker(), journal_state.shared()
             with state.locked():
                 _write_pending(state)
-            self._written, self._ended = marker, self._begun
+            self._written_marker, self._last_succeeded = marker, self._last_begun
         finally:
             with self._changed:
                 self._is_running = False
@@ -131,11 +134,11 @@ def cut(disk: Disk) -> int:
     with state.locked():
         _write_pending(state)
         holders = state.holders()
-        known = holders.get(disk.id)
+        old_holder = holders.get(disk.id)
         # `since` is the position after which the disk has all records. It stays the same for a disk
         # that has missed none.
         holders[disk.id] = Holder(
-            since=known.since if known and not known.problem else state.position,
+            since=old_holder.since if old_holder and not old_holder.problem else state.position,
             cut=secrets.token_hex(4),
             cut_bytes=state.written_bytes,
         )
@@ -153,7 +156,8 @@ def position_on(disk: Disk, after: int) -> int:
     with state.locked():
         _write_pending(state)
         holder = state.holders().get(disk.id)
-        if state.phase != Phase.ON or not holder or holder.problem or holder.since > after:
+        has_all_records = holder is not None and not holder.problem and holder.since <= after
+        if state.phase != Phase.ON or not has_all_records:
             why = holder.problem if holder else ""
             raise BackupError(f"The journal on {disk.path} was interrupted. {why}".strip())
         return state.position
@@ -177,7 +181,8 @@ def keep_notes_few() -> None:
 def keep_holders(disk_ids: set[str]) -> None:
     """Stop writing the journal to all disks except those with these IDs."""
     state = journal_state.shared()
-    if state.holders().keys() - disk_ids:
+    unwanted_ids = state.holders().keys() - disk_ids
+    if unwanted_ids:
         with state.locked():
             holders = state.holders()
             state.set_holders(
@@ -196,11 +201,17 @@ def _write_pending(state: JournalState) -> None:
             opening.stop_at_older_database(state)
             return
         if batch.last > state.position:
-            span = Span(state.position, batch.last, clock.now_ms(), batch.is_all)
+            span = Span(
+                after=state.position,
+                last=batch.last,
+                written_ms=clock.now_ms(),
+                is_consistent=batch.is_all,
+            )
             key, nonce = journal_keys.current(), secrets.token_bytes(NONCE_BYTES)
             record = journal_format.seal(span, batch.changes, key.cipher_key, nonce)
             _append_everywhere(state, record, key.id)
-            state.advance(batch.last, max(len(record), journal_format.BLOCK_BYTES))
+            # Appends are padded, so even a short record takes one block on the disk.
+            state.advance(batch.last, size_bytes=max(len(record), journal_format.BLOCK_BYTES))
         if batch.is_all:
             # All waiting notes have fitted into this batch.
             return
@@ -216,17 +227,20 @@ def _append_everywhere(state: JournalState, record: bytes, key_id: str) -> None:
     for disk_id, holder in holders.items():
         if holder.problem:
             continue
-        if (disk := disks.get(disk_id)) and disk.is_working:
+        disk = disks.get(disk_id)
+        if disk and disk.is_working:
             calls[disk] = _start_append(disk, holder.cut, record, key_id)
         else:
             problems[disk_id] = "It does not work."
     _wait_for_appends(list(calls.values()))
-    problems |= {disk.id: why for disk, call in calls.items() if (why := _problem(disk, call))}
+    for disk, call in calls.items():
+        if problem := _check_append(disk, call):
+            problems[disk.id] = problem
     if problems:
-        failed = {
-            disk_id: replace(holders[disk_id], problem=why) for disk_id, why in problems.items()
-        }
-        state.set_holders(holders | failed)
+        new_holders = dict(holders)
+        for disk_id, problem in problems.items():
+            new_holders[disk_id] = replace(holders[disk_id], problem=problem)
+        state.set_holders(new_holders)
     for disk_id, problem in problems.items():
         if disk_id in disks:
             _pass_over(disks[disk_id], problem, key_id)
@@ -235,6 +249,8 @@ def _append_everywhere(state: JournalState, record: bytes, key_id: str) -> None:
 def _wait_for_appends(calls: list[Call[None]]) -> None:
     """Wait briefly for each running append, and once more if several or all of them are late."""
     timeout_seconds = settings.RS3GW_DISK_TIMEOUT_SECONDS
+    # `wait` returns whether the call is done. Its seconds count from the call's expected end, so
+    # the waits for several disks do not add up.
     late = [call for call in calls if not call.wait(min(SLOW_SECONDS, timeout_seconds))]
     if len(late) > 1 or len(late) == len(calls):
         for call in late:
@@ -243,17 +259,18 @@ def _wait_for_appends(calls: list[Call[None]]) -> None:
 
 def _start_append(disk: Disk, cut_name: str, record: bytes, key_id: str) -> Call[None]:
     """Begin to append a record to one disk in another thread, and return the running call."""
-    place = f"{cut_name} {disk.path} {key_id}"
-    open_place, segment = _segments.get(disk.id, ("", None))
-    if segment is None or open_place != place or segment.is_full:
+    label = f"{cut_name} {disk.path} {key_id}"
+    open_label, segment = _segments.get(disk.id, ("", None))
+    if segment is None or open_label != label or segment.is_full:
         segment = Segment(disk_folder(disk), key_id)
-        _segments[disk.id] = place, segment
+        _segments[disk.id] = label, segment
     # The journal has threads of its own, so that it never waits behind the files of objects.
     threads = threads_of(f"journal {disk.id}")
-    return threads.submit(partial(segment.append, record), len(record) / BYTES_PER_SECOND_MIN)
+    expected_seconds = len(record) / BYTES_PER_SECOND_MIN
+    return threads.submit(partial(segment.append, record), expected_seconds)
 
 
-def _problem(disk: Disk, call: Call[None]) -> str:
+def _check_append(disk: Disk, call: Call[None]) -> str:
     """Return why an append has failed, and report that to the disk's state; "" after a success."""
     if not call.is_done:
         disk_folder(disk).report(DiskState.SLOW, "It has not written the journal in time.")

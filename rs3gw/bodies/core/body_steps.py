@@ -2,9 +2,11 @@
 
 A body is the stored bytes of an object. Its *files* are whole copies, or pieces of an erasure code
 of which any `k` restore the body; a whole copy is a `Piece` with k = 1. A *plain* body has at most
-one whole copy on each node, and no other files. A *device* is a group of disks that fail together.
+one whole copy on each node, and no other files. `WHOLE` is the `Piece` for a node's first whole
+copy. A *small* body belongs in the database of every node, and not in files. A *device* is a group
+of disks that fail together.
 The placement map names the nodes that should have the files (the *holders*), and other nodes *stand
-in* for holders that are full.
+in* for holders that are full. `region.k` is the `k` of the code that the region (the cluster) uses.
 
 The census, which counts the files of all bodies, puts the chosen step into the repair queue. The
 queue's workers decide again just before they act. This module is pure, and does no I/O.
@@ -69,8 +71,17 @@ class Decision:
     """This node's next `step` for one body, and the files that the step concerns.
 
     Attributes:
-        present: The files that the body has now.
-        wanted: The files that the body should have.
+        body: What this node knows about the body. `files` are this node's files, also those on
+            failed disks, and `nodes` are the nodes that have a `WHOLE`. `order` lists the holders,
+            followed by the nodes that may stand in.
+        present: The files that the body has now. `here` are this node's files on working disks,
+            `failed` are its other files, and `held` are the files of every member. `live_copies`
+            is how many whole copies the files on running nodes are worth; 0 if they are too few to
+            read the body. The body `is_lost` if they are too few even with the nodes that are down.
+        wanted: The files that the body should have. `files` has them by node, and `own` are those
+            of this node. `pieces` has the coded pieces by node, even while whole copies are wanted
+            for the time being. Files `are_enough` if they alone give the full protection, and the
+            nodes `can_complete` them if they are enough and there is room for all of them.
         room: Which disks and nodes have room for further files of the body.
     """
 
@@ -103,6 +114,7 @@ class Decision:
             # The disk may have been pulled only for a while.
             return Step.WATCH
         if self.is_settled and not self.body.requested and not self._may_have_work:
+            # This is only a shortcut for the most common case.
             return Step.KEEP
         return self._step_when_used()
 
@@ -141,7 +153,7 @@ class Decision:
         present, wanted = self.present, self.wanted
         has_spare = bool(self.spare) and wanted.are_enough(wanted.files) and self._can_all_confirm
         may_forget = bool(present.failed) and (wanted.is_protected or self.body.use is Use.KEPT)
-        steps = (
+        steps_by_urgency = (
             (Step.STAT, self.body.requested is Step.STAT and bool(present.here)),
             (Step.FETCH, bool(self.to_make)),
             (Step.DROP, has_spare and wanted.are_present),
@@ -150,7 +162,7 @@ class Decision:
             (Step.WAIT, has_spare and wanted.can_complete(wanted.files)),
             (Step.KEEP, self.is_settled),
         )
-        return next((step for step, is_due in steps if is_due), Step.WATCH)
+        return next((step for step, is_due in steps_by_urgency if is_due), Step.WATCH)
 
     @property
     def _may_have_work(self) -> bool:
@@ -163,7 +175,9 @@ class Decision:
 
     def disk_for(self, step: Step) -> str:
         """Return the disk whose worker carries out a step; "" if this node has no file."""
-        piece = self._requested_piece or min(self.present.here or self.present.failed, default=None)
+        # Unless the step concerns a certain file, any file will do, preferably on a working disk.
+        own_pieces = self.present.here or self.present.failed
+        piece = self._requested_piece or min(own_pieces, default=None)
         if step is Step.MOVE and self.to_move:
             piece = self.to_move
         elif step is Step.DROP and self.spare:
@@ -184,6 +198,8 @@ class Decision:
         is_stuck = not self.wanted.is_plain and self.present.has_file_in(Place.DRAINING_DISK)
         if is_stuck or self.present.failed:
             return False
+        # A body `stays_as_it_is` if the placement map does not apply to it, and `is_final` if it
+        # has exactly the files that the map asks for.
         return self.body.use is Use.UNUSED or self.wanted.stays_as_it_is or self.wanted.is_final
 
     @property
@@ -204,10 +220,13 @@ class Decision:
     @property
     def _requested_piece(self) -> Piece | None:
         """This node's file that a requested check or move concerns; None if there is none."""
-        here, disk = self.present.here.items(), self.body.requested_disk
-        return min(
-            (p for p, file in here if self.wanted.is_plain or file.disk == disk), default=None
+        # A plain body has at most one file here, so the disk that the request names is irrelevant.
+        candidates = (
+            piece
+            for piece, file in self.present.here.items()
+            if self.wanted.is_plain or file.disk == self.body.requested_disk
         )
+        return min(candidates, default=None)
 
     @property
     def _can_check(self) -> bool:
@@ -221,13 +240,13 @@ class Decision:
     @property
     def _must_send(self) -> bool:
         """Whether this leaving node has a file of the body that it must hand over to others."""
-        # A file on a failed disk may be the only one, until a person gives that disk up.
+        # A file on a failed disk may be the only one, so it counts until the disk is replaced.
         has_any = any(file.place is not Place.REPLACED_DISK for file in self.body.files.values())
         # If the body is only kept, the other members may have deleted their pieces. The remaining
         # pieces then cannot restore the body, and are not worth sending.
         is_useless = self.body.use is Use.KEPT and self.present.is_lost and not self.present.failed
-        # `order` lists the members that could take the body.
-        return has_any and bool(self.body.order) and not is_useless
+        has_receiver = bool(self.body.order)
+        return has_any and has_receiver and not is_useless
 
     # Making files
 
@@ -242,14 +261,20 @@ class Decision:
         missing = sorted(set(wanted.own) - present.here.keys())
         if wanted.is_plain or present.is_lost:
             return [WHOLE] if WHOLE not in present.here and self._should_fetch_copy(missing) else []
-        # `copies` is 0 until a person has set the region's protection. `live_copies` is 0 if the
-        # body cannot be read from the nodes that are up.
-        if not missing or not self._region.copies or not present.live_copies:
+        is_protection_set = bool(self._region.copies)
+        is_readable = bool(present.live_copies)
+        if not missing or not is_protection_set or not is_readable:
             return []
+        # While this node's table is incomplete, a file may only seem to be missing. A file on a
+        # failed disk is certainly missing.
         if not self._own.is_known and not present.failed:
             return []
-        if wanted.are_coded and not (wanted.is_own_turn and wanted.is_coding_useful):
-            return []
+        if wanted.are_coded:
+            # Nodes that are nearly full take turns. Pieces are useful if all of them can be made,
+            # or if they would improve the protection even so.
+            should_code_now = wanted.is_own_turn and wanted.is_coding_useful
+            if not should_code_now:
+                return []
         missing = [piece for piece in missing if piece.k == missing[0].k]
         free, with_spare_files = self.devices_for(missing[0])
         return missing[: len(free) + len(with_spare_files)]
@@ -274,35 +299,38 @@ class Decision:
             return all(state.is_known for state in members.values() if state.is_up)
         # While this node's table is incomplete, the copy may be on a disk without being listed. It
         # is fetched all the same if one of the nodes with a copy (`body.nodes`) is no member now.
-        is_missing = self._own.is_known or not body.nodes <= members.keys()
+        has_copy_on_former_member = not body.nodes.issubset(members)
+        counts_as_missing = self._own.is_known or has_copy_on_former_member
         # If enough copies exist and a leaving node has one of them, that node will send its copy.
-        is_sent = self.present.live_copies >= len(self.wanted.files) and any(
+        will_be_sent = self.present.live_copies >= len(self.wanted.files) and any(
             members[node].is_leaving for node in body.nodes & self._region.up
         )
-        return body.is_small or (is_missing and not is_sent)
+        return body.is_small or (counts_as_missing and not will_be_sent)
 
     @property
     def to_make_for_others(self) -> Files:
         """The missing pieces of other nodes that this node computes together with its own.
 
         That way only one node has to read and encode the body. It applies only when the body is
-        converted from another form, and only to nodes that are up and have ample room.
+        converted from another form, and only to nodes that are up and have ample room, which means
+        that the pieces fit without using the space that is reserved for clients' writes.
         """
         if not self._is_conversion:
             return {}
         members = self._region.members
         missing = file_sets.missing_from(self.wanted.pieces, self.present.held)
         return {
-            node: own
-            for node, own in missing.items()
+            node: pieces
+            for node, pieces in missing.items()
             if node != self._region.own and node in self._region.up
-            if members[node].is_known and self.room.is_ample(node, own)
+            if members[node].is_known and self.room.is_ample(node, pieces)
         }
 
     @property
     def _is_conversion(self) -> bool:
         """Whether this node is about to make pieces from whole copies or from another code."""
         is_coding = self.step is Step.FETCH and self.wanted.are_coded
+        # `codes` has the k of each form that exists.
         return is_coding and self.present.codes != {self._region.k}
 
     @property
@@ -313,16 +341,17 @@ class Decision:
         """
         region, wanted = self._region, self.wanted
         if self._is_conversion and self.room.is_ample(region.own, self.to_make):
-            nodes = wanted.late_coders
+            # These are the nodes that have not made all their pieces yet.
+            candidates = wanted.late_coders
         elif self.step is Step.DROP and self.gives_up_form:
-            nodes = self.present.nodes_with_other_form(region.k)
+            candidates = self.present.nodes_with_other_form(region.k)
         else:
             return False
         # `body.order` differs from body to body, so the nodes share the work. Nodes with a whole
         # copy come first, because they can read the body from their own disk.
         order = sorted(self.body.order, key=lambda node: node not in self.body.nodes)
-        first = next((node for node in order if node in nodes and node in region.up), region.own)
-        return first != region.own
+        in_line = (node for node in order if node in candidates and node in region.up)
+        return next(in_line, region.own) != region.own
 
     # Moving files
 
@@ -333,9 +362,12 @@ class Decision:
         A file moves if its disk is being drained, if a job asks for the move, or if the file shares
         its device with another wanted file.
         """
-        asked = self._requested_piece if self.body.requested is Step.MOVE else None
+        requested = self._requested_piece if self.body.requested is Step.MOVE else None
         for piece, file in sorted(self.present.here.items()):
-            is_due = file.place is Place.DRAINING_DISK or piece == asked or self._is_crowded(piece)
+            is_due = (
+                file.place is Place.DRAINING_DISK or piece == requested or self._is_crowded(piece)
+            )
+            # A plain body needs no particular disk. Any other file needs a device that can take it.
             if is_due and (self.wanted.is_plain or any(self.devices_for(piece))):
                 return piece
         return None
@@ -348,15 +380,21 @@ class Decision:
             files of that code are spare files, which will be dropped.
         """
         here, wanted = self.present.here, self.wanted
-        others = {p: file.device for p, file in here.items() if p.k == piece.k and p != piece}
-        roomy = self.room.own_devices(piece.k)
-        free = roomy.difference(others.values())
+        device_by_sibling = {
+            other: file.device
+            for other, file in here.items()
+            if other.k == piece.k and other != piece
+        }
+        with_room = self.room.own_devices(piece.k)
+        free = with_room.difference(device_by_sibling.values())
         # A spare file may still protect the body until it is dropped. So its device is offered only
         # for a new file, not for a move, and only if all wanted files can be made.
         if piece in here or not wanted.can_complete(wanted.files):
             return free, set()
-        with_wanted_files = {device for p, device in others.items() if p in wanted.own}
-        return free, roomy - free - with_wanted_files
+        with_wanted_files = {
+            device for other, device in device_by_sibling.items() if other in wanted.own
+        }
+        return free, with_room - free - with_wanted_files
 
     def _is_crowded(self, piece: Piece) -> bool:
         """Return whether a wanted file shares its device with another of the same code."""
@@ -396,7 +434,9 @@ class Decision:
             confirmed: By the node's name, the files that the node has found on separate disks.
         """
         files = self.wanted.files
-        has_all = all(set(confirmed.get(node, ())).issuperset(own) for node, own in files.items())
+        has_all = all(
+            set(confirmed.get(node, ())).issuperset(pieces) for node, pieces in files.items()
+        )
         return has_all and self.wanted.are_enough(files)
 
     def may_drop(self, confirmed: Mapping[str, Collection[Piece]]) -> bool:

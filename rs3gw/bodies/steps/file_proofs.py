@@ -4,7 +4,8 @@ A body is the stored bytes of an object, given here as a pair of its SHA-256 and
 are whole copies, or pieces of an erasure code of which any `k` restore it. A body is encoded in
 *stripes*, and each piece has one *block* of each stripe. The *wanted* files are those that a repair
 `Decision` says the nodes should have. A *form* of a body is its whole copies, or its pieces of one
-code.
+code. A `Piece` names one file of either kind; a whole copy has k = 1. To *read back* a body is to
+read all its wanted pieces, and to verify that they restore it.
 
 The repair queue calls `confirm` before this node drops spare files or leaves the region, and
 `is_miscoded` when it checks a piece that is suspected of damage.
@@ -48,18 +49,19 @@ def confirm(decisions: Mapping[Body, Decision]) -> dict[Body, Confirmed]:
     nodes only look whether the files exist, and this node reads and decodes all pieces, unless some
     node has lately done that.
     """
-    recoded = {body: one for body, one in decisions.items() if one.gives_up_form}
-    others = {body: one for body, one in decisions.items() if body not in recoded}
-    confirmed = _ask_holders(others, reads=True)
+    recoded = {body: decision for body, decision in decisions.items() if decision.gives_up_form}
+    not_recoded = {body: decision for body, decision in decisions.items() if body not in recoded}
+    confirmed = _ask_holders(not_recoded, reads=True)
     existing = _ask_holders(recoded, reads=False)
     # By the body's hash, the `k` of the pieces that some node has lately verified.
     verified_k = checked_codes.among([sha256 for sha256, _ in existing]) if existing else {}
     read_back = {}
     for body, files in existing.items():
-        sha256, decision = body[0], recoded[body]
-        if verified_k.get(sha256) == _code_of(decision):
+        sha256, _ = body
+        decision = recoded[body]
+        if verified_k.get(sha256) == _wanted_k(decision):
             confirmed[body] = files
-        elif _is_read_back(body, decision):
+        elif _read_back_and_verify(body, decision):
             confirmed[body] = files
             read_back[sha256] = decision
     _tell_of_read_back(read_back)
@@ -72,23 +74,28 @@ def _ask_holders(decisions: Mapping[Body, Decision], *, reads: bool) -> dict[Bod
     Args:
         reads: Whether the nodes read their files, or only look whether the files exist.
     """
-    own = identity.load().node_id
+    own_id = identity.load().node_id
     # For each file, given as its name and size, the nodes that should have it.
-    asked = defaultdict(list)
+    nodes_by_file = defaultdict(list)
     for (sha256, size_bytes), decision in decisions.items():
         for node, files in decision.wanted.files.items():
             for piece in files:
                 file_bytes = Stripes(piece.k, size_bytes).file_bytes
-                asked[piece.file_name(sha256), file_bytes].append(node)
-    # For each node, the names of the files that it confirms.
-    held = {node: one.held for node, one in copy_proofs.ask_targets(asked, reads=reads).items()}
-    if own_sizes := {name: size for (name, size), nodes in asked.items() if own in nodes}:
+                nodes_by_file[piece.file_name(sha256), file_bytes].append(node)
+    peer_answers = copy_proofs.ask_targets(nodes_by_file, reads=reads)
+    # For each node that has answered, the names of the files that it confirms.
+    proven_names = {node: answer.held for node, answer in peer_answers.items()}
+    own_sizes = {name: size for (name, size), nodes in nodes_by_file.items() if own_id in nodes}
+    if own_sizes:
         # "needed" lists the files that are intact, and to which something still refers.
-        held[own] = frozenset(copy_proofs.prove(own_sizes, reads=reads)["needed"])
+        proven_names[own_id] = frozenset(copy_proofs.prove(own_sizes, reads=reads)["needed"])
     confirmed = {}
     for body, decision in decisions.items():
+        sha256, _ = body
         found = {
-            node: {piece for piece in files if piece.file_name(body[0]) in held.get(node, ())}
+            node: {
+                piece for piece in files if piece.file_name(sha256) in proven_names.get(node, ())
+            }
             for node, files in decision.wanted.files.items()
         }
         if decision.is_proven_by(found):
@@ -96,9 +103,10 @@ def _ask_holders(decisions: Mapping[Body, Decision], *, reads: bool) -> dict[Bod
     return confirmed
 
 
-def _code_of(decision: Decision) -> int:
-    """Return the `k` of a body's wanted files."""
-    return next(iter(decision.wanted.files.values()))[0].k
+def _wanted_k(decision: Decision) -> int:
+    """Return the `k` of a body's wanted pieces, which is the same for all of them."""
+    pieces_of_any_node = next(iter(decision.wanted.files.values()))
+    return pieces_of_any_node[0].k
 
 
 def _tell_of_read_back(decisions: Mapping[str, Decision]) -> None:
@@ -108,20 +116,23 @@ def _tell_of_read_back(decisions: Mapping[str, Decision]) -> None:
     """
     notices: dict[str, dict[str, int]] = defaultdict(dict)
     for sha256, decision in decisions.items():
-        for node in decision.present.nodes_with_other_form(k := _code_of(decision)):
+        k = _wanted_k(decision)
+        for node in decision.present.nodes_with_other_form(k):
             notices[node][sha256] = k
     peers = body_requests.reachable_peers()
     calls = [(node, notices[node.node_id]) for node in peers if node.node_id in notices]
     start_calls(checked_codes.PIECES_CHECKED, calls)
 
 
-def _is_read_back(body: Body, decision: Decision) -> bool:
+def _read_back_and_verify(body: Body, decision: Decision) -> bool:
     """Read all wanted pieces of a body from their nodes, and return whether they restore it.
 
-    If the pieces give wrong bytes, all reachable nodes are asked to check their pieces.
+    If the pieces give wrong bytes, this node and all reachable nodes check their pieces.
     """
     wanted = decision.wanted
-    stored = piece_places.in_folders({p: decision.body.files[p].disk for p in wanted.own})
+    disk_by_own_piece = {piece: decision.body.files[piece].disk for piece in wanted.own}
+    # The pieces on this node's readable disks, and then those on the other nodes that are up.
+    stored = piece_places.in_folders(disk_by_own_piece)
     stored += piece_places.at_members(wanted.files)
     try:
         has_all = len(stored) == sum(map(len, wanted.files.values()))
@@ -135,7 +146,7 @@ def _is_read_back(body: Body, decision: Decision) -> bool:
 def _restore_correctly(body: Body, stored: Sequence[StoredPiece]) -> bool:
     """Read these pieces, and compare the data with the body's hash and the parity with the data.
 
-    Return True if all is right, and False if the read has ended early.
+    Return True if all is right, and False if a piece cannot be read or this process is stopping.
 
     Raises:
         BodyMismatch: A piece has wrong bytes.
@@ -146,14 +157,18 @@ def _restore_correctly(body: Body, stored: Sequence[StoredPiece]) -> bool:
     stripes_done = 0
     for blocks in piece_reads.read_each(body, stored):
         # The first k blocks are the data, and the others are parity. The slice cuts off padding.
-        stripe = b"".join(blocks[n] for n in range(layout.k))[: layout.stripe_bytes(stripes_done)]
+        padded_stripe = b"".join(blocks[number] for number in range(layout.k))
+        stripe = padded_stripe[: layout.stripe_bytes(stripes_done)]
         digest.update(stripe)
-        if _different(blocks, erasure_code.encode(layout.k, stripe, blocks.keys())):
+        expected_blocks = erasure_code.encode(layout.k, stripe, blocks.keys())
+        if _different(blocks, expected_blocks):
             raise BodyMismatch
         if stopping.is_stopping():
             return False
         stripes_done += 1
-    is_complete = stripes_done == len(layout.all)
+    # `read_each` ends early, without an error, if a piece cannot be read.
+    stripe_count = len(layout.all)
+    is_complete = stripes_done == stripe_count
     if is_complete and digest.hexdigest() != sha256:
         raise BodyMismatch
     return is_complete
@@ -172,16 +187,19 @@ def is_miscoded(body: Body, piece: Piece) -> bool:
     False if no other form exists, or if the comparison cannot be completed.
     """
     sha256, size_bytes = body
-    own = piece_places.in_folders(body_locations.search_pieces(sha256))
+    own_files = piece_places.in_folders(body_locations.search_pieces(sha256))
     # `by_census` gives the files of other nodes, according to the region's last count of files.
-    others = [one for one in own + piece_places.by_census(sha256) if one.piece.k != piece.k]
-    checked = [one for one in own if one.piece == piece]
-    if not others or not checked:
+    all_files = own_files + piece_places.by_census(sha256)
+    other_form = [file for file in all_files if file.piece.k != piece.k]
+    suspect = [file for file in own_files if file.piece == piece]
+    if not other_form or not suspect:
         return False
-    whole_body = Span(sha256, size_bytes, 0, size_bytes)
-    right = _compute(body, piece, piece_reads.read(whole_body, others))
+    whole_body = Span(sha256, size_bytes, start=0, length=size_bytes)
+    expected_blocks = _compute(body, piece, piece_reads.read(whole_body, other_form))
+    # `BodyMismatch` means that the other form is wrong itself. `zip` raises `ValueError` if one of
+    # the two reads ends early.
     with suppress(BodyMismatch, ValueError):
-        pairs = zip(right, piece_reads.read_each(body, checked), strict=True)
+        pairs = zip(expected_blocks, piece_reads.read_each(body, suspect), strict=True)
         # `sum` reads all stripes, unlike `any`. Only at the end is the other form's hash checked.
         return sum(_different(*pair) for pair in pairs) > 0
     return False
@@ -192,23 +210,28 @@ def _compute(body: Body, piece: Piece, chunks: Iterable[bytes]) -> Iterator[Mapp
 
     At the end it raises `BodyMismatch` if the chunks did not have the body's hash.
     """
+    sha256, _ = body
     digest = hashlib.sha256()
+    # The buffer regroups the chunks into stripes. `is_last` makes it yield a short last stripe too.
     for stripe in StripeBuffer(piece.k).take(chunks, is_last=True):
         digest.update(stripe)
         yield erasure_code.encode(piece.k, stripe, [piece.number])
-    if digest.hexdigest() != body[0]:
+    if digest.hexdigest() != sha256:
         raise BodyMismatch
 
 
 def _report_own_pieces(body: Body) -> bool:
     """Queue a check of this node's pieces of a body; return whether this node has any piece."""
-    names = body_locations.file_names([body[0]]).get(body[0], ())
-    if name := next(filter(pieces.is_coded, names), ""):
-        body_queue.report_damage(name, body[1], "its pieces do not give the body")
-    return bool(name)
+    sha256, size_bytes = body
+    names = body_locations.file_names([sha256]).get(sha256, ())
+    first_piece_name = next(filter(pieces.is_coded, names), "")
+    if first_piece_name:
+        body_queue.report_damage(first_piece_name, size_bytes, "its pieces do not give the body")
+    return bool(first_piece_name)
 
 
 @serve(CHECK_PIECES)
 def handle_check_request(_: Caller, body: Body) -> bool:
     """Queue a check of this node's pieces, because another node could not restore their body."""
-    return is_hash(body[0]) and _report_own_pieces(body)
+    sha256, _size_bytes = body
+    return is_hash(sha256) and _report_own_pieces(body)

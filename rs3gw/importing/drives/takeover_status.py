@@ -46,7 +46,7 @@ FRESH_SECONDS = 3.0
 # How many buckets a headline names.
 BUCKETS_NAMED = 5
 # The states of versions that the operator is told about.
-_NOTABLE = [
+_NOTABLE_STATES = [
     state for state in TakenState if state not in (TakenState.VERIFIED, TakenState.REPLACED)
 ]
 
@@ -86,14 +86,14 @@ class Takeover:
 
 def jobs() -> list[CopyJob]:
     """Return all import jobs from MinIO's drives, open (unfinished) or ended, sorted by bucket."""
-    found = CopyJob.objects.filter(kind=CopyKind.IMPORT, region="").order_by("bucket")
-    return [job for job in found if job.options.get("is_from_drives")]
+    imports = CopyJob.objects.filter(kind=CopyKind.IMPORT, region="").order_by("bucket")
+    return [job for job in imports if job.options.get("is_from_drives")]
 
 
 def bucket_of(job: CopyJob) -> Bucket | None:
     """Return the bucket that an import has filled, or None if that bucket was deleted.
 
-    A new bucket with the same name does not count.
+    A new bucket with the same name does not count, and neither does one with another owner.
     """
     bucket = selectors.find_bucket(job.bucket)
     if bucket is None or job_owners.has_bucket_owner_changed(job):
@@ -120,7 +120,8 @@ def buckets_without_import(state: minio_catalog.State) -> list[str]:
 def unchecked_buckets() -> list[str]:
     """Return the buckets with copies that this node has yet to compare with MinIO's records."""
     stages = dict(TakenBucket.objects.values_list("name", "stage"))
-    # On the node with the drives, a bucket without a `TakenBucket` row counts as unchecked.
+    # A `TakenBucket` row records how far the check of a bucket has come. A bucket without such a
+    # row counts as unchecked only on the node that has the drives.
     default = CheckStage.UNCHECKED if settings.RS3GW_MINIO_DRIVES else CheckStage.CHECKED
     return [job.bucket for job in jobs() if stages.get(job.bucket, default) != CheckStage.CHECKED]
 
@@ -131,7 +132,11 @@ def open_job(kind: JobKind) -> HealingJob | None:
 
 
 def _read_state() -> tuple[minio_catalog.State | None, list[str]]:
-    """Return the catalog's state, and the buckets whose import is missing or outdated."""
+    """Return the catalog's state, and the buckets whose import is missing or outdated.
+
+    The state is None if the catalog is missing or damaged. An import is outdated if MinIO has got
+    further versions since it began, and it could not be started again.
+    """
     state = minio_catalog.state()
     if state is None:
         return None, []
@@ -143,15 +148,16 @@ def _read_notable() -> dict[TakenState, minio_catalog.Named]:
 
     In an f-string, such a `Named` value prints the names.
     """
-    return {state: taken_versions.named(state) for state in _NOTABLE}
+    return {state: taken_versions.named(state) for state in _NOTABLE_STATES}
 
 
-# These functions cache their results until the database changes. `_jobs` leaves out the imports
-# whose buckets were deleted.
+# `cached_while_quiet` makes a function that caches its result until the database changes. `_jobs`
+# leaves out the imports whose buckets were deleted.
 _jobs = cached_while_quiet(lambda: list(filter(bucket_of, jobs())))
 _state = cached_while_quiet(_read_state)
 _unchecked = cached_while_quiet(unchecked_buckets)
 _notable = cached_while_quiet(_read_notable)
+# The traces are read from all of MinIO's drives except those that are known to hang.
 _traces = Expiring(lambda: traces.read(open_drives.answering()), FRESH_SECONDS)
 
 
@@ -163,7 +169,8 @@ def current() -> Takeover | None:
     """
     # The traces are empty if MinIO's files are gone, or if no drive can be read.
     present_traces = _traces.get() if settings.RS3GW_MINIO_DRIVES else {}
-    state, skipped = _state()
+    state, skipped_buckets = _state()
+    # `state.traces` are the traces from the time when the drives were scanned.
     if state and traces.have_changed(state.traces, present_traces):
         return _after_minio_has_run()
     if not settings.RS3GW_MINIO_DRIVES and any(map(is_copying, _jobs())):
@@ -178,39 +185,45 @@ def current() -> Takeover | None:
     needs_files = bool(settings.RS3GW_MINIO_DRIVES) and any(job.is_open for job in _jobs())
     if not present_traces and not needs_files:
         return _warn_of_wrong_bytes(has_files=False)
-    # `state.report` is empty until MinIO's buckets and users have been imported.
+    # The catalog counts as unusable until MinIO's buckets and users have been imported, which sets
+    # `state.report`.
     if not present_traces or state is None or not state.report:
         return Takeover(
             Stage.INCOMPLETE,
             "MinIO's drives cannot be read",
             "Mount them, and restart the node: its log says more. Keep MinIO's files.",
         )
-    return _with_files(state, skipped, _jobs())
+    return _while_drives_are_readable(state, skipped_buckets, _jobs())
 
 
-def _with_files(
-    state: minio_catalog.State, skipped: Sequence[str], all_jobs: Sequence[CopyJob]
+def _while_drives_are_readable(
+    state: minio_catalog.State, skipped_buckets: Sequence[str], all_jobs: Sequence[CopyJob]
 ) -> Takeover:
     """Return the state of a checked takeover whose drives are readable; problems come first.
 
     Args:
-        skipped: MinIO's buckets that have no import.
+        skipped_buckets: MinIO's buckets whose import is missing or outdated.
     """
-    is_over = not any(job.is_open for job in all_jobs)
+    have_imports_ended = not any(job.is_open for job in all_jobs)
     # Each of these functions returns a warning or None. The first warning is reported.
     trouble = (
         _warn_of_wrong_bytes(has_files=True)
-        or _warn_of_missing_objects(skipped, all_jobs)
+        or _warn_of_missing_objects(skipped_buckets, all_jobs)
         or _warn_of_unexplained_versions()
         or _warn_of_missing_drives(state)
     )
     if trouble:
-        return Takeover(trouble.stage, trouble.headline, trouble.advice, may_remove=is_over)
+        # A removal is allowed despite the trouble, because it concerns only the settled versions.
+        return Takeover(
+            trouble.stage, trouble.headline, trouble.advice, may_remove=have_imports_ended
+        )
     if any(job.is_open and job.phase != Phase.PROTECT for job in all_jobs):
         return _while_copying(state, all_jobs)
     if state.are_files_removed:
         return _after_removal()
-    if not is_over or protection_status.current().degraded_objects != 0:
+    # `degraded_objects` counts the objects with too little redundancy. It is None if that number is
+    # not known, which must not pass for 0.
+    if not have_imports_ended or protection_status.current().degraded_objects != 0:
         advice = "Keep MinIO's files until they are. The page Protection says what is missing."
         return Takeover(Stage.COPYING, "MinIO's objects are here, but not protected yet", advice)
     return _when_done(state)
@@ -233,6 +246,7 @@ def _after_minio_has_run() -> Takeover:
 def _while_checking(*, has_files: bool) -> Takeover:
     """Return the state of a takeover whose check is running, paused or not yet started."""
     why = "The check looks for objects that are wrong or missing here."
+    # The imports of release 0.5.0 lack the option "verifies_all".
     if not all(job.options.get("verifies_all") for job in _jobs()):
         why = "Release 0.5.0 could store wrong bytes and miss objects."
     if has_files:
@@ -266,15 +280,16 @@ def _warn_of_wrong_bytes(*, has_files: bool) -> Takeover | None:
 
 
 def _warn_of_missing_objects(
-    skipped: Sequence[str], all_jobs: Sequence[CopyJob]
+    skipped_buckets: Sequence[str], all_jobs: Sequence[CopyJob]
 ) -> Takeover | None:
     """Return a warning about the buckets that are not completely copied, or None."""
-    stopped = (job for job in all_jobs if job.state == JobState.CANCELLED)
-    failing = (job for job in all_jobs if job.is_open and job.left)
+    cancelled_buckets = [job.bucket for job in all_jobs if job.state == JobState.CANCELLED]
+    # `left` counts what a job has failed to copy, and not what it has yet to do.
+    failing_buckets = [job.bucket for job in all_jobs if job.is_open and job.left]
     missing = _notable()[TakenState.MISSING]
     # Each name begins with the version's bucket and a slash.
-    of_missing = (name.partition("/")[0] for name in missing.names)
-    buckets = sorted({*skipped, *of_missing, *(job.bucket for job in (*stopped, *failing))})
+    buckets_with_gaps = [name.partition("/")[0] for name in missing.names]
+    buckets = sorted({*skipped_buckets, *buckets_with_gaps, *cancelled_buckets, *failing_buckets})
     if not buckets:
         return None
     names = ", ".join(buckets[:BUCKETS_NAMED])
@@ -327,10 +342,10 @@ def _copied_keys_and_bytes(job: CopyJob) -> tuple[int, int]:
 
 def _while_copying(state: minio_catalog.State, all_jobs: Sequence[CopyJob]) -> Takeover:
     """Return the state of a running copy, with the lower of its progress in keys and in bytes."""
-    keys, sizes = zip(*map(_copied_keys_and_bytes, all_jobs), strict=True)
+    key_counts, byte_counts = zip(*map(_copied_keys_and_bytes, all_jobs), strict=True)
     percent = min(
-        percent_done(sum(keys), state.total_keys, is_over=False),
-        percent_done(sum(sizes), state.total_bytes, is_over=False),
+        percent_done(sum(key_counts), state.total_keys, is_over=False),
+        percent_done(sum(byte_counts), state.total_bytes, is_over=False),
     )
     return Takeover(
         Stage.COPYING,
@@ -342,19 +357,19 @@ def _while_copying(state: minio_catalog.State, all_jobs: Sequence[CopyJob]) -> T
 
 def _when_done(state: minio_catalog.State) -> Takeover:
     """Return the state of a complete copy, with the advice to remove MinIO's files."""
-    # How many disks may fail here. `state.parity` is the same figure for MinIO.
-    survived = region_answers.expected_margin().disks
+    # `state.parity` is the same figure for MinIO: how many of its drives could fail.
+    tolerated_failures = region_answers.expected_margin().disks
     advice = _describe_verification()
     if HealingJob.objects.filter(kind=JobKind.REMOVAL).exists():
         advice += " The removal of MinIO's files has begun: `rs3gw takeover remove-files` goes on."
     else:
         advice += " If you will not go back to MinIO, run `rs3gw takeover remove-files`."
-    if survived < state.parity:
+    if tolerated_failures < state.parity:
         advice += (
             f" Under MinIO, {state.parity} of the drives could fail, and here "
-            f"{survived or 'none'}: afterwards, raise that on the page Protection."
+            f"{tolerated_failures or 'none'}: afterwards, raise that on the page Protection."
         )
-    headline = f"All of MinIO's objects are here{', and protected' if survived else ''}"
+    headline = f"All of MinIO's objects are here{', and protected' if tolerated_failures else ''}"
     return Takeover(Stage.DONE, headline, advice, may_remove=True)
 
 
@@ -372,7 +387,8 @@ def _after_removal() -> Takeover:
 def _describe_verification() -> str:
     """Return sentences that say how many versions were unverifiable, or needed a repair."""
     text = "Each was verified against what MinIO recorded when it was written."
-    if (unverified := _notable()[TakenState.UNVERIFIED]).count:
+    unverified = _notable()[TakenState.UNVERIFIED]
+    if unverified.count:
         text = (
             f"Versions that nothing at MinIO can verify: {unverified.count:,} ({unverified}). "
             "All others were verified."

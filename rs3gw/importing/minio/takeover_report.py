@@ -82,7 +82,9 @@ def current(offset: int = 0) -> TakeoverReport:
     Args:
         offset: The number of versions to skip in each state.
     """
-    takeover, left = takeover_status.current(), removal_plan.files_left()
+    # `takeover` is None if this node has no takeover to report.
+    takeover = takeover_status.current()
+    left_by_removal = removal_plan.files_left()
     records = {state: taken_versions.in_state(state) for state in TakenState}
     counts = [
         VersionCount(state=state.value, meaning=str(state.label), count=rows.count())
@@ -93,17 +95,18 @@ def current(offset: int = 0) -> TakeoverReport:
         rows = records[state].order_by("bucket", "key", "pk")[offset : offset + LISTED_MAX]
         return list(map(_as_listed, rows))
 
+    unsettled_states = [state for state in TakenState if state not in SETTLED_STATES]
+    # `NO_FILES` is the sentence that this node has no files of MinIO. Headlines have no full stop.
+    no_takeover_headline = removal_plan.NO_FILES.rstrip(".")
     return TakeoverReport(
         stage=takeover.stage.value if takeover else NO_TAKEOVER,
-        headline=takeover.headline if takeover else removal_plan.NO_FILES.rstrip("."),
+        headline=takeover.headline if takeover else no_takeover_headline,
         advice=takeover.advice if takeover else "",
-        counts=[one for one in counts if one.count],
-        unsettled=[
-            one for state in TakenState if state not in SETTLED_STATES for one in page(state)
-        ],
+        counts=[entry for entry in counts if entry.count],
+        unsettled=[version for state in unsettled_states for version in page(state)],
         repaired=page(TakenState.REPAIRED),
-        left_count=left.count,
-        left_files=left.names,
+        left_count=left_by_removal.count,
+        left_files=left_by_removal.names,
     )
 
 
@@ -119,19 +122,23 @@ def start_check(*, unexplained: Decision | None, author: str) -> HealingJob:
     Args:
         unexplained: What to do with the versions in the state `unexplained`. None leaves them
             undecided.
+        author: Who starts or resumes the job.
 
     Raises:
         ControlError: This node has taken over nothing.
     """
-    # An import that has left no records of its versions counts as unchecked.
+    # Mark a bucket as unchecked if its import has left no records of its versions.
     recheck.adopt_unrecorded_imports()
-    if unexplained is not None:
+    has_decision = unexplained is not None
+    if has_decision:
         recheck.decide_unexplained(should_fetch=unexplained is Decision.FETCH)
-    if unexplained is not None or not takeover_status.unchecked_buckets():
+    if has_decision or not takeover_status.unchecked_buckets():
         # After a decision, or if the previous check is complete, check all buckets again. Otherwise
         # the unfinished check just continues.
         recheck.check_again()
-    job = recheck.start_if_needed(author) if TakenBucket.objects.exists() else None
+    has_taken_over_buckets = TakenBucket.objects.exists()
+    # `start_if_needed` returns the unfinished check job, or else starts one for unchecked buckets.
+    job = recheck.start_if_needed(author) if has_taken_over_buckets else None
     if job is None:
         raise ControlError("This node has taken over no drives of MinIO. Ask the node that has.")
     if job.state == JobState.PAUSED:

@@ -5,12 +5,14 @@ another object store, or a drive that cannot be examined. A starting node calls 
 and so does `rs3gw setup` before it changes anything. Each function returns a message for the
 operator that ends with advice.
 
-A node's index is its database with the metadata of all objects. Without the index, the files on the
-node's drives are of no use.
+A node's index is its database with the metadata of all objects, which is in its data directory. Its
+drives, also called disks, are the folders for the objects' bytes. Without the index, the files on
+the drives are of no use.
 
 A `Folder` is what was found in the data directory or on one drive. Its `reach` says whether it
 could be examined, and reads as the end of a sentence. Its `name` is the name of the node that has
-used it, or None if no node has. Its `trace` is a file of an object store that was found there.
+used it, "" if that name is unknown, or None if no node has used it. Its `trace` is a file of an
+object store that was found in a folder which no node has marked as its own.
 """
 
 import shlex
@@ -45,10 +47,15 @@ def why_not_here(
     for folder in must_be_mounted:
         if folder.reach is Reach.UNMOUNTED:
             return why_unknown(folder)
-    if not is_member and (reason := _why_not_over_former_node(data_dir, drives, cluster_id)):
-        return reason
+    if not is_member:
+        reason = _why_not_over_former_node(data_dir, drives, cluster_id)
+        if reason:
+            return reason
     for folder in (data_dir, *drives):
-        if folder.trace and not (is_member and folder.trace.store == OUR_STORE):
+        if not folder.trace:
+            continue
+        may_bring_files_along = is_member and folder.trace.store == OUR_STORE
+        if not may_bring_files_along:
             return _describe_trace(folder, folder.trace)
     return ""
 
@@ -71,6 +78,7 @@ def why_unknown(folder: Folder) -> str:
 def why_no_room(data_dir: Folder) -> str:
     """Return the refusal for a read-only or full data directory of a new node; otherwise ""."""
     if data_dir.reach is not Reach.PRESENT:
+        # Nothing is known about the room in a folder that is absent or could not be examined.
         return ""
     if not data_dir.is_writable:
         problem = "cannot be written"
@@ -86,7 +94,8 @@ def why_no_room(data_dir: Folder) -> str:
 
 def _why_not_over_former_node(data_dir: Folder, drives: Sequence[Folder], cluster_id: str) -> str:
     """Return the refusal for folders that have an earlier node's backup or files; otherwise ""."""
-    if with_backup := [drive for drive in drives if drive.has_backup]:
+    with_backup = [drive for drive in drives if drive.has_backup]
+    if with_backup:
         paths = shlex.quote(",".join(drive.path for drive in drives))
         return (
             f"{with_backup[0].path} has the objects of a node, and a backup of its index. If that "
@@ -95,7 +104,9 @@ def _why_not_over_former_node(data_dir: Folder, drives: Sequence[Folder], cluste
             f"For a container, see {RECOVERY_GUIDE}. A new node needs empty disks."
         )
     for folder in (*drives, data_dir):
-        if folder.name is not None and not (cluster_id and folder.cluster_id == cluster_id):
+        was_used_by_a_node = folder.name is not None
+        is_of_same_cluster = bool(cluster_id) and folder.cluster_id == cluster_id
+        if was_used_by_a_node and not is_of_same_cluster:
             return (
                 f"{folder.path} has the files of the node {folder.name or 'that used it before'}, "
                 f"but {data_dir.path} does not have that node's index. If the drive with the index "
@@ -109,7 +120,8 @@ def _why_not_over_former_node(data_dir: Folder, drives: Sequence[Folder], cluste
 def _describe_trace(folder: Folder, trace: Trace) -> str:
     """Return the refusal for a folder in which `trace`, a file of an object store, was found."""
     found = f"{folder.path} has data of {trace.store}, such as {trace.file}."
-    elsewhere = f"RS3GW_DATA_DIR={shlex.quote(f'{folder.path}-rs3gw')} rs3gw serve"
+    suggested_dir = shlex.quote(f"{folder.path}-rs3gw")
+    elsewhere = f"RS3GW_DATA_DIR={suggested_dir} rs3gw serve"
     if trace.store == OUR_STORE:
         return (
             f"{found} The node's identity.json is not in that folder, so this start cannot use the "
@@ -122,8 +134,10 @@ def _describe_trace(folder: Folder, trace: Trace) -> str:
             f"{found} A new node would show none of it. Use an empty folder, and copy the objects "
             f"by S3 (docs/reference/import-a-bucket.md):\n  {elsewhere}"
         )
-    volume, has_system_folder, _ = trace.file.rpartition("/.minio.sys")
-    if has_system_folder:
+    if "/.minio.sys" in trace.file:
+        # A volume is the folder that MinIO was started on. Unlike `rs3gw serve`, the command
+        # `rs3gw server` takes such folders as its arguments, as `minio server` does.
+        volume, _, _ = trace.file.rpartition("/.minio.sys")
         return (
             f"{found} A new node would show none of it. To take that volume over, name it:\n"
             f"  rs3gw server {shlex.quote(volume)}\nFor a new node, use an empty folder."

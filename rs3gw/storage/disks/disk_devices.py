@@ -1,8 +1,16 @@
 """Numbers the storage folders of this node so that folders that fail together get one number.
 
-Each *disk* of a node is a folder, and so is its data directory, which has the database. Folders
-that share a physical drive or a file system form one *device*. Writes and repairs put each copy or
-piece of an object on a separate device.
+The terms are:
+
+- A *folder* is a directory in which the node stores data. It is either a *disk*, which the operator
+  has given to the node for objects, or the *data directory*, which has the database. For the data
+  directory, `Folder.disk` is None.
+- A *drive* is a piece of hardware. Several disks may be on one drive, and one may span several.
+- A *device* is a group of folders that share a drive or a file system, and so fail together. Writes
+  and repairs put each copy or piece of an object on a separate device.
+
+Despite its name, the attribute `device` of a `Disk`, or of the result of `space_at`, is only the
+number of a file system. This module derives its device numbers from those numbers.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -27,16 +35,22 @@ def device_of(folder: Folder) -> int:
     The data directory gets the number of the first disk with which it shares a drive, or else 0.
     """
     if folder.disk:
+        # A disk that is not in the node's list of disks gets the number of its file system.
         return _numbers().get(folder.id, folder.disk.device)
     # This is the data directory. It may span several drives, as on a RAID. It takes the number of
     # only one of them, so that those drives still count as separate devices.
-    sharer = next(iter(beside_data_directory()), None)
-    return _numbers().get(sharer.id, sharer.device) if sharer else 0
+    neighbours = beside_data_directory()
+    if not neighbours:
+        return 0
+    first_neighbour = neighbours[0]
+    return _numbers().get(first_neighbour.id, first_neighbour.device)
 
 
 def file_system_of(folder: Folder) -> int:
     """Return a number that is equal for folders that use the same free space."""
-    return (folder.disk or space_at(settings.RS3GW_DATA_DIR)).device
+    if folder.disk:
+        return folder.disk.device
+    return space_at(settings.RS3GW_DATA_DIR).device
 
 
 def by_disk() -> dict[str, int]:
@@ -54,30 +68,36 @@ def grouped(folders: Iterable[Folder]) -> dict[int, list[Folder]]:
 
 def beside_data_directory() -> list[Disk]:
     """Return the working disks that share a drive or a file system with the data directory."""
-    if not (working := [disk for disk in disk_list.all_disks() if disk.is_working]):
+    working = [disk for disk in disk_list.all_disks() if disk.is_working]
+    if not working:
         return []
-    data = space_at(settings.RS3GW_DATA_DIR)
+    data_space = space_at(settings.RS3GW_DATA_DIR)
     return [
         disk
         for disk in working
-        if disk.device == data.device or have_drive_in_common(disk.drives, data.drives)
+        if disk.device == data_space.device or have_drive_in_common(disk.drives, data_space.drives)
     ]
 
 
 def _numbers() -> Mapping[str, int]:
     """Return the device number of each disk, by the disk's ID."""
-    disks, last = disk_list.all_disks(), _last_numbers.get("last")
-    if last is None or last[0] is not disks:
-        numbers = {disk.id: number for number, group in _numbered(disks) for disk in group}
-        last = _last_numbers["last"] = disks, numbers
-    return last[1]
+    disks = disk_list.all_disks()
+    if cached := _last_numbers.get("last"):
+        cached_disks, cached_numbers = cached
+        # `all_disks` returns the very same tuple until the list changes.
+        if cached_disks is disks:
+            return cached_numbers
+    numbers = {disk.id: number for number, group in _numbered(disks) for disk in group}
+    _last_numbers["last"] = disks, numbers
+    return numbers
 
 
 def _numbered(disks: Sequence[Disk]) -> Iterable[tuple[int, list[Disk]]]:
-    """Yield each group of disks that share a drive, together with the group's device number.
+    """Yield each group of disks that fail together, as a pair of its device number and its disks.
 
-    The number is the lowest of the kernel's device numbers of the group's working disks. A dead
-    drive gets a negative number, because a new drive may have taken its former number.
+    The number is the lowest file system number of the group's working disks. A group without a
+    working disk gets a negative number, because a new drive may have taken its former number.
     """
-    for place, group in enumerate(by_drive(disks), start=1):
-        yield min((disk.device for disk in group if disk.is_working), default=-place), group
+    for position, group in enumerate(by_drive(disks), start=1):
+        file_system_numbers = [disk.device for disk in group if disk.is_working]
+        yield min(file_system_numbers, default=-position), group
