@@ -8,6 +8,8 @@ node of the region, including this node.
 `forward` relays one request unchanged, `ask_all` sends a GET to every member, and `post_to_all`
 sends a form to several members. Where a member gives no response, the functions here use a string
 in its place: a sentence for the person that begins with the member's name and gives the reason.
+
+A `Notice` is a Django message that travels in an envelope. A node's ID is also its name.
 """
 
 import json
@@ -85,7 +87,7 @@ class NodeAnswer:
 
     Attributes:
         body: The body of the member's response, if its status was 200.
-        unknown: Otherwise a sentence that says why there is no answer.
+        unknown: A sentence that says why there is no answer; "" if the status was 200.
     """
 
     node_id: str
@@ -111,6 +113,7 @@ def forward(request: HttpRequest, node_id: str) -> HttpResponse:
     Raises:
         NoSuchNode: The region has no member of this name.
         NodeUnavailable: The member has not answered, or has refused the request.
+        FilesNotRelayed: The request uploads files.
     """
     node = selectors.member(node_id)
     if node is None:
@@ -118,9 +121,10 @@ def forward(request: HttpRequest, node_id: str) -> HttpResponse:
     envelope = _copy_of(request)
     # Only an admin page has a CSRF token. A whole page shows the pending messages, but a part of a
     # page that refreshes itself (`?live`) does not.
-    if envelope.csrf_token and request.method == "GET" and "live" not in request.GET:
-        waiting = messages.get_messages(request)
-        envelope = replace(envelope, notices=[Notice.from_message(one) for one in waiting])
+    is_admin_page = bool(envelope.csrf_token)
+    if is_admin_page and request.method == "GET" and "live" not in request.GET:
+        pending_notices = list(map(Notice.from_message, messages.get_messages(request)))
+        envelope = replace(envelope, notices=pending_notices)
     reply = _exchange({node_id: envelope}, [node], WORK_SECONDS)[node_id]
     # Without a response, the pending messages were not shown, and are put back.
     notices = envelope.notices if isinstance(reply, str) else reply.notices
@@ -175,7 +179,8 @@ def post_to_all(
     for node_id in sorted(forms):
         reply = replies.get(node_id, f"{node_id} is no member of this region. {NOTHING_CHANGED}")
         if isinstance(reply, str) or reply.status >= HTTPStatus.BAD_REQUEST:
-            show_problem(request, _as_answer(node_id, reply).unknown)
+            why_failed = _as_answer(node_id, reply).unknown
+            show_problem(request, why_failed)
             continue
         for notice in reply.notices:
             named = format_html("On {}: {}", node_id, notice.content)
@@ -242,8 +247,10 @@ def _query_for(node_id: str, query: Mapping[str, Any]) -> str:
 
     The links to further pages of the answer then name that node.
     """
-    named = {NODE_PARAMETER: node_id} if NODE_PARAMETER in query else {}
-    return urlencode({**query, **named}, doseq=True)
+    parameters = dict(query)
+    if NODE_PARAMETER in parameters:
+        parameters[NODE_PARAMETER] = node_id
+    return urlencode(parameters, doseq=True)
 
 
 def _addressed(envelope: RequestEnvelope, node_id: str) -> RequestEnvelope:
@@ -271,13 +278,13 @@ def _exchange(
     is_change = any(envelope.method not in READS for envelope in envelopes.values())
     peers = [node for node in nodes if not node.is_self]
     # The nodes that get no request, each with the sentence that says why.
-    unasked = _older_nodes(peers)
+    unasked = _nodes_without_relay(peers)
     # The ping keeps a change away from a frozen node, which would carry the change out whenever it
     # wakes, long after the person has given up.
-    doubted = [
+    to_ping = [
         node for node in peers if node.node_id not in unasked and (is_change or _was_silent(node))
     ]
-    unasked |= _silent_nodes(doubted)
+    unasked |= _nodes_failing_ping(to_ping)
 
     # Start the calls to the other nodes, and answer this node's envelope while they run.
     requests = {node_id: _addressed(envelope, node_id) for node_id, envelope in envelopes.items()}
@@ -286,29 +293,36 @@ def _exchange(
         [(node, requests[node.node_id]) for node in peers if node.node_id not in unasked],
         timeout_seconds=seconds,
     )
-    answers = {
+    own_response = {
         node.node_id: answering.answer(requests[node.node_id]) for node in nodes if node.is_self
     }
+    # Give the database connection back to the pool, because the wait may be long.
     database.release_connections()
-    replies = pending.wait()
+    peer_replies = pending.wait()
 
     # Collect the results of the nodes that were not asked, have failed, or have responded.
-    unchanged = f" {NOTHING_CHANGED}" if is_change else ""
+    unchanged_note = f" {NOTHING_CHANGED}" if is_change else ""
     results: dict[str, ResponseEnvelope | str] = {
-        node_id: reason + unchanged for node_id, reason in unasked.items()
+        node_id: reason + unchanged_note for node_id, reason in unasked.items()
     }
-    for node_id, error in replies.errors.items():
+    for node_id, error in peer_replies.errors.items():
         results[node_id] = _why_no_answer(node_id, error)
         if is_change:
             results[node_id] = f"{results[node_id]} Check whether the change took effect there."
-    for node_id, reply in (answers | replies.answers).items():
-        results[node_id] = f"{node_id} {reply.refusal}.{unchanged}" if reply.refusal else reply
+    for node_id, response in (*own_response.items(), *peer_replies.answers.items()):
+        if response.refusal:
+            # The node has not run the view. `refusal` has the words that follow the node's name.
+            results[node_id] = f"{node_id} {response.refusal}.{unchanged_note}"
+        else:
+            results[node_id] = response
     return results
 
 
 @fallback_for(Level.V0_5_0)
-def _older_nodes(peers: Iterable[NodeInfo]) -> dict[str, str]:
+def _nodes_without_relay(peers: Iterable[NodeInfo]) -> dict[str, str]:
     """Return, for each node whose release has no relay, a sentence that says so."""
+    # A node's `level` stands for its release. A node that reports no version is assumed to run the
+    # oldest release that may share a region with this one.
     return {
         node.node_id: (
             f"{node.node_id} runs {node.version or OLDEST_NEIGHBOUR.release}, and answers this "
@@ -326,8 +340,9 @@ def _was_silent(node: NodeInfo) -> bool:
     )
 
 
-def _silent_nodes(nodes: Sequence[NodeInfo]) -> dict[str, str]:
+def _nodes_failing_ping(nodes: Sequence[NodeInfo]) -> dict[str, str]:
     """Ping nodes, and return an explaining sentence for each node that fails, by node ID."""
+    # The timeout is short only if no node among them is expected to answer.
     seconds = SILENT_NODE_SECONDS if all(map(_was_silent, nodes)) else LIST_SECONDS
     errors = call_many(nodes, PING, None, timeout_seconds=seconds).errors if nodes else {}
     return {node_id: _why_no_answer(node_id, error) for node_id, error in errors.items()}
@@ -347,6 +362,7 @@ def _as_answer(node_id: str, reply: ResponseEnvelope | str) -> NodeAnswer:
     if reply.status == HTTPStatus.OK:
         return NodeAnswer(node_id, reply.body)
     reason = f"{HTTPStatus(reply.status).phrase}."
+    # An error of the REST API is JSON with a message, which says more than the status does.
     with suppress(ValueError, LookupError, TypeError):
         reason = json.loads(reply.body)["message"]
     return NodeAnswer(node_id, unknown=f"{node_id} answers with status {reply.status}: {reason}")

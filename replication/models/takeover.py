@@ -5,6 +5,10 @@ copies against what MinIO recorded. These rows belong to the node that has the d
 replicated. They are in the database, so that a restore or a recovery brings them back together with
 the objects that they describe. The catalog, which lists all versions on MinIO's drives, would not
 do for that, because it is a separate file.
+
+"Here" means in this store, as opposed to on MinIO's drives. A version is *wrong* if its bytes here
+differ from what MinIO recorded, as can happen after a takeover by release 0.5.0. If a client copies
+such a version (S3's CopyObject), the client's copy is wrong too, and the check searches for it.
 """
 
 from django.db import models
@@ -27,8 +31,9 @@ class TakenBucket(models.Model):
     A bucket that was imported from the drives and has no row here counts as unchecked.
 
     Attributes:
-        earlier_import: If versions were copied without a `TakenVersion`, as release 0.5.0 did, the
-            known facts about that import (an `EarlierImport` as JSON). Otherwise empty.
+        stage: How far the check has come.
+        earlier_import: What is known about an import that wrote no `TakenVersion` rows, such as one
+            by release 0.5.0. It is an `EarlierImport` as JSON, or {} without such an import.
         cursor_key: The last key that the check has finished.
     """
 
@@ -68,9 +73,10 @@ class TakenVersion(models.Model):
     has never arrived.
 
     Attributes:
-        version_id: "" for the versions of a damaged key, whose ids cannot be read.
-        modified_ms: The version's date at MinIO. If MinIO has a `null` version with a later date,
-            that is another object, and this row does not apply to it.
+        version_id: The S3 version id. It is "" for a damaged key, whose ids cannot be read.
+        modified_ms: The version's date at MinIO, as Unix time in milliseconds. Without versioning,
+            every write of a key has the version id `null`. So a `null` version with a later date is
+            another object, and this row does not apply to it.
         is_removed: Whether the version's files on MinIO's drives were removed.
     """
 

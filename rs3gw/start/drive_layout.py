@@ -7,7 +7,8 @@ environment variables, so this must run before Django reads the settings.
 
 On each drive the node uses either the top folder or, if the drives have the files of a former MinIO
 server, a hidden folder beside those files. A `Drive` is the pair of these two folders. A "store" is
-one installation: the files of one node, or of one MinIO.
+one installation: the files of one node, or of one MinIO. A "disk" is a folder in which the node
+stores objects; RS3GW_BODY_DIRS lists the disks.
 """
 
 import os
@@ -36,8 +37,9 @@ def survey(drives: Sequence[Path], failed: str = "") -> Layout:
     paths = [Path(os.path.abspath(drive)) for drive in drives]  # noqa: PTH100  (`resolve` could hang)
     # `answers` has the result of `_look_at` for each drive that has answered in time.
     answers = silent_drives.ask_each(paths, _look_at)
-    answered = {drive.top.path: drive for drive, _ in answers}
-    seen = [answered.get(str(path)) or _silent(path) for path in paths]
+    answered_by_path = {drive.top.path: drive for drive, _ in answers}
+    all_drives = [answered_by_path.get(str(path)) or _silent(path) for path in paths]
+    # Translate `failed` from a real path to the path by which the drives name that folder.
     failed_folders = (
         folder.path
         for drive, real_paths in answers
@@ -46,7 +48,7 @@ def survey(drives: Sequence[Path], failed: str = "") -> Layout:
     )
     # A lost index can be recovered from the drives only if the node has no external database.
     may_recover = not env.is_set("RS3GW_DATABASE_URL")
-    return drive_choice.choose(seen, may_recover=may_recover, failed=next(failed_folders, ""))
+    return drive_choice.choose(all_drives, may_recover=may_recover, failed=next(failed_folders, ""))
 
 
 def use(drives: Sequence[Path], failed: str = "") -> Layout:
@@ -54,21 +56,26 @@ def use(drives: Sequence[Path], failed: str = "") -> Layout:
 
     If no answering drive has the index and another drive hangs, this waits for the hanging drive.
     The process exits with a message if that wait times out, or if the drives belong to different
-    stores and none has a majority.
+    stores and none has a majority. `failed` is as in `survey`.
     """
     deadline = clock.monotonic() + WAIT_SECONDS_MAX
-    while (layout := survey(drives, failed)).must_wait:
+    layout = survey(drives, failed)
+    # The loop needs no sleep, because each survey waits for the hanging drive until a timeout.
+    while layout.must_wait:
         if clock.monotonic() > deadline:
-            unknown = next(folder for folder in layout.folders if folder.reach is Reach.SILENT)
-            sys.exit(f"rs3gw: {new_nodes.why_unknown(unknown)}")
+            hanging = next(folder for folder in layout.folders if folder.reach is Reach.SILENT)
+            refusal = new_nodes.why_unknown(hanging)
+            sys.exit(f"rs3gw: {refusal}")
         problem = silent_drives.describe(silent_drives.among(drives))
         operator_lines.note(
             f"{problem} The start goes on asking, because no other drive has the index."
         )
         # Forget which drives have hung, so that the next survey asks them again.
         silent_drives.forget()
+        layout = survey(drives, failed)
     if silent := silent_drives.among(drives):
         operator_lines.note(f"{silent_drives.describe(silent)} The others are used.")
+    # `tie` has the paths of two drives of different stores, if no store has a majority.
     if layout.tie:
         sys.exit(
             f"rs3gw: {' and '.join(layout.tie)} have the files of different stores, and the start "
@@ -77,10 +84,12 @@ def use(drives: Sequence[Path], failed: str = "") -> Layout:
             f"  df {shlex.join(layout.tie)}"
         )
     if layout.is_beside_minio:
+        # This variable lists the drives whose objects the node takes over from MinIO.
         os.environ[minio_drives.SETTING] = ",".join(map(os.path.abspath, drives))
     if len(drives) > 1:
-        named = [*(folder.path for folder in layout.folders), *listed_disks()]
-        os.environ["RS3GW_BODY_DIRS"] = ",".join(dict.fromkeys(named))
+        # Keep the disks that the variable lists already, and name none twice.
+        disks = [*(folder.path for folder in layout.folders), *listed_disks()]
+        os.environ["RS3GW_BODY_DIRS"] = ",".join(dict.fromkeys(disks))
     os.environ["RS3GW_DATA_DIR"] = layout.data_dir.path
     return layout
 
@@ -91,9 +100,11 @@ def follow_data_dir_variable() -> None:
     A range is MinIO's notation for several paths, such as `/data{1...4}`. This lets other commands,
     as in `docker exec`, find the node by the argument that `server` got.
     """
-    named = os.environ.get("RS3GW_DATA_DIR", "")
-    if minio_drives.RANGE.search(named) or (named and minio_drives.may_be_of_minio(Path(named))):
-        use(list(map(Path, minio_drives.expand([named]))))
+    data_dir = os.environ.get("RS3GW_DATA_DIR", "")
+    if not data_dir:
+        return
+    if minio_drives.RANGE.search(data_dir) or minio_drives.may_be_of_minio(Path(data_dir)):
+        use([Path(drive) for drive in minio_drives.expand([data_dir])])
 
 
 def listed_disks() -> list[str]:
@@ -104,9 +115,11 @@ def listed_disks() -> list[str]:
 
 def _look_at(path: Path) -> tuple[Drive, list[str]]:
     """Examine a drive's top folder and hidden folder; also return the real paths of the two."""
+    # This changes nothing. It hangs on a frozen drive, which would still answer the reads below.
     silent_drives.try_writing(path)
-    both = path, path / minio_drives.OWN_FOLDER
-    return Drive(*map(folders.look, both)), list(map(os.path.realpath, both))
+    hidden_path = path / minio_drives.OWN_FOLDER
+    drive = Drive(top=folders.look(path), hidden=folders.look(hidden_path))
+    return drive, [os.path.realpath(path), os.path.realpath(hidden_path)]
 
 
 def _silent(path: Path) -> Drive:

@@ -1,5 +1,7 @@
 """Proves to a paired region that this region has a body, so that the body need not be sent.
 
+A region is a cluster of nodes, and paired regions replicate objects to each other.
+
 A body is the stored bytes of an object, given here as a pair of its SHA-256 and its size. When this
 region replicates an object, the receiving region may already store the same body. The receiver must
 not let the sender use that body merely because the sender knows its hash. So it asks for either the
@@ -38,7 +40,8 @@ REQUEST_BYTES_MAX = 256 * 2**20
 # How many failed proofs a process remembers. That covers two objects with the most parts that S3
 # allows, in a few megabytes.
 FAILURES_MAX = 20_000
-# The receiver's address and the body's hash for each proof that has failed, the oldest first.
+# The receiver's address and the body's hash for each proof that has failed, the oldest first. The
+# dictionary serves as an ordered set. `resettable` only registers it, so that it can be emptied.
 _failures: OrderedDict[tuple[str, str], None] = process_state.resettable(OrderedDict())
 
 
@@ -47,11 +50,12 @@ def prove(client: PeerClient, bodies: Sequence[Body], must_end: Callable[[], boo
 
     A sender works in turns of limited length. A proof cannot be resumed, so it may outlast the
     turn. A proof that has failed is not tried again, or it could use up every turn before the first
-    byte of its body is sent.
+    byte of its body is sent. If the region refuses a request, all remaining proofs count as failed.
 
     Args:
         must_end: Returns whether the sender's turn is over. Calling it also renews the sender's
-            lease, so it is called after each chunk too.
+            lease (its time-limited right to send). For that purpose alone it is also called after
+            each chunk that is read, where its result is ignored.
 
     Raises:
         PeerError: The region does not answer, or its answer is broken.
@@ -59,11 +63,13 @@ def prove(client: PeerClient, bodies: Sequence[Body], must_end: Callable[[], boo
             The region keeps the proofs that it has accepted.
     """
     accepted = set[str]()
-    waiting = deque(body for body in bodies if (client.address, body[0]) not in _failures)
+    waiting = deque(
+        (sha256, size) for sha256, size in bodies if (client.address, sha256) not in _failures
+    )
     while waiting:
         group = _take_request(waiting)
         try:
-            accepted.update(_send_proofs(client, group, must_end))
+            accepted.update(_send_proofs(client, group, keep_lease=must_end))
         except PeerRefused as error:
             logger.info("%s takes no proofs, and gets the bodies: %s", client.name, error)
             _remember_failures(client, [*group, *waiting])
@@ -71,7 +77,8 @@ def prove(client: PeerClient, bodies: Sequence[Body], must_end: Callable[[], boo
         except PeerError:
             _remember_failures(client, group)
             raise
-        _remember_failures(client, [body for body in group if body[0] not in accepted])
+        rejected = [(sha256, size) for sha256, size in group if sha256 not in accepted]
+        _remember_failures(client, rejected)
         if waiting and must_end():
             raise TransferInterrupted
     return accepted
@@ -87,11 +94,12 @@ def _send_proofs(
         if stopping.is_stopping():
             raise TransferInterrupted
 
-    proofs = [
-        BodyProof(body=body, proof=proof)
-        for body in group
-        if (proof := compute(settings.RS3GW_REGION, body, on_chunk))
-    ]
+    proofs = []
+    for body in group:
+        proof = compute(settings.RS3GW_REGION, body, on_chunk)
+        if proof:
+            proofs.append(BodyProof(body=body, proof=proof))
+    # The receiver must read all these bodies, so allow the time that a slow disk needs for that.
     seconds = PROVE_BODIES.timeout_seconds + _total_bytes(group) / BYTES_PER_SECOND_MIN
     accepted: list[str] = call(client, PROVE_BODIES, proofs, timeout_seconds=seconds)
     return accepted
@@ -111,20 +119,25 @@ def compute(region: str, body: Body, on_chunk: Callable[[], None] = lambda: None
     Return "" if the body cannot be read here, or does not match its hash.
 
     Args:
+        region: The name of the sending region.
         on_chunk: Called after each chunk. It can renew a lease, or raise an error to end the read.
     """
     sha256, size_bytes = body
-    digest = hmac.new(f"rs3gw body proof {region}".encode(), digestmod="sha256")
+    proof = hmac.new(f"rs3gw body proof {region}".encode(), digestmod="sha256")
     with suppress(BodyMissing, BodyStoreDown):
-        chunks = body_reads.read_body_range(sha256, size_bytes, 0, size_bytes, asks_regions=False)
-        # A size that is too small must not turn the first bytes into a proof of the whole body.
-        content = hashlib.sha256()
+        # `asks_regions=False` keeps the read from fetching the bytes from another region.
+        chunks = body_reads.read_body_range(
+            sha256, size_bytes, start=0, length=size_bytes, asks_regions=False
+        )
+        # Verify the hash too. Otherwise a sender could state too small a size, and prove a body of
+        # which it knows only the first bytes.
+        content_hash = hashlib.sha256()
         for chunk in chunks:
-            digest.update(chunk)
-            content.update(chunk)
+            proof.update(chunk)
+            content_hash.update(chunk)
             on_chunk()
-        if content.hexdigest() == sha256:
-            return digest.hexdigest()
+        if content_hash.hexdigest() == sha256:
+            return proof.hexdigest()
     return ""
 
 

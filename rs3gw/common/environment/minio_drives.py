@@ -3,6 +3,9 @@
 A node that takes over from MinIO runs on the same drives, and keeps its own files in a hidden
 folder beside MinIO's. These helpers are used before Django's settings are read, so this module must
 not need the settings.
+
+A *drive* is a folder that was given to MinIO, usually a mount point. A *disk* is the folder in
+which the node stores objects: either the drive itself, or the hidden folder on it.
 """
 
 import os
@@ -20,9 +23,11 @@ SYSTEM_FOLDER = ".minio.sys"
 # The node's folder on such a drive. MinIO takes every folder for a bucket, unless its name begins
 # with a dot.
 OWN_FOLDER = ".rs3gw"
-# The setting that lists the drives to take over, and MinIO's variables for its two kinds of keys.
+# The setting that lists the drives to take over.
 SETTING = "RS3GW_MINIO_DRIVES"
+# MinIO's variables for the name and the password of its root user.
 ROOT_KEY = ("MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD")
+# MinIO's variable for the key with which it encrypts objects and settings.
 MASTER_KEY = "MINIO_KMS_SECRET_KEY"
 # The folder of a container's secrets, where MinIO looks for a file that is named without a folder.
 SECRETS = Path("/run/secrets")
@@ -43,13 +48,21 @@ def expand(words: Iterable[str]) -> list[str]:
 
 
 def _expanded(word: str) -> Iterator[str]:
-    """Yield the names for one word, which may have several ranges. Leading zeros are kept."""
-    found = RANGE.search(word)
-    if found is None or int(found[1]) > int(found[2]):
+    """Yield the names for one word, which may have several ranges. Leading zeros are kept.
+
+    A range that counts down is not expanded, and neither is the rest of the word.
+    """
+    match = RANGE.search(word)
+    if match is None:
         yield word
         return
-    for number in range(int(found[1]), int(found[2]) + 1):
-        yield from _expanded(word.replace(found[0], str(number).zfill(len(found[1])), 1))
+    first, last = match.groups()
+    if int(first) > int(last):
+        yield word
+        return
+    for number in range(int(first), int(last) + 1):
+        digits = str(number).zfill(len(first))
+        yield from _expanded(word.replace(match.group(), digits, 1))
 
 
 def may_be_of_minio(drive: Path) -> bool:
@@ -58,7 +71,7 @@ def may_be_of_minio(drive: Path) -> bool:
 
 
 def disk_paths_for(name: str) -> tuple[str, str]:
-    """Return the two paths that a disk on this drive may have: the top and the hidden folder."""
+    """Return the two paths that a disk on the drive `name` may have: its top and hidden folder."""
     return str(Path(name)), str(Path(name, OWN_FOLDER))
 
 
@@ -78,10 +91,12 @@ def why_unsafe(folder: str | Path) -> str:
     """Return a warning if MinIO would take this folder for a bucket and could erase it; else ""."""
     path = Path(os.path.realpath(folder))
     drives = (top for top in (path, *path.parents) if os.access(top / SYSTEM_FOLDER, os.F_OK))
-    if (drive := next(drives, None)) is None:
+    drive = next(drives, None)
+    if drive is None:
         return ""
     below_drive = path.relative_to(drive).parts
-    if below_drive and below_drive[0].startswith("."):
+    is_in_hidden_folder = bool(below_drive) and below_drive[0].startswith(".")
+    if is_in_hidden_folder:
         return ""
     return (
         f"{folder} is on a drive of MinIO, which shows its files as an empty bucket: `mc rb` would "
@@ -91,14 +106,17 @@ def why_unsafe(folder: str | Path) -> str:
 
 def why_any_is_unsafe(folders: Iterable[str | Path]) -> list[str]:
     """Return the reasons of `why_unsafe`, one for each folder that has one."""
-    return [reason for folder in folders if (reason := why_unsafe(folder))]
+    return [reason for reason in map(why_unsafe, folders) if reason]
 
 
 def variable(name: str) -> str:
-    """Return the value of one of MinIO's variables, or "". A file named in `NAME_FILE` wins.
+    """Return the value of one of MinIO's variables, or "" if it is not set.
+
+    For a variable `X`, the variable `X_FILE` may name a file. That file's content is then the
+    value. If the file is empty or absent, the value of `X` is used.
 
     Raises:
-        SettingError: That file cannot be read, unless it is only absent and the variable is set.
+        SettingError: The file is unreadable, or it is absent and `X` has no value either.
     """
     value, file_name = os.environ.get(name, ""), os.environ.get(f"{name}_FILE")
     if not file_name:

@@ -9,13 +9,12 @@ No key contains a NUL character, so a key with a NUL appended is the first posit
 
 A `ListedVersion` is a version in the catalog, and variables named `listed` hold such versions. A
 *group* is a common prefix of an S3 listing. A page's `add_entry` and `add_group` return False if
-the page is full.
+the page is full. The *source* reads the catalog.
 """
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from itertools import dropwhile
 from typing import TYPE_CHECKING
 
 from rs3gw.importing.buckets import fetch_on_read, import_jobs
@@ -70,9 +69,14 @@ def list_versions(  # noqa: PLR0913  (the parameters of a listing)
     walk = _Walk(bucket, _source_of(bucket), prefix, is_visible, has_versions=True)
     # A page that begins within a key first gets the remaining versions of that key.
     older = walk.older_than(key_marker, version_marker) if version_marker else []
-    if all(page.add_entry(key_marker, entry) for entry in older):
-        walk.fill(page, delimiter, key_marker)
+    if _add_entries(page, key_marker, older):
+        walk.fill(page, delimiter, start_after=key_marker)
     return page
+
+
+def _add_entries(page: Page[Entry], key: str, entries: Sequence[Entry]) -> bool:
+    """Add a key's entries to a page until the page is full; return whether all of them fitted."""
+    return all(page.add_entry(key, entry) for entry in entries)
 
 
 def _source_of(bucket: Bucket) -> "DriveSource | None":
@@ -106,10 +110,16 @@ class _Walk:
             # The walk ends with these keys, unless a group makes it jump past the group's keys.
             position = None
             for key, entries in keys:
-                if entries and (group := common_prefix(key, self.prefix, delimiter)) is not None:
-                    position = successor(group) if page.add_group(group) else None
+                if not entries:
+                    continue
+                group = common_prefix(key, self.prefix, delimiter)
+                if group is not None:
+                    if not page.add_group(group):
+                        return
+                    # The first position after all keys of the group, or None if there is none.
+                    position = successor(group)
                     break
-                if not all(page.add_entry(key, entry) for entry in entries):
+                if not _add_entries(page, key, entries):
                     return
 
     def older_than(self, key: str, version_id: str) -> list[Entry]:
@@ -122,40 +132,44 @@ class _Walk:
             return []
         here = self._entries([key])[key]
         listed = self.source.versions_of(key) if self.source else []
-        shown, listed_ids = self._shown(listed, here), [one.version_id for one in listed]
-        if any(one.version_id == version_id for one in shown):
-            return list(dropwhile(lambda one: one.version_id != version_id, shown))[1:]
+        shown = self._shown(listed, here)
+        shown_ids = [entry.version_id for entry in shown]
+        if version_id in shown_ids:
+            return shown[shown_ids.index(version_id) + 1 :]
+        listed_ids = [version.version_id for version in listed]
         if version_id in listed_ids:
             # The marker's version was deleted here. The catalog has the oldest version first.
-            older = set(listed_ids[: listed_ids.index(version_id)])
-            return [one for one in shown if one.version_id in older]
+            older_ids = set(listed_ids[: listed_ids.index(version_id)])
+            return [entry for entry in shown if entry.version_id in older_ids]
         # The catalog cannot tell the marker's place. If the database knows the version, list all
         # versions of the key rather than miss one.
-        return shown if any(one.version_id == version_id for one in here) else []
+        return shown if any(entry.version_id == version_id for entry in here) else []
 
     def _keys_from(self, first: str) -> Iterator[tuple[str, list[Entry]]]:
         """Yield each key with the prefix from `first` on, with the entries to list for that key."""
         count = FIRST_BATCH_KEYS
         while True:
+            # The source returns one list of versions for each key.
             at_source = self.source.keys_from(first, count) if self.source else []
             listed = {versions[0].key: versions for versions in at_source}
-            names = sorted({*listed, *self._names_here(first, count)})[:count]
-            keys = [name for name in names if name.startswith(self.prefix)]
+            next_keys = sorted({*listed, *self._keys_here(first, count)})[:count]
+            keys = [key for key in next_keys if key.startswith(self.prefix)]
             here = self._entries(keys)
             yield from ((key, self._shown(listed.get(key, []), here[key])) for key in keys)
             if len(keys) < count:
+                # The batch has reached the end of the bucket, or of the prefix.
                 return
             first, count = keys[-1] + "\0", min(2 * count, selectors.KEYS_PER_BATCH)
 
-    def _names_here(self, first: str, count: int) -> list[str]:
+    def _keys_here(self, first: str, count: int) -> list[str]:
         """Return up to `count` keys in this region's database, from the position `first` on."""
         # PostgreSQL accepts no NUL in a text, so "from KEY + NUL on" is asked as "after KEY".
         bound = {"key__gt": first[:-1]} if first.endswith("\0") else {"key__gte": first}
-        names = ObjectVersion.objects.filter(bucket=self.bucket, **bound).order_by("key")
-        return list(names.values_list("key", flat=True).distinct()[:count])
+        versions = ObjectVersion.objects.filter(bucket=self.bucket, **bound).order_by("key")
+        return list(versions.values_list("key", flat=True).distinct()[:count])
 
     def _entries(self, keys: Sequence[str]) -> dict[str, list[Entry]]:
-        """Return the stored entries of these keys, grouped by key."""
+        """Return the stored entries of these keys, grouped by key; [] for a key without any."""
         by_key = defaultdict(list)
         for entry in rows.read_entries_of_keys(self.bucket.pk, keys):
             by_key[entry.key].append(entry)
@@ -165,21 +179,24 @@ class _Walk:
         """Merge one key's versions from the catalog and from here into entries, the newest first.
 
         A version that cannot be read from the drives has no id in the catalog, and is left out.
+        Without `has_versions`, the result has only the newest version, unless that is a delete
+        marker. Entries that `is_visible` rejects are left out too.
         """
-        readable = [one for one in listed if one.version_id]
+        readable = [version for version in listed if version.version_id]
         # `keeps_deleted` keeps the imported versions that the catalog does not list.
-        merged = merged_versions(readable, here, keeps_deleted=True)[::-1]
+        oldest_first = merged_versions(readable, here, keeps_deleted=True)
+        newest_first = oldest_first[::-1]
         entries = [
-            replace(self._as_entry(one), is_latest=place == 0)
-            for place, one in enumerate(merged if self.has_versions else merged[:1])
+            replace(self._as_entry(version), is_latest=place == 0)
+            for place, version in enumerate(newest_first if self.has_versions else newest_first[:1])
         ]
-        shown = [one for one in entries if self.has_versions or not one.is_delete_marker]
+        shown = [entry for entry in entries if self.has_versions or not entry.is_delete_marker]
         if self.is_visible is None:
             return shown
-        return [one for one in shown if self.is_visible(one)]
+        return [entry for entry in shown if self.is_visible(entry)]
 
-    def _as_entry(self, one: Entry | ListedVersion) -> Entry:
+    def _as_entry(self, version: Entry | ListedVersion) -> Entry:
         """Return a stored entry as it is, and a catalog's version as the entry it will become."""
-        return (
-            one if isinstance(one, Entry) else with_preserved_date(listed_entry(self.bucket, one))
-        )
+        if isinstance(version, Entry):
+            return version
+        return with_preserved_date(listed_entry(self.bucket, version))

@@ -8,12 +8,13 @@ the key's versions. `agreed_versions` decides which versions exist if the drives
 
 A `Volume` is all the drives of one MinIO together. A drive is "healing" while MinIO fills it after
 a replacement. A `Copy` is one drive's list of a key's versions, or None if that is unreadable.
+
+All reads through `drive_reads` have a time limit, and give None for a drive that hangs.
 """
 
 import json
 import os
 from collections.abc import Collection, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -48,7 +49,7 @@ class VolumeUnusable(Rs3gwError):
 
 
 class _Healing(msgspec.Struct):
-    """MinIO's progress on a replaced drive. Releases before 2025 delete the file at the end."""
+    """The content of `_HEALING_FILE`. A MinIO from before 2025 deletes the file at the end."""
 
     is_finished: bool = msgspec.field(name="Finished", default=False)
     failed_objects: int = msgspec.field(name="ItemsFailed", default=0)
@@ -58,7 +59,7 @@ class Found(NamedTuple):
     """A version of a key, and where to read it.
 
     Attributes:
-        held: The version, and its record on each drive that has it.
+        held: The version (`held.version`), and its record on each drive that has it.
         drives: The drives of the version's erasure set.
         folders: The key's folder on each of these drives.
         files: The whole `xl.meta` of each drive, or b"" where it could not be read.
@@ -104,7 +105,8 @@ class Volume:
         """Whether the missing drives may hold objects of which the other drives have no trace.
 
         MinIO acknowledges a write once more than half of a set's drives have it. So an object can
-        be invisible if more than half of a set's drives are missing or healing.
+        be invisible if more than half of a set's drives are missing or healing. A set in which no
+        drive is missing does not count, however many of its drives are healing.
         """
         for drives in self.sets:
             missing, healing = drives.count(""), len(self.healing_places(drives))
@@ -118,11 +120,17 @@ class Volume:
 
     def without_hanging(self, hanging: Collection[str]) -> "Volume":
         """Return a copy of the volume in which the hanging drives count as missing."""
-        sets = [tuple("" if one in hanging else one for one in drives) for drives in self.sets]
+        sets = [
+            tuple("" if drive in hanging else drive for drive in drives) for drives in self.sets
+        ]
         return replace(self, sets=sets, absent=self.absent | dict.fromkeys(hanging, NO_ANSWER))
 
     def versions(self, bucket: str, key: str) -> dict[str, Found]:
-        """Return the versions of a key by their ids; raise `ValueError` if they are not known."""
+        """Return the versions of a key by their ids; the result is empty if the key is absent.
+
+        Raises:
+            ValueError: The key may exist, but too few drives have readable metadata for it.
+        """
         found: dict[str, Found] = {}
         for drives in self.sets:
             path = f"{bucket}/{xl_meta.folder_of(key)}"
@@ -131,18 +139,18 @@ class Volume:
             files = drive_reads.read_all(list(zip(drives, reads, strict=True)))
             copies = list(map(_parse, files))
             agreement = agreed_versions.agree(copies, self.healing_places(drives))
-            # No version is certain, but the key may exist: a version is on too few drives to be
-            # read (`doubtful`), or most drives are unreadable.
-            if not agreement.versions and (
-                agreement.doubtful or agreed_versions.is_unknown(copies)
-            ):
+            # `doubtful` has the versions that are on too few drives to be read.
+            are_most_drives_unreadable = agreed_versions.is_unknown(copies)
+            key_may_exist = bool(agreement.doubtful) or are_most_drives_unreadable
+            if key_may_exist and not agreement.versions:
                 raise ValueError("it is damaged or in an older format on too many drives")
             contents = [file or b"" for file in files]
             for held in agreement.versions:
                 # While MinIO moves a key to another pool, both pools have it. The newer one wins.
-                other = found.get(held.version.version_id)
-                if other is None or other.held.version.modified_ns < held.version.modified_ns:
-                    found[held.version.version_id] = Found(held, drives, folders, contents)
+                version = held.version
+                other = found.get(version.version_id)
+                if other is None or other.held.version.modified_ns < version.modified_ns:
+                    found[version.version_id] = Found(held, drives, folders, contents)
         return found
 
 
@@ -158,10 +166,13 @@ def open_volume(folders: Sequence[str]) -> Volume:
     # A layout is the drive ids of one pool, set by set. Each layout maps to the folders of its
     # drives that were found, by drive id. `deployments` has the id of each MinIO that was seen.
     layouts: dict[tuple[tuple[str, ...], ...], dict[str, str]] = {}
-    deployments, absent, healing = set(), {}, set()
+    deployments: set[str] = set()
+    absent: dict[str, str] = {}
+    healing: set[str] = set()
     for folder in folders:
         try:
-            if (answer := drive_reads.read_one(folder, partial(_read_drive, folder))) is None:
+            answer = drive_reads.read_one(folder, partial(_read_drive, folder))
+            if answer is None:
                 absent[folder] = NO_ANSWER
                 continue
             format_json, is_healing = answer
@@ -171,7 +182,8 @@ def open_volume(folders: Sequence[str]) -> Volume:
                     f"{folder} has MinIO's older format {values['format']}, with plain files."
                 )
             layout = tuple(tuple(map(str, ids)) for ids in values["xl"]["sets"])
-            layouts.setdefault(layout, {})[str(values["xl"]["this"])] = folder
+            own_drive_id = str(values["xl"]["this"])
+            layouts.setdefault(layout, {})[own_drive_id] = folder
             deployments.add(str(values["id"]))
             if is_healing:
                 healing.add(folder)
@@ -182,23 +194,32 @@ def open_volume(folders: Sequence[str]) -> Volume:
     if len(deployments) > 1:
         raise VolumeUnusable("These drives belong to several MinIOs. Name those of one.")
     sets = [
-        tuple(here.get(drive_id, "") for drive_id in ids)
-        for layout, here in layouts.items()
+        tuple(folder_by_id.get(drive_id, "") for drive_id in ids)
+        for layout, folder_by_id in layouts.items()
         for ids in layout
     ]
-    return Volume(sorted(sets), len(layouts), absent, frozenset(healing), _master_key())
+    return Volume(
+        sets=sorted(sets),
+        pools=len(layouts),
+        absent=absent,
+        healing=frozenset(healing),
+        master_key=_master_key(),
+    )
 
 
 def _read_drive(drive: str) -> tuple[bytes, bool]:
-    """Return a drive's `format.json`, and whether MinIO was still healing the drive."""
-    layout = Path(drive, SYSTEM_FOLDER, "format.json").read_bytes()
+    """Return a drive's `format.json`, and whether MinIO was still healing the drive.
+
+    A drive also counts as healing if its progress is unreadable, or if some objects have failed.
+    """
+    format_json = Path(drive, SYSTEM_FOLDER, "format.json").read_bytes()
     try:
         progress = msgspec.msgpack.decode(Path(drive, _HEALING_FILE).read_bytes(), type=_Healing)
     except FileNotFoundError:
-        return layout, False
+        return format_json, False
     except (OSError, ValueError, msgspec.DecodeError):
-        return layout, True
-    return layout, not progress.is_finished or progress.failed_objects > 0
+        return format_json, True
+    return format_json, not progress.is_finished or progress.failed_objects > 0
 
 
 def _master_key() -> MasterKey | None:
@@ -217,15 +238,20 @@ def read_records(folder: str) -> list[xl_meta.Record]:
     descriptor = os.open(f"{folder}/{xl_meta.FILE_NAME}", os.O_RDONLY)
     try:
         data = os.read(descriptor, FIRST_READ_BYTES)
-        if (missing := xl_meta.index_end(data) - len(data)) > 0:
-            data += os.read(descriptor, missing)
+        # The "index" is the list of versions, and the file's header tells where it ends.
+        unread_bytes = xl_meta.index_end(data) - len(data)
+        if unread_bytes > 0:
+            data += os.read(descriptor, unread_bytes)
     finally:
         os.close(descriptor)
     return xl_meta.parse_records(data)
 
 
 def _read_file(folder: str) -> bytes | None:
-    """Return the `xl.meta` in a folder; b"" if the drive lacks it, None if the drive fails."""
+    """Return the `xl.meta` in a folder; b"" if the drive lacks it, None if the drive fails.
+
+    `folder` is "" for a missing drive, which also gives None.
+    """
     if not folder:
         return None
     try:
@@ -238,7 +264,9 @@ def _read_file(folder: str) -> bytes | None:
 
 def _parse(file: bytes | None) -> Copy:
     """Return the records in a result of `_read_file`; None if it is unreadable or damaged."""
-    if file is not None:
-        with suppress(xl_meta.BadFormat):
-            return xl_meta.parse_records(file) if file else []
-    return None
+    if file is None:
+        return None
+    try:
+        return xl_meta.parse_records(file) if file else []
+    except xl_meta.BadFormat:
+        return None

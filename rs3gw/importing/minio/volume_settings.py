@@ -3,6 +3,9 @@
 MinIO keeps these files in its system folder `.minio.sys`, and stores each like an object: as a
 folder on every drive, with erasure-coded content. So they are read with the same code as clients'
 objects. Some are also encrypted. `stored_settings` parses the content.
+
+A `Volume` is all the drives of one MinIO. A "file" here is such an object, and its name is its path
+within the system folder.
 """
 
 from collections.abc import Iterator
@@ -49,54 +52,65 @@ class StoredSettings:
     def config(self) -> ServerConfig:
         """Return MinIO's server configuration, together with its environment variables."""
         variables = minio_variables.current()
-        with _reading(name := "config/config.json"):
+        name = "config/config.json"
+        with _reading(name):
             return stored_settings.server_config(self._read_json(name), variables)
 
     def bucket_files(self, bucket: str) -> dict[str, bytes]:
-        """Return a bucket's settings as the files that MinIO's bucket export would have."""
-        with _reading(name := f"buckets/{bucket}/.metadata.bin"):
+        """Return a bucket's settings as the files that MinIO's bucket export would have.
+
+        The result has each file's content by its name. It is empty if MinIO stored no settings.
+        """
+        name = f"buckets/{bucket}/.metadata.bin"
+        with _reading(name):
             data = self._read(name)
             return stored_settings.bucket_files(data) if data else {}
 
     def iam(self) -> Iam:
         """Return MinIO's users, groups, policies and keys (IAM).
 
-        Files in the folder `config` that the import does not know are named to the parser, which
-        adds restrictions for them.
+        The folder `config` may also have files that the import does not know. Such a file might
+        limit access, so the result gets a restriction: a reason to import some keys turned off.
         """
-        with _reading(name := f"{_IAM}/format.json"):
-            stored_settings.check_iam_format(self._read_json(name))
-        files, unknown = {}, []
+        format_path = f"{_IAM}/format.json"
+        with _reading(format_path):
+            stored_settings.check_iam_format(self._read_json(format_path))
+        iam_files, unknown_files = {}, []
         for name in self._names_below("config"):
             below_iam = name.removeprefix("iam/")
             treatment = known_settings.look_up(known_settings.CONFIG_FILES, name)
-            with _reading(path := f"config/{name}"):
+            path = f"config/{name}"
+            with _reading(path):
                 if name.startswith("iam/") and stored_settings.is_iam_file(below_iam):
-                    files[below_iam] = self._read_json(path)
+                    iam_files[below_iam] = self._read_json(path)
                 elif treatment is Treatment.UNKNOWN and self._is_file(path):
-                    unknown.append(name)
+                    unknown_files.append(name)
+        # A folder without a readable version, such as that of a deleted file, was read as b"".
+        present_files = {name: data for name, data in iam_files.items() if data}
         with _reading(_IAM):
-            return stored_settings.iam({n: data for n, data in files.items() if data}, unknown)
+            return stored_settings.iam(present_files, unknown_files)
 
     def open_uploads(self) -> int:
-        """Return the number of incomplete multipart uploads, which are second-level folders."""
+        """Return the number of incomplete multipart uploads."""
+        # Each upload is a folder two levels below `multipart`, so its path has one slash.
         return sum(name.count("/") == 1 for name in self._names_below("multipart"))
 
     def _names_below(self, folder: str) -> set[str]:
         """Return the relative paths of all folders below a system folder, on any of the drives."""
         names: set[str] = set()
-        # Walk the tree one level at a time. `copies` has one folder's listing from each drive.
-        level = [""]
+        # Walk the tree one level at a time. `prefixes` has the folders of the present level.
+        prefixes = [""]
         drives = tuple(self.volume.drives)
-        while level:
-            places = [(drives, f"{SYSTEM_FOLDER}/{folder}/{prefix}") for prefix in level]
-            found = {
+        while prefixes:
+            places = [(drives, f"{SYSTEM_FOLDER}/{folder}/{prefix}") for prefix in prefixes]
+            subfolders = {
                 prefix + name
-                for prefix, copies in zip(level, scan.read_folders(places), strict=True)
-                for copy in copies
-                for name in copy.folders
+                for prefix, listings in zip(prefixes, scan.read_folders(places), strict=True)
+                for listing_of_one_drive in listings
+                for name in listing_of_one_drive.folders
             }
-            names, level = names | found, [f"{name}/" for name in found]
+            names |= subfolders
+            prefixes = [f"{name}/" for name in subfolders]
         return names
 
     def _is_file(self, name: str) -> bool:
@@ -112,15 +126,19 @@ class StoredSettings:
 
     def _read(self, name: str) -> bytes:
         """Return the content of a file in MinIO's system folder, or b"" if the file is absent."""
-        # The system folder has no versioning, so a file is its null version. `stored` is None for a
-        # delete marker.
+        # The system folder has no versioning, so a file is its null version.
         found = self.volume.versions(SYSTEM_FOLDER, name).get(NULL_VERSION)
-        if found is None or found.held.version.stored is None:
+        if found is None:
             return b""
-        opened = stored_objects.open_object(SYSTEM_FOLDER, name, found.held.version, master=None)
-        return b"".join(
-            VersionReader(opened, found).read(0, opened.listed.size_bytes, is_strict=True)
-        )
+        version = found.held.version
+        is_delete_marker = version.stored is None
+        if is_delete_marker:
+            return b""
+        # No master key is passed: it is a file's content that may be encrypted (see `_read_json`).
+        opened = stored_objects.open_object(SYSTEM_FOLDER, name, version, master=None)
+        reader = VersionReader(opened, found)
+        # `is_strict` makes the reader verify the bytes, so that this method need not.
+        return b"".join(reader.read(start=0, length=opened.listed.size_bytes, is_strict=True))
 
     def _read_json(self, name: str) -> bytes:
         """Return the text of a JSON file, decrypted if necessary; b"" if the file is absent.
@@ -129,14 +147,16 @@ class StoredSettings:
         its root user. A file that was encrypted by KES, MinIO's key server, cannot be read.
         """
         data = self._read(name)
+        # "Sealed" means encrypted with the master key or by KES.
         if sealed_data.is_sealed_file(data):
             if self.volume.master_key is None:
                 raise ValueError(f"it is encrypted by KES, or {MASTER_KEY} is not set")
             return self.volume.master_key.open_file(data, SYSTEM_FOLDER, name)
-        if not data or (data.startswith(b"{") and data.rstrip().endswith(b"}")):
+        is_plain_json = data.startswith(b"{") and data.rstrip().endswith(b"}")
+        if is_plain_json or not data:
             return data
-        root = map(minio_drives.variable, minio_drives.ROOT_KEY)
-        return minio_formats.decrypt_with_password(data, ":".join(root))
+        root_user, root_password = map(minio_drives.variable, minio_drives.ROOT_KEY)
+        return minio_formats.decrypt_with_password(data, f"{root_user}:{root_password}")
 
 
 @contextmanager

@@ -7,6 +7,10 @@ chooses the node from them.
 A node keeps its own state in empty marker files in its data directory. `.first-login-awaited` means
 that it is ready to create the login, and `.first-login-created` that it has done so. The files for
 the key are named likewise.
+
+A `Credential` is one of the two kinds: the login or the key. A `Holding` is a node's state for one
+kind: NONE, AWAITED (ready to create it), PRESENT (it exists) or CREATED (this node has created it).
+A node's *seeds* are the addresses of other nodes in its settings.
 """
 
 from dataclasses import asdict
@@ -39,31 +43,35 @@ FIRST_CREDENTIALS = Endpoint(
 )
 
 
-def _mark(credential: Credential, holding: Holding) -> Path:
+def _marker_file(credential: Credential, holding: Holding) -> Path:
     """Return the path of the marker file for a credential in a given state."""
     return Path(settings.RS3GW_DATA_DIR, f".first-{credential}-{holding}")
 
 
 def is_awaited(credential: Credential) -> bool:
     """Return whether this node is waiting to learn if it should create the credential."""
-    return _mark(credential, Holding.AWAITED).exists()
+    return _marker_file(credential, Holding.AWAITED).exists()
 
 
 def begin_waiting(credential: Credential) -> None:
     """Record that this node will create the credential if the region is new and chooses it."""
     if not is_awaited(credential):
-        write_durably(_mark(credential, Holding.AWAITED), "")
+        write_durably(_marker_file(credential, Holding.AWAITED), "")
 
 
 def end_waiting(credential: Credential) -> None:
     """Record that this node no longer waits to create the credential."""
-    _mark(credential, Holding.AWAITED).unlink(missing_ok=True)
+    _marker_file(credential, Holding.AWAITED).unlink(missing_ok=True)
 
 
 def record_creation(credential: Credential) -> None:
-    """Record that this node has printed the credential, so that other nodes can name this node."""
-    if conf.is_enabled():
-        write_durably(_mark(credential, Holding.CREATED), "")
+    """Record that this node has created and printed the credential.
+
+    Other nodes can then tell the operator which node has printed it.
+    """
+    is_in_cluster = conf.is_enabled()
+    if is_in_cluster:
+        write_durably(_marker_file(credential, Holding.CREATED), "")
 
 
 def _holding(credential: Credential) -> Holding:
@@ -77,7 +85,7 @@ def _holding(credential: Credential) -> Holding:
     else:
         exists = AccessKey.objects.exists() or KEYS.exists()
     if exists:
-        is_creator = _mark(credential, Holding.CREATED).exists()
+        is_creator = _marker_file(credential, Holding.CREATED).exists()
         return Holding.CREATED if is_creator else Holding.PRESENT
     return Holding.AWAITED if was_awaited else Holding.NONE
 
@@ -103,18 +111,19 @@ def handle_request(caller: Caller, request: None) -> Report:
 def ask_region() -> dict[str, Report | None]:
     """Collect the reports of all nodes that can be found, by the address that was asked.
 
-    The search starts with this node's seeds (the addresses in its settings) and the last known
-    members, and goes on to the seeds that the answers name. None stands for an address that has not
-    answered.
+    The search starts with this node's seeds and the last known members of the region, and goes on
+    to the seeds that the answers name. None stands for an address that has not answered.
     """
     answers: dict[str, Report | None] = {}
     unasked = {*conf.cluster_config().other_seeds(), *last_members.addresses()}
     while unasked:
+        # The request has no body. The replies are keyed by the address that was asked.
         replies = call_many(map(PeerClient, unasked), FIRST_CREDENTIALS, None)
         answers |= {address: replies.answers.get(address) for address in unasked}
         for address in replies.refused_with(404):
             # Release 0.5.0 answers 404, but so may a server that is no node. The cause tells which.
-            if replies.errors[address].cause is Cause.VERSION:
+            is_node_of_0_5_0 = replies.errors[address].cause is Cause.VERSION
+            if is_node_of_0_5_0:
                 answers[address] = _report_of_0_5_0(address)
         seeds = {seed for report in replies.answers.values() for seed in report.seeds}
         unasked = seeds - answers.keys()

@@ -4,10 +4,11 @@ Linux writes a file's pages in the background, and records a failure in the file
 next `fsync` finds it. But if no process has the file open, Linux may evict the inode from memory.
 The error is then lost, and `fsync` succeeds although bytes are missing.
 
-So the process that creates a file of several segments *holds* the file: it keeps one descriptor
-open until the file is finished or deleted. Any process of the node may write the later segments. A
-lock on the file tells those processes that the file is held. A file that nobody holds, because its
-creator had no descriptor to spare, must be synced after every segment.
+A large file is written in *segments*, and is opened anew for each. The process that creates such a
+file *holds* it: it keeps one descriptor open until the file is deleted, or is finished (synced and
+moved to its final path). Any process of the node may write the later segments. A lock on the file
+tells those processes that the file is held. A file that nobody holds, because its creator had no
+descriptor to spare, must be synced after every segment.
 """
 
 import errno
@@ -29,10 +30,13 @@ CHECK_SECONDS = 2.0
 # With these errors, a file's disk has failed, and the file cannot be finished.
 _DISK_FAILURES = frozenset({errno.EIO, errno.EROFS, errno.ENODEV, errno.ENOTCONN, errno.ESTALE})
 # A `struct flock` for one byte far beyond the end of any file, because on SMB a lock on the file's
-# contents would block other writers.
+# contents would block other writers. The fields are: type, whence, start, length and process ID.
+# It is used as an "OFD" lock, which lasts as long as the held descriptor, even if the process
+# closes other descriptors of the file.
 _FLOCK = struct.Struct("hhqqi4x")
 _HOLDERS_LOCK = _FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, 2**62, 1, 0)
 
+# Guards changes of the two collections below. It has nothing to do with the lock on a file.
 _lock = threading.Lock()
 # The descriptor of each held file, by the file's path.
 _descriptors: dict[str, int] = {}
@@ -70,10 +74,12 @@ def is_held(path: str, descriptor: int) -> bool:
     if path in _descriptors:
         return True
     try:
-        found = fcntl.fcntl(descriptor, fcntl.F_OFD_GETLK, _HOLDERS_LOCK)
+        # Ask which lock would conflict with the holder's lock. This does not take a lock.
+        conflicting_lock = fcntl.fcntl(descriptor, fcntl.F_OFD_GETLK, _HOLDERS_LOCK)
     except OSError:
         return False
-    return bool(_FLOCK.unpack(found)[0] != fcntl.F_UNLCK)
+    lock_type, *_ = _FLOCK.unpack(conflicting_lock)
+    return bool(lock_type != fcntl.F_UNLCK)
 
 
 def release(path: str) -> None:
@@ -99,6 +105,7 @@ def _watch(folder: str) -> None:
     folder has a thread of its own, so that a disk that hangs does not delay the others.
     """
     while True:
+        # Nobody sets this event, so this only sleeps.
         threading.Event().wait(CHECK_SECONDS)
         with _lock:
             paths = [path for path in _descriptors if path.rpartition("/")[0] == folder]
@@ -110,14 +117,19 @@ def _watch(folder: str) -> None:
 
 
 def _release_if_ended(path: str) -> None:
-    """Release a file if it was moved into place or deleted, or if its disk has failed."""
+    """Release a file if it was moved into place or deleted, or if its disk has failed.
+
+    On a failed disk, the file is also deleted if that is possible.
+    """
     try:
+        # Opening the file for writing shows whether it is still there, and whether its disk works.
         os.close(os.open(path, os.O_WRONLY))
     except FileNotFoundError:
         release(path)
     except OSError as error:
         if error.errno in _DISK_FAILURES:
-            # If the disk recovers, nobody may finish a file whose errors can have been lost.
+            # Once the file is closed, Linux may forget its write errors. Delete it, so that nobody
+            # can finish it if the disk recovers.
             with suppress(OSError):
                 os.unlink(path)  # noqa: PTH108
             release(path)
