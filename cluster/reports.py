@@ -1,5 +1,7 @@
 """Defines the status report that a node sends to other nodes and to paired regions.
 
+A region is a cluster of nodes, and a paired region is another one that it replicates with.
+
 A report is a JSON object of sections, one for each subject, such as the state of the node's
 replication links. Each section is declared once, as a `Section`, and listed in `rs3gw.wiring`.
 
@@ -28,7 +30,7 @@ T = TypeVar("T")
 # A received value counts as unknown if its sender has not repeated it for this many seconds.
 UNKNOWN_AFTER_SECONDS = 180.0
 # The names of the sections whose last production failed. With this set, a failure is logged once
-# and not at every tick.
+# and not at every tick. `resettable` registers the set for a reset of the process's state.
 _failing: set[str] = process_state.resettable(set())
 
 
@@ -62,7 +64,7 @@ class Section(Generic[T]):
     Exactly one of `for_members` and `for_region` must be given.
 
     Attributes:
-        shape: The type of the value, which `json_codec` then converts, or a `Codec`.
+        shape: Either the type of the value, which `json_codec` then converts, or a `Codec`.
         version: Raise it when the shape changes by more than an optional field. The version is part
             of the section's name on the wire, so a node ignores versions that it does not declare.
         for_members: Returns the value that gossip sends to the members.
@@ -93,6 +95,7 @@ class Section(Generic[T]):
     age_seconds_max: Callable[[str], float | None] = lambda _region: None
 
     def __post_init__(self) -> None:
+        """Set `wire_name`, the section's key in a report, and `codec`; set up the caches."""
         assert (self.for_members is None) != (self.for_region is None), self.name
         self.wire_name = self.name if self.version == 1 else f"{self.name}.{self.version}"
         if isinstance(self.shape, Codec):
@@ -102,11 +105,16 @@ class Section(Generic[T]):
             shape: Any = self.shape
             self.codec = Codec(partial(json_codec.decode, shape), json_codec.encode)
         if self.uses_only_database:
+            # Until the next commit, a repeated call with the same arguments is not run again. So a
+            # sender that repeats its value causes no new call of `on_arrival`.
             self._produce_cached = cached_while_quiet(self._produce)
             self._receive_cached = cached_while_quiet(self._receive_text)
 
     def produce(self, region: str = "") -> Any:
-        """Return this node's current value as JSON values, for the members or for `region`."""
+        """Return this node's current value as JSON values.
+
+        `region` names the paired region that asks. It is "" for a section that goes to the members.
+        """
         return self._produce_cached(region) if self.uses_only_database else self._produce(region)
 
     def _produce(self, region: str) -> object:
@@ -149,17 +157,18 @@ class Section(Generic[T]):
                 received. If False, only what this process already has is used.
         """
         assert self.is_kept, self.name
-        kept = live_columns.find_value(self._key(sender), asks_others=asks_others)
-        if kept is None:
+        last_arrival = live_columns.find_value(self._key(sender), asks_others=asks_others)
+        if last_arrival is None:
             return Received()
-        arrived_at, sent = kept
+        arrived_at, sent = last_arrival
         age_seconds = max(0.0, clock.monotonic() - arrived_at)
         is_known = age_seconds <= UNKNOWN_AFTER_SECONDS
         return Received(self.codec.decode(sent) if is_known else None, age_seconds)
 
     def _key(self, sender: str) -> str:
         """Return the name under which a sender's last value is kept in memory."""
-        return f"{self.wire_name} of {'node' if self.for_members else 'region'} {sender}"
+        sender_kind = "node" if self.for_members else "region"
+        return f"{self.wire_name} of {sender_kind} {sender}"
 
 
 def always() -> bool:
@@ -168,7 +177,7 @@ def always() -> bool:
 
 
 def is_any_for_all(sections: Iterable[Section[Any]]) -> bool:
-    """Return whether any of the sections must reach all members at this tick."""
+    """Return whether any of the sections must reach all members at this tick; False on an error."""
     try:
         return any(section.is_for_all() for section in sections)
     except Exception:  # noqa: BLE001  (gossip must go on, and `produce_all` logs the failure)
@@ -178,7 +187,8 @@ def is_any_for_all(sections: Iterable[Section[Any]]) -> bool:
 def produce_all(sections: Iterable[Section[Any]], region: str = "") -> dict[str, object]:
     """Build a report: the JSON value of each section, by the section's name on the wire.
 
-    A section that raises an error is logged and left out.
+    `region` names the paired region that asks, and is "" in a report for the members. A section
+    that raises an error is logged and left out.
     """
     report = {}
     for section in sections:
@@ -199,13 +209,17 @@ def receive_all(sections: Iterable[Section[Any]], sender: str, sent: Mapping[str
     Raises:
         OperationalError: The database was busy or full, so the report should be sent again.
     """
-    known = [one for one in sections if one.wire_name in sent]
+    deliveries = [
+        partial(_receive_or_log, section, sender, sent[section.wire_name])
+        for section in sections
+        if section.wire_name in sent
+    ]
     # `run_steps` makes every call even if one of them fails, and then raises the first error.
-    run_steps(*(partial(_receive_or_log, one, sender, sent[one.wire_name]) for one in known))
+    run_steps(*deliveries)
 
 
 def _receive_or_log(section: Section[Any], sender: str, sent: object) -> None:
-    """Let a section receive its value, and log every error except a busy or full database."""
+    """Let a section receive its value, and log any error; raise only an `OperationalError`."""
     try:
         section.receive(sender, sent)
     except OperationalError:

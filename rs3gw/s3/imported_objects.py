@@ -5,7 +5,7 @@ An import copies objects from a *source*: another S3 store, or the drives of a s
 
 The code of imports, `rs3gw.importing`, depends on this package, so this package must not depend on
 it. This module therefore declares what S3 needs as protocols and as `Slot`s, which are callbacks
-that `rs3gw.wiring` connects.
+that `rs3gw.wiring` connects. A `Slot[[Argument], Result]` is called like a function.
 """
 
 from collections.abc import Iterator
@@ -30,16 +30,26 @@ class SourceReads(Protocol):
         version_id: str | None = None,
         held: Entry | None = None,
     ) -> Entry | None:
-        """Return an object that has not arrived yet; None if the source does not have it either.
+        """Look for an object at the source, and return the version that a client should get.
 
-        With `is_stored`, the object is first copied into the bucket.
+        Args:
+            is_stored: Whether to copy the object into the bucket first. If False, the result may
+                describe an object that exists only at the source (see `is_at_source`).
+            version_id: The version to look for; None for the current one.
+            held: The imported version that the caller has already found in the bucket, if any. The
+                source may have a newer one.
 
-        `held` is the imported version that the caller has found in the bucket. It is returned
-        unchanged if no import of the bucket is open.
+        Returns:
+            The version, or None if there is none. If no import of the bucket is open, the result is
+            `held`.
         """
 
     def import_on_demand(self, bucket: Bucket, entry: Entry) -> Entry:
-        """Store a small object that is still at the source, and return its current entry."""
+        """Copy an object from the source into the bucket, and return its current entry.
+
+        A large object stays at the source, and so does any object of an import that copies all
+        versions. `entry` is then returned unchanged.
+        """
 
     def open_at_source(
         self, bucket: Bucket, entry: Entry, start: int, length: int
@@ -48,7 +58,10 @@ class SourceReads(Protocol):
 
 
 class MergedListings(Protocol):
-    """Lists the keys of a bucket together with the keys that are still on MinIO's drives."""
+    """Lists the keys of a bucket together with the keys that are still on MinIO's drives.
+
+    `is_visible` is a function that says whether the client may see a version; None shows all.
+    """
 
     def list_keys(
         self,
@@ -76,15 +89,17 @@ class MergedListings(Protocol):
         """Return a page of versions, like `rs3gw.storage.listing.list_versions`."""
 
 
+# These two return the implementations of the protocols above.
 source_reads: Slot[[], SourceReads] = Slot()
 merged_listings: Slot[[], MergedListings] = Slot()
 # Whether the bucket is being imported from MinIO's drives, so that it needs `merged_listings`.
 is_imported_from_drives: Slot[[Bucket], bool] = Slot()
-# Whether the bucket with this name has an open import that keeps version ids and dates.
+# Whether the bucket with this name has an open "exact" import, which keeps the version ids and
+# dates that the objects have at the source.
 is_exact_import_open: Slot[[str], bool] = Slot()
 
 
 def is_at_source(entry: Entry) -> bool:
     """Return whether an object exists only at the source of an import."""
-    # Such an entry has no row in the database, but has the mark of an import in its headers.
+    # Such an entry has no row in the database, and `headers.imported` describes its origin.
     return entry.row_id is None and bool(entry.headers.imported)

@@ -3,11 +3,15 @@
 A region is one node or a cluster of nodes, which share their access keys. The first key comes from
 RS3GW_INIT_ACCESS_KEY and RS3GW_INIT_SECRET_KEY, or from MinIO's root user, or is generated. A node
 that is configured with the addresses of other nodes (its seeds) must not generate a second first
-key, so it leaves the decision to `awaited_credentials`, which asks those nodes later.
+key, so it leaves the decision to `awaited_credentials`, which asks those nodes later, and
+calls `create_awaited` if this node is chosen.
+
+Secrets are stored encrypted, and a `SealError` means that one cannot be decrypted.
 """
 
 import contextlib
 import logging
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from django.conf import settings
@@ -53,10 +57,13 @@ def from_minio() -> tuple[str, str]:
     cluster cannot know that its region is new, because the other nodes may just be down.
     """
     # This file exists if the node was created without MinIO's root user, and may still take it.
-    is_awaited = (settings.RS3GW_DATA_DIR / minio_root_key.AWAITED_MARK).exists()
-    is_new = (is_awaited or not identity.path().exists()) and not cluster_conf.is_enabled()
-    has_own = settings.RS3GW_INIT_ACCESS_KEY or settings.RS3GW_INIT_SECRET_KEY
-    return minio_root_key.read() if is_new and not has_own else ("", "")
+    awaits_root_user = (settings.RS3GW_DATA_DIR / minio_root_key.AWAITED_MARK).exists()
+    # A node gets its identity file at its first start.
+    is_new = awaits_root_user or not identity.path().exists()
+    has_key_in_settings = settings.RS3GW_INIT_ACCESS_KEY or settings.RS3GW_INIT_SECRET_KEY
+    if not is_new or cluster_conf.is_enabled() or has_key_in_settings:
+        return "", ""
+    return minio_root_key.read()
 
 
 def ensure(minio_key: tuple[str, str], *, may_defer: bool) -> FirstKey:
@@ -69,6 +76,7 @@ def ensure(minio_key: tuple[str, str], *, may_defer: bool) -> FirstKey:
     """
     minio_user, minio_password = minio_key
     if minio_user:
+        # The root user has come, so the node no longer waits for it.
         (settings.RS3GW_DATA_DIR / minio_root_key.AWAITED_MARK).unlink(missing_ok=True)
     else:
         _note_ignored_minio_key()
@@ -80,18 +88,21 @@ def ensure(minio_key: tuple[str, str], *, may_defer: bool) -> FirstKey:
     config = cluster_conf.cluster_config()
     # A key from the settings is the same everywhere, so every node may create it. A generated key
     # must be created by one node only.
-    if cluster_conf.is_enabled() and config.other_seeds() and not settings.RS3GW_INIT_ACCESS_KEY:
+    has_seeds = cluster_conf.is_enabled() and bool(config.other_seeds())
+    if has_seeds and not settings.RS3GW_INIT_ACCESS_KEY:
         if may_defer:
+            # This only notes that the key is to be created later, and returns at once.
             first_credentials.begin_waiting(Credential.KEY)
             return FirstKey()
         # `init-node` runs before the nodes can meet, and scripts read the key from its output. So
         # the node with the lowest address creates the key.
-        first = min([config.advertise_addr, *config.other_seeds()])
-        if first != config.advertise_addr:
+        lowest_address = min([config.advertise_addr, *config.other_seeds()])
+        if lowest_address != config.advertise_addr:
             return FirstKey(
                 keys_of_region=f"The first access key of the region {settings.RS3GW_REGION} is "
-                f"created by its node at {first}."
+                f"created by its node at {lowest_address}."
             )
+    # An ID or a secret that is None is generated.
     key, secret = access_keys.create_access_key(
         name="first",
         access_key_id=settings.RS3GW_INIT_ACCESS_KEY or minio_user or None,
@@ -111,33 +122,33 @@ def create_awaited() -> str:
     return f"access key {key.access_key_id} secret {secret}"
 
 
-def _has_access_key(wanted: str) -> bool:
-    """Return whether the key with the ID `wanted` exists, or any key if `wanted` is ""."""
-    keys = AccessKey.objects.filter(access_key_id=wanted) if wanted else AccessKey.objects.all()
+def _has_access_key(key_id: str) -> bool:
+    """Return whether the key with this ID exists, or any key if `key_id` is ""."""
+    keys = AccessKey.objects.filter(access_key_id=key_id) if key_id else AccessKey.objects.all()
     return keys.exists()
 
 
 def _warn_of_changed_secret() -> None:
     """Warn if RS3GW_INIT_SECRET_KEY differs from the secret of the existing key."""
-    name, secret = settings.RS3GW_INIT_ACCESS_KEY, settings.RS3GW_INIT_SECRET_KEY
-    if not name or not secret:
+    key_id, secret = settings.RS3GW_INIT_ACCESS_KEY, settings.RS3GW_INIT_SECRET_KEY
+    if not key_id or not secret:
         return
-    key = AccessKey.objects.get(access_key_id=name)
+    key = AccessKey.objects.get(access_key_id=key_id)
     with contextlib.suppress(SealError):
         if access_keys.decrypt_secret(key) != secret:
             logger.warning(
                 "the access key %s keeps its original secret: RS3GW_INIT_SECRET_KEY only applies "
                 "to a new key. Replace the key under Access keys in the admin",
-                name,
+                key_id,
             )
 
 
 def _note_ignored_minio_key() -> None:
     """Log a hint if MinIO's root user is set, but no access key has that name and secret."""
     with contextlib.suppress(SettingError, SealError):
-        name, secret = minio_root_key.read()
-        key = AccessKey.objects.filter(access_key_id=name).first()
-        if name and (key is None or access_keys.decrypt_secret(key) != secret):
+        user, password = minio_root_key.read()
+        key = AccessKey.objects.filter(access_key_id=user).first()
+        if user and (key is None or access_keys.decrypt_secret(key) != password):
             logger.info(
                 "MINIO_ROOT_USER and MINIO_ROOT_PASSWORD only apply to a new node without a "
                 "cluster. Change keys under Access keys in the admin"
@@ -152,24 +163,31 @@ def _region_keys_message() -> str:
     """
     config = cluster_conf.cluster_config()
     seeds = config.other_seeds()
+    # Other nodes are known from the settings, from a file of the last run, or from the database.
     has_others = seeds or last_members.addresses() or Node.objects.exclude(is_self=True).exists()
     if not cluster_conf.is_enabled() or not has_others:
         return ""
     region = settings.RS3GW_REGION
-    is_enabled_by_key = dict(AccessKey.objects.values_list("access_key_id", "is_enabled"))
-    if not is_enabled_by_key:
-        # Registers are the replicated records of the region. A deleted key has the value None.
-        registers = copy_on_join.fetch_registers(accounts_users.KEY_SCOPE, seeds)
-        is_enabled_by_key = {
-            name: bool(value and value["is_enabled"]) for name, value in registers.items()
-        }
+    is_enabled_by_key = _known_keys(seeds)
     if is_enabled_by_key:
-        usable = [name for name, is_enabled in is_enabled_by_key.items() if is_enabled]
+        usable = [key_id for key_id, is_enabled in is_enabled_by_key.items() if is_enabled]
         shown = ", ".join(sorted(usable)[:KEYS_SHOWN_MAX]) or "none is enabled"
         more = f" and {len(usable) - KEYS_SHOWN_MAX} more" if len(usable) > KEYS_SHOWN_MAX else ""
         return f"The access keys of the region {region} work on this node too: {shown}{more}."
-    # No key is known yet. A node that has joined with a token, or that has peers but neither seeds
-    # nor a key in its settings, belongs to an existing region and will get that region's keys.
-    if join_grant.exists(settings.RS3GW_DATA_DIR) or not (seeds or settings.RS3GW_INIT_ACCESS_KEY):
+    # No key is known yet. In two cases the node belongs to an existing region all the same, and
+    # will get that region's keys.
+    has_joined_with_token = join_grant.exists(settings.RS3GW_DATA_DIR)
+    # Nothing in the settings sets up a new region, so the peers are known from an earlier run.
+    has_only_remembered_peers = not seeds and not settings.RS3GW_INIT_ACCESS_KEY
+    if has_joined_with_token or has_only_remembered_peers:
         return f"The access keys of the region {region} work on this node too."
     return ""
+
+
+def _known_keys(seeds: Sequence[str]) -> dict[str, bool]:
+    """Return whether each access key is enabled, by its ID. A node without keys asks its seeds."""
+    if local_keys := dict(AccessKey.objects.values_list("access_key_id", "is_enabled")):
+        return local_keys
+    # Registers are the replicated records of the region. A deleted key has the value None.
+    registers = copy_on_join.fetch_registers(accounts_users.KEY_SCOPE, seeds)
+    return {key_id: bool(value and value["is_enabled"]) for key_id, value in registers.items()}

@@ -1,5 +1,7 @@
 """Stores the result of the last connection test of each paired region, on all nodes of this region.
 
+A region is a cluster of nodes, and a paired region is another one that it replicates with.
+
 An operator can test the connection to another region from the admin. Behind a load balancer, the
 page that shows the result may come from another node than the one that ran the test. So the result
 is written as a register, a small value that is replicated to all nodes, and each node copies it
@@ -37,8 +39,8 @@ class CheckResults(TypedDict):
 def save(region: ReplicationRegion, checks: Sequence[dict[str, str]], *, author: str) -> RegionTest:
     """Save the result of a test on this node, replicate it if possible, and return the row.
 
-    The result stays on this node if the node accepts no changes now, or if another node runs a
-    release that does not know the register.
+    The result stays on this node if the node accepts no writes now, or if another node runs a
+    release before 0.6.0, which does not know the register.
     """
     results = CheckResults(
         endpoints=list(region.endpoints),
@@ -46,18 +48,22 @@ def save(region: ReplicationRegion, checks: Sequence[dict[str, str]], *, author:
         asked_by=author,
         checks=list(checks),
     )
-    can_share = not cluster.write_refusal_reason() and not cluster.nodes_below(Level.V0_6_0)
-    if cluster.peers() and can_share:
-        # A test changes no setting, so the audit log needs none of its details. `collect_changes`
-        # catches those details in a list, which is discarded here.
+    can_replicate = not cluster.write_refusal_reason() and not cluster.nodes_below(Level.V0_6_0)
+    has_other_nodes = bool(cluster.peers())
+    if has_other_nodes and can_replicate:
+        # Writing a register normally notes the change for the audit log, but a test changes no
+        # setting. `collect_changes` diverts that note into a list, which is discarded here.
         with audit_trail.collect_changes():
             write_register(LAST_CHECKS, region.name, results, author=author)
     return _save_row(region, results)
 
 
-def _apply(name: str, results: CheckResults | None) -> None:
-    """Store a replicated result for the region `name`, unless the region's addresses differ now."""
-    region = ReplicationRegion.objects.filter(name=name).first()
+def _apply(region_name: str, results: CheckResults | None) -> None:
+    """Store a replicated result, unless the region is gone or has other addresses by now.
+
+    `results` is None if the register was deleted. The row then stays as it is.
+    """
+    region = ReplicationRegion.objects.filter(name=region_name).first()
     if region and results and results["endpoints"] == region.endpoints:
         _save_row(region, results)
 
@@ -69,11 +75,13 @@ def _save_row(region: ReplicationRegion, results: CheckResults) -> RegionTest:
         "asked_by": results["asked_by"],
         "checks": results["checks"],
     }
-    return RegionTest.objects.update_or_create(region=region, defaults=fields)[0]
+    row, _is_new = RegionTest.objects.update_or_create(region=region, defaults=fields)
+    return row
 
 
-# Declares the registers, one for each paired region. A node calls `_apply` with each new value. The
-# history keeps no former results, and the admin does not list them among the settings.
+# Declares the registers, one for each paired region. A node calls `_apply` with each new value.
+# `forgets_values` keeps former results out of the registers' history, and `is_listed=False` keeps
+# the registers out of the admin's list of settings.
 LAST_CHECKS = registers.Kind(
     "region-test", CheckResults, apply=_apply, forgets_values=True, is_listed=False
 )

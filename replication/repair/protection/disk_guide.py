@@ -1,5 +1,7 @@
 """Builds the guide that leads an operator through the failure of disks anywhere in the region.
 
+A region is a cluster of nodes. An object is degraded if it has fewer copies than wanted.
+
 The guide says what is still safe, how far the repair has got, and what to do next for each failed
 disk. The admin, the command line and the REST API all show it. `Protection` is the region's count
 of degraded and unreadable objects, and `MayFail` says how many further failures the region
@@ -30,42 +32,50 @@ class DiskGuide:
 
 
 def current(protection: Protection, may_fail: MayFail) -> DiskGuide:
-    """Return the guide for the present state of the region."""
-    found = steps(protection)
-    sentences = (repair_text(protection, found), may_fail.detail, may_fail.unknown)
+    """Return the guide for the present state of the region.
+
+    In the guide, `unreadable_objects` and `disks_may_fail` are None while they are not known.
+    """
+    disk_steps = steps(protection)
+    # `unknown` is a text, which says what the count of survivable failures had to leave out.
+    caveats = may_fail.unknown
+    sentences = (repair_text(protection, disk_steps), may_fail.detail, caveats)
     return DiskGuide(
         headline=may_fail.headline,
         detail=" ".join(sentence for sentence in sentences if sentence),
         unreadable_objects=protection.unreadable_objects,
         disks_may_fail=may_fail.disks,
-        steps=found,
+        steps=disk_steps,
     )
 
 
 def repair_text(protection: Protection, found: Sequence[DiskStep]) -> str:
     """Return a sentence on the progress of the repair after a disk has failed.
 
-    Return "" if the guide has steps (`found`) and the repair has an estimated end, because each
-    step then shows its own time left.
+    `found` is the result of `steps`. Return "" if there are steps and the repair has an estimated
+    end, because each step then shows its own time left.
     """
-    return "" if found and protection.repaired_at else protection.detail
+    has_estimated_end = protection.repaired_at is not None
+    return "" if found and has_estimated_end else protection.detail
 
 
 def steps(protection: Protection) -> list[DiskStep]:
     """Return a step for each disk of the region that has failed or is still being scanned.
 
-    Steps with a command for the operator come first.
+    A node scans a disk (`is_being_read`) to learn which files the disk has. Steps with a command
+    for the operator come first.
     """
+    # A suggested command can name its node with `--node` only if that node runs 0.6.0 or later.
     nodes_before_0_6_0 = cluster.nodes_below(Level.V0_6_0)
-    found = (
+    disk_steps = (
         disk_advice.step_for(
             node_id,
             disk,
             has_unreadable=bool(protection.unreadable_objects),
             can_be_named=node_id not in nodes_before_0_6_0,
         )
-        for node_id, problems in disk_reports.problems_by_node().items()
-        for disk in problems
+        for node_id, troubled_disks in disk_reports.problems_by_node().items()
+        for disk in troubled_disks
         if disk["has_failed"] or disk.get("is_being_read")
     )
-    return sorted(found, key=lambda step: (not step.command, step.node_id, step.path))
+    return sorted(disk_steps, key=lambda step: (not step.command, step.node_id, step.path))

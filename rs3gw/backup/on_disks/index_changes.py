@@ -1,13 +1,16 @@
 """Detects whether the index has changed since its backups on the node's disks were made.
 
-The index is the metadata of all objects, in the database. Each backup remembers two fingerprints,
-`mark` and `basis`, which are compared with their current values. A changed mark means that a backup
-should follow some time, since the journal of changed rows covers the gap. A changed basis means
-that a backup is needed at once.
+The index is the metadata of all objects, in the database. Between two backups, a journal records
+the changed rows. Each backup remembers two fingerprints, which are compared with their current
+values:
 
-The table `storage_clockshard` has a row for each shard of the event log, and each change of an
-object or a setting updates one of these rows. `position` is the shard's place in the log, `actor`
-is its writer's ID, and `hlc` is its timestamp from a hybrid logical clock.
+- `mark` covers objects and settings. If it has changed, the next backup can wait a while, because
+  the journal has those changes.
+- `basis` covers facts that the journal does not record. If it has changed, a backup is due at once.
+
+Each change of an object or a setting is an event in a log, which is split into shards. The table
+`storage_clockshard` has a row for each shard, which each event updates: `position` says how far the
+shard has got, `actor` is its writer's ID, and `hlc` is a timestamp from a hybrid logical clock.
 """
 
 import hashlib
@@ -25,22 +28,25 @@ from rs3gw.storage.disks import disk_list
 def mark() -> str:
     """Return a fingerprint that changes with objects and settings, but not with a backup.
 
-    The decorator caches the result until the next database commit that concerns it.
+    The decorator caches the result until a database commit may have changed it.
     """
-    log = database.fetch_all("SELECT actor, position FROM storage_clockshard ORDER BY shard", ())
-    return _digest(log, row_changes.progress())
+    shards = database.fetch_all("SELECT actor, position FROM storage_clockshard ORDER BY shard", ())
+    # These numbers change when rows of the large tables are added, updated or deleted.
+    table_counters = row_changes.progress()
+    return _digest(shards, table_counters)
 
 
 def newest_at() -> float:
-    """Return the Unix time of the last change of an object or a setting."""
+    """Return the Unix time of the last change of an object or a setting; 0 if there was none."""
     [(stamp,)] = database.fetch_all("SELECT MAX(hlc) FROM storage_clockshard", ())
     return hlc.physical_ms(stamp or 0) / 1000
 
 
 def basis(copy_count: int) -> str:
-    """Return a fingerprint of the facts that only a backup's manifest records, and no journal.
+    """Return a fingerprint of the facts that a backup records, but the journal does not.
 
-    These are the secrets, the working disks, the number of backups and the database's schema.
+    These are the secrets, the working disks, the number of backups (`copy_count`), the database's
+    schema, and whether the node has generated its `SECRET_KEY` itself (`RS3GW_HAS_OWN_KEY`).
     """
     secrets = settings.SECRET_KEY, settings.RS3GW_CLUSTER_SECRET, settings.RS3GW_KEYRING
     disks = sorted(
@@ -63,4 +69,5 @@ def follower(disk_id: str) -> str:
 
 def followers() -> list[str]:
     """Return the follower name of each disk that has a backup."""
-    return list(map(follower, index_copies.load().copies))
+    backups_by_disk_id = index_copies.load().copies
+    return [follower(disk_id) for disk_id in backups_by_disk_id]

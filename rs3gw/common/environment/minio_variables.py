@@ -5,7 +5,8 @@ its root user. `resolve` applies both rules to `os.environ`, so that the rest of
 variable under its current name.
 
 A variable `NAME_FILE` names a secret file that contains the value of `NAME`.
-`minio_drives.ROOT_KEY` is the pair of variables for the root user and its password.
+`minio_drives.ROOT_KEY` is the pair of variables for the root user and its password, and
+`minio_drives.MASTER_KEY` is the variable for MinIO's encryption key.
 """
 
 import os
@@ -20,8 +21,8 @@ CONFIG_FILE = "MINIO_CONFIG_ENV_FILE"
 # process. `ARE_COMPLETE` is set if the process has all of MinIO's variables, as under `rs3gw
 # server`, and not only the variables that `rs3gw setup` has copied.
 ARE_COMPLETE = "_RS3GW_HAS_MINIO_VARIABLES"
-# This variable keeps the name of the root user that the environment had, if the file in
-# `MINIO_CONFIG_ENV_FILE` sets a root user or password too.
+# If the file in `MINIO_CONFIG_ENV_FILE` sets a root user or password, this variable keeps the root
+# user that the environment had before. `key_review` uses it to find a key that MinIO refused.
 REPLACED_ROOT_USER = "_RS3GW_REPLACED_MINIO_ROOT_USER"
 # MinIO's container image sets these defaults. MinIO ignores a default whose file does not exist.
 _DEFAULTS_OF_IMAGE = {
@@ -37,8 +38,12 @@ _OLDER_NAMES = {"MINIO_ACCESS_KEY": "MINIO_ROOT_USER", "MINIO_SECRET_KEY": "MINI
 # that file.
 _USED_BEFORE_FILE = frozenset(
     {
-        *(f"{name}_FILE" for name in (*_OLDER_NAMES, *_OLDER_NAMES.values())),
-        *("MINIO_ADDRESS", CONFIG_FILE),
+        "MINIO_ACCESS_KEY_FILE",
+        "MINIO_SECRET_KEY_FILE",
+        "MINIO_ROOT_USER_FILE",
+        "MINIO_ROOT_PASSWORD_FILE",
+        "MINIO_ADDRESS",
+        CONFIG_FILE,
     }
 )
 
@@ -56,50 +61,64 @@ def resolve() -> None:
     Raises:
         SettingError: The file of variables exists, but it cannot be read.
     """
-    # Drop the image's defaults whose files do not exist.
-    for name, default in _DEFAULTS_OF_IMAGE.items():
-        places = (default, minio_drives.SECRETS / default)
-        if os.environ.get(name) == default and not any(os.access(path, os.F_OK) for path in places):
-            del os.environ[name]
+    _drop_defaults_without_file()
     # Give the variables that name secret files their current names.
     for older, newer in _OLDER_NAMES.items():
-        if file := os.environ.pop(f"{older}_FILE", ""):
-            os.environ.setdefault(f"{newer}_FILE", file)
+        if secret_file := os.environ.pop(f"{older}_FILE", ""):
+            os.environ.setdefault(f"{newer}_FILE", secret_file)
     # Apply the file of variables. Its variable is removed so that the file is read only once,
     # because the process may later lose the right to read it.
-    if file := os.environ.pop(CONFIG_FILE, ""):
-        _apply(_read_file(file))
+    if variables_file := os.environ.pop(CONFIG_FILE, ""):
+        _apply(_read_file(variables_file))
     # Copy the values from the former names last, because the file may use those names too.
     for older, newer in _OLDER_NAMES.items():
         if os.environ.get(older) and not os.environ.get(newer):
             os.environ[newer] = os.environ[older]
 
 
+def _drop_defaults_without_file() -> None:
+    """Unset each variable that has the image's default, if the file that it names is absent."""
+    for name, default_file in _DEFAULTS_OF_IMAGE.items():
+        if os.environ.get(name) != default_file:
+            continue
+        # The file may be in the working directory, or in the container's folder of secrets.
+        paths = (default_file, minio_drives.SECRETS / default_file)
+        if not any(os.access(path, os.F_OK) for path in paths):
+            del os.environ[name]
+
+
 def _apply(values: dict[str, str]) -> None:
     """Copy the `MINIO_*` variables that were read from the file into `os.environ`.
 
     As in MinIO, the file's values replace the values from the environment and from secret files.
+    If the file sets a root user or password, `REPLACED_ROOT_USER` is set first.
     """
     sets_root_key = any(name in values for name in (*minio_drives.ROOT_KEY, *_OLDER_NAMES))
     if sets_root_key:
+        # `variable` reads the secret file if there is one, and else the variable itself.
         user = minio_drives.variable("MINIO_ROOT_USER") or os.environ.get("MINIO_ACCESS_KEY", "")
         os.environ[REPLACED_ROOT_USER] = user
     for name, value in values.items():
         if name.startswith("MINIO_") and name not in _USED_BEFORE_FILE:
             os.environ[name] = value
             if name in (*minio_drives.ROOT_KEY, minio_drives.MASTER_KEY):
+                # Otherwise the secret file would win over this value.
                 os.environ.pop(f"{name}_FILE", None)
 
 
-def _read_file(name: str) -> dict[str, str]:
-    """Return the variables in MinIO's file, or none if it is absent; raise `SettingError`."""
+def _read_file(path: str) -> dict[str, str]:
+    """Return the variables in MinIO's file, or {} if it is absent.
+
+    Raises:
+        SettingError: The file cannot be read, or has a malformed line.
+    """
     try:
-        return parse(decode_text(Path(name).read_bytes()))
+        return parse(decode_text(Path(path).read_bytes()))
     except FileNotFoundError:
         return {}
     except (OSError, ValueError) as error:
         why = f"the file cannot be read: {error}. Correct the file, or remove this variable"
-        raise SettingError(CONFIG_FILE, name, why) from None
+        raise SettingError(CONFIG_FILE, path, why) from None
 
 
 def parse(text: str) -> dict[str, str]:
@@ -112,8 +131,8 @@ def parse(text: str) -> dict[str, str]:
     for number, line in enumerate(map(str.strip, text.split("\n")), start=1):
         if not line or line.startswith("#"):
             continue
-        name, sign, value = line.removeprefix("export").strip().partition("=")
-        if not sign or "\0" in line:
+        name, equals_sign, value = line.removeprefix("export").strip().partition("=")
+        if not equals_sign or "\0" in line:
             raise ValueError(f"line {number} is not NAME=value")
         is_quoted = len(value) > 1 and value[0] == value[-1] and value[0] in "'\""
         values[name] = value[1:-1] if is_quoted else value

@@ -12,6 +12,9 @@ is made of MessagePack values:
 - optionally one format byte and a map with the "inline" shards of small objects. The shards of
   larger objects are in separate files.
 
+A MessagePack value starts with a type byte. For a small number, string or map, that byte also holds
+the value or the length. Otherwise they follow it in a few bytes, whose count is called the width.
+
 The names in `field(name=...)` are MinIO's own names for the fields. Nothing here does any I/O.
 """
 
@@ -28,10 +31,12 @@ from rs3gw.storage.core.objects import NULL_VERSION
 FILE_NAME = "xl.meta"
 # The object `a` is in the folder `a`, and the object `a/` is in the folder `a__XLDIR__`.
 FOLDER_SUFFIX = "__XLDIR__"
-# The bytes before the index: the signature (4), the format (4), and the index's length (5).
+# The bytes before the index: the signature (4), the format (4), and the MessagePack header of
+# the index, which is a type byte and the index's length (1 + 4).
 START_BYTES = 13
 # The format is a major and a minor number of 16 bits each, here 1.3.
 _SIGNATURE, _FORMAT = b"XL2 ", b"\1\0\3\0"
+# Format 1.0 in its two spellings, then 1.1 and 1.2.
 _OLDER_FORMATS = (b"1   ", b"\1\0\0\0", b"\1\0\1\0", b"\1\0\2\0")
 # A longer index counts as damage, so that a wrong length cannot cause a huge read.
 _INDEX_BYTES_MAX = 64 * 2**20
@@ -39,15 +44,16 @@ _INDEX_BYTES_MAX = 64 * 2**20
 _CHECKSUM_BYTES = 5
 # The newest known format of the versions' headers and details, which the index names first.
 _FORMAT_NUMBER_MAX = 3
-# MessagePack: how many bytes follow these first bytes of a number.
+# MessagePack: the width of a number, by its type byte.
 _NUMBER_WIDTHS = {0xCC: 1, 0xCD: 2, 0xCE: 4, 0xCF: 8, 0xD0: 1, 0xD1: 2, 0xD2: 4, 0xD3: 8}
-# MessagePack: how many bytes of length follow these first bytes of a map or a string.
+# MessagePack: the width of the length of a map or a string, by its type byte.
 _LENGTH_WIDTHS = {0xDE: 2, 0xDF: 4, 0xD9: 1, 0xDA: 2, 0xDB: 4}
-# MessagePack: the first byte of an array with a 32-bit length, and the value nil.
+# MessagePack: the type byte of an array with a 32-bit length, and the value nil.
 _ARRAY_32, _NIL = b"\xdd", b"\xc0"
-# MessagePack: the first byte of a byte string with a 32-bit length, and of a 32-bit number.
+# MessagePack: the type byte of a byte string with a 32-bit length, and of a 32-bit number.
 _BYTES_32, _NUMBER_32 = b"\xc6", b"\xce"
 
+# The decoder refuses values outside these limits.
 _Id = Annotated[bytes, Meta(min_length=16, max_length=16)]
 _Size = Annotated[int, Meta(ge=0, le=2**50)]
 _Shards = Annotated[int, Meta(ge=0, le=32)]
@@ -96,9 +102,11 @@ class StoredObject(Struct, frozen=True):
         """
         with suppress(msgspec.DecodeError, UnicodeDecodeError):
             return _decode_texts(self.raw_headers) or {}
+        # The fast decoder has refused the map, so decode each string separately.
         try:
             texts = list(map(_as_text, _items_of_map(bytes(self.raw_headers))))
-            return dict(zip(texts[::2], texts[1::2], strict=True))
+            names, values = texts[::2], texts[1::2]
+            return dict(zip(names, values, strict=True))
         except msgspec.DecodeError as error:
             raise BadFormat(str(error)) from None
 
@@ -126,7 +134,7 @@ class _Header(Struct, array_like=True, frozen=True):
     """The leading fields of a version's header: the version id, and the time of the write."""
 
     id: _Id
-    # Dates up to the year 2262.
+    # Unix nanoseconds. MinIO's 64-bit number reaches up to the year 2262.
     modified_ns: Annotated[int, Meta(ge=0)]
 
 
@@ -143,7 +151,8 @@ class Version:
 
     Attributes:
         stored: None for a delete marker.
-        internal: MinIO's own attributes, by their names in lower case without the usual prefix.
+        internal: MinIO's own attributes, by their names in lower case and without the prefix
+            `x-minio-internal-`.
     """
 
     version_id: str
@@ -156,7 +165,8 @@ class Version:
         """Whether the version is deleted and hidden from clients.
 
         MinIO keeps the record of such a version until the version's replica, or its data in a
-        remote storage tier, is deleted too.
+        remote storage tier, is deleted too. It marks the first case with the attribute
+        `purgestatus`, and the second with `free-version`.
         """
         return "free-version" in self.internal or bool(self.internal.get("purgestatus"))
 
@@ -175,15 +185,22 @@ def _items_of_map(packed: bytes) -> list[msgspec.Raw]:
     The map's header is replaced by that of an array with twice as many elements. A small map has
     its number of pairs in the low four bits of its first byte.
     """
-    width = _LENGTH_WIDTHS.get(packed[0], 0)
-    pairs = int.from_bytes(packed[1 : 1 + width]) if width else packed[0] & 0x0F
-    return _decode_undecoded(_ARRAY_32 + (2 * pairs).to_bytes(4) + packed[1 + width :])
+    type_byte = packed[0]
+    width = _LENGTH_WIDTHS.get(type_byte, 0)
+    pair_count = int.from_bytes(packed[1 : 1 + width]) if width else type_byte & 0x0F
+    return _decode_undecoded(_as_array(2 * pair_count, packed[1 + width :]))
+
+
+def _as_array(count: int, elements: bytes) -> bytes:
+    """Put an array header before `count` MessagePack values that follow each other."""
+    return _ARRAY_32 + count.to_bytes(4) + elements
 
 
 def _as_text(string: msgspec.Raw) -> str:
     """Decode a MessagePack string as UTF-8, or as Latin-1 if it is not valid UTF-8."""
     packed = bytes(string)
-    data = packed[1 + _LENGTH_WIDTHS.get(packed[0], 0) :]
+    header_bytes = 1 + _LENGTH_WIDTHS.get(packed[0], 0)
+    data = packed[header_bytes:]
     try:
         return data.decode()
     except UnicodeDecodeError:
@@ -212,12 +229,14 @@ def index_end(start: bytes) -> int:
     `start` must have at least `START_BYTES`. The result is how much of the file `parse_records`
     needs. An unknown format raises `BadFormat`.
     """
-    if start[:4] == _SIGNATURE and start[4:8] in _OLDER_FORMATS:
+    signature, file_format, index_type_byte = start[:4], start[4:8], start[8:9]
+    if signature == _SIGNATURE and file_format in _OLDER_FORMATS:
         raise OlderFormat
-    length = int.from_bytes(start[9:START_BYTES])
-    if start[:9] != _SIGNATURE + _FORMAT + _BYTES_32 or length > _INDEX_BYTES_MAX:
+    is_known = (signature, file_format, index_type_byte) == (_SIGNATURE, _FORMAT, _BYTES_32)
+    index_bytes = int.from_bytes(start[9:START_BYTES])
+    if not is_known or index_bytes > _INDEX_BYTES_MAX:
         raise BadFormat("it is no xl.meta of format 1.3")
-    return START_BYTES + length + _CHECKSUM_BYTES
+    return START_BYTES + index_bytes + _CHECKSUM_BYTES
 
 
 def parse_records(data: bytes) -> list[Record]:
@@ -228,21 +247,25 @@ def parse_records(data: bytes) -> list[Record]:
     """
     end = index_end(data)
     index = data[START_BYTES : end - _CHECKSUM_BYTES]
+    # `crt` returns the checksum module of the library awscrt. The hash has eight bytes.
     checksum = _NUMBER_32 + crt().XXHash.compute_xxhash64(index)[4:]
     if data[end - _CHECKSUM_BYTES : end] != checksum:
         raise BadFormat("its checksum is wrong")
+    # The index starts with two format numbers of one byte each, and the number of versions.
     if len(index) < 3 or max(index[:2]) > _FORMAT_NUMBER_MAX:
         raise BadFormat("its versions have a newer format")
-    # The number of versions follows the two format numbers. A small number is its own first byte.
-    width = _NUMBER_WIDTHS.get(index[2], 0)
-    count = int.from_bytes(index[3 : 3 + width]) if width else index[2]
-    if count > len(index):
+    count_type_byte = index[2]
+    width = _NUMBER_WIDTHS.get(count_type_byte, 0)
+    version_count = int.from_bytes(index[3 : 3 + width]) if width else count_type_byte
+    # Each version takes at least one byte, so a higher count is damage.
+    if version_count > len(index):
         raise BadFormat("it lacks versions")
     try:
-        strings = _decode_byte_strings(_ARRAY_32 + (2 * count).to_bytes(4) + index[3 + width :])
+        strings = _decode_byte_strings(_as_array(2 * version_count, index[3 + width :]))
     except msgspec.DecodeError as error:
         raise BadFormat(str(error)) from None
-    return list(map(Record, strings[::2], strings[1::2]))
+    headers, details = strings[::2], strings[1::2]
+    return list(map(Record, headers, details))
 
 
 def identify(header: bytes) -> tuple[str, int]:
@@ -251,10 +274,11 @@ def identify(header: bytes) -> tuple[str, int]:
     An id of zeros is S3's version `null`. A damaged header raises `BadFormat`.
     """
     try:
-        found = _decode_header(header)
+        decoded = _decode_header(header)
     except msgspec.DecodeError as error:
         raise BadFormat(str(error)) from None
-    return (id_text(found.id) if any(found.id) else NULL_VERSION), found.modified_ns
+    version_id = id_text(decoded.id) if any(decoded.id) else NULL_VERSION
+    return version_id, decoded.modified_ns
 
 
 def parse_version(record: Record) -> Version:
@@ -264,8 +288,8 @@ def parse_version(record: Record) -> Version:
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise BadFormat(str(error)) from None
     stored = details.stored
-    found = stored or details.marker
-    if found is None:
+    object_or_marker = stored or details.marker
+    if object_or_marker is None:
         raise OlderFormat if details.older else BadFormat("a version has an unknown kind")
     if stored and sum(size for _, size in stored.parts) != stored.stored_bytes:
         raise BadFormat("the parts of a version do not add up to its size")
@@ -273,12 +297,14 @@ def parse_version(record: Record) -> Version:
         raise BadFormat("a version does not say which drive has which shard")
     internal = {
         name.lower().removeprefix("x-minio-internal-"): value
-        for name, value in (found.internal or {}).items()
+        for name, value in (object_or_marker.internal or {}).items()
     }
-    return Version(*identify(record.header), stored, internal)
+    version_id, modified_ns = identify(record.header)
+    return Version(version_id, modified_ns, stored, internal)
 
 
 def _numbers_each_shard_once(stored: StoredObject) -> bool:
+    """Return whether `shard_numbers` assigns each shard to exactly one drive."""
     count = stored.data_shards + stored.parity_shards
     return sorted(stored.shard_numbers) == list(range(1, count + 1))
 
@@ -286,6 +312,7 @@ def _numbers_each_shard_once(stored: StoredObject) -> bool:
 def inline_shards(data: bytes) -> dict[str, bytes]:
     """Return the shards that follow the index of a whole file, by version id; {} if damaged."""
     try:
+        # Skip the format byte that precedes the map.
         return _decode_inline(data[index_end(data) + 1 :])
     except (msgspec.DecodeError, ValueError):
         return {}

@@ -2,8 +2,11 @@
 
 This is one step of a move from MinIO. The settings come as the files of a bucket export (`mc admin
 cluster bucket export`), or were read from the drives of a stopped MinIO into the same form.
-`spec.scanned_ms` is set only in the second case, and `spec.name` is the account that gets the
-buckets.
+The second case is called a takeover.
+
+`spec` is the operator's request. `spec.scanned_ms` is the time at which the drives were scanned, so
+it is set only in a takeover. `spec.name` is the account that gets the buckets, and `spec.region` is
+the name under which MinIO is registered here, as a remote region.
 
 Each bucket and setting is an item of the `Report`. Raising `Skipped` inside `report.item` marks
 that item as skipped with the given reason, and the import goes on. A repeated import adds only what
@@ -47,30 +50,32 @@ def import_buckets(
         target_names: The name here of each notification target that the buckets refer to.
         rules: The restrictions of access at MinIO, which can make a public bucket arrive private.
     """
-    # The settings files of each exported bucket, and the size of each bucket that MinIO still has.
-    exported, listed = contents.buckets, contents.sizes
+    # `files_by_bucket` has the exported buckets, and `bytes_by_bucket` those that MinIO still has.
+    files_by_bucket, bytes_by_bucket = contents.buckets, contents.sizes
     room_bytes = _unclaimed_room_bytes()
-    for name in sorted({*exported, *listed}):
+    for name in sorted({*files_by_bucket, *bytes_by_bucket}):
         with report.item("bucket", name) as item:
-            if name not in exported:
+            if name not in files_by_bucket:
                 raise Skipped("It is not in the bucket export. Export again to import it.")
-            if name not in listed:
+            if name not in bytes_by_bucket:
                 raise Skipped("MinIO no longer has it, or does not show it to this key.")
             bucket, job = selectors.find_bucket(name), _earlier_job(spec, name)
             _check_importable(spec, name, bucket, job)
             if job is None:
-                _require_room(listed[name], room_bytes)
-                room_bytes -= listed[name]
+                _require_room(bytes_by_bucket[name], room_bytes)
+                room_bytes -= bytes_by_bucket[name]
             if bucket is not None:
                 item.result = Result.EXISTS
             elif not report.is_dry_run:
                 bucket_writes.create_bucket(name=name, owner=spec.name)
-            unknown = sorted(exported[name].keys() - {*SETTINGS, UNUSED_FILE})
-            item.notes += [f"The unknown file {file} is left out." for file in unknown]
-            for file in (known for known in SETTINGS if known in exported[name]):
-                _import_setting(
-                    spec, report, name, SETTINGS[file], exported[name][file], target_names, rules
-                )
+            # `SETTINGS` maps the name of each known file to its setting, in the order in which they
+            # can be set. `UNUSED_FILE` is known too, but holds nothing that is imported.
+            files = files_by_bucket[name]
+            unknown_files = sorted(files.keys() - {*SETTINGS, UNUSED_FILE})
+            item.notes += [f"The unknown file {file} is left out." for file in unknown_files]
+            for file, setting in SETTINGS.items():
+                if file in files:
+                    _import_setting(spec, report, name, setting, files[file], target_names, rules)
             if _is_job_due(spec, job) and not report.is_dry_run:
                 _start_import_job(spec, name, job)
 
@@ -98,9 +103,10 @@ def _is_job_due(spec: ImportRequest, job: CopyJob | None) -> bool:
     if spec.scanned_ms:
         # Copy again if the drives were scanned anew since the job began.
         return Options.from_json(job.options).scanned_ms != spec.scanned_ms
-    # Restart only an import that is still open and waits for the operator, and so has advice for
-    # the operator. After the end of an import, another would bring back what clients have deleted.
-    return bool(import_jobs.operator_advice(job))
+    # A finished import is not repeated, because that would bring back what clients have deleted.
+    # Only an open import that waits for the operator has advice, and only that one is restarted.
+    waits_for_operator = bool(import_jobs.operator_advice(job))
+    return waits_for_operator
 
 
 def _earlier_job(spec: ImportRequest, name: str) -> CopyJob | None:
@@ -109,9 +115,12 @@ def _earlier_job(spec: ImportRequest, name: str) -> CopyJob | None:
     Raises:
         Skipped: An import from another source is still open.
     """
+    # Jobs are ordered from the newest to the oldest.
     job = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=name).first()
-    # MinIO is registered as a remote region. An exact import keeps version ids and dates.
-    if job is None or (job.region == spec.region and job.options.get("is_exact")):
+    if job is None:
+        return None
+    # The jobs that this module starts are "exact": they keep version ids and dates.
+    if job.region == spec.region and job.options.get("is_exact"):
         return job
     if job.is_open:
         raise Skipped("Another import into this bucket is under way.")
@@ -121,23 +130,31 @@ def _earlier_job(spec: ImportRequest, name: str) -> CopyJob | None:
 def _check_importable(
     spec: ImportRequest, name: str, bucket: Bucket | None, job: CopyJob | None
 ) -> None:
-    """Raise `Skipped` if a bucket's name is invalid or taken, or if it was deleted here before."""
+    """Raise `Skipped` if a bucket's name is invalid or taken, or if it was deleted here before.
+
+    `bucket` is the bucket that has this name here, and `job` is the result of `_earlier_job`.
+    """
     rename = "Import it under another name with `rs3gw imports start`."
+    is_takeover = bool(spec.scanned_ms)
     if bucket is None:
         if problem := check_new_bucket_name(name):
             raise Skipped(f"{problem} {rename}")
-        if job is not None and (job.state != JobState.CANCELLED or spec.scanned_ms):
+        # A cancelled import may start afresh, except in a takeover.
+        if job is not None and (job.state != JobState.CANCELLED or is_takeover):
             raise Skipped("It was imported before, and deleted here.")
-    elif spec.scanned_ms and job is not None and takeover_status.bucket_of(job) is None:
+        return
+    # `bucket_of` returns None if the bucket that the job has filled was deleted.
+    if is_takeover and job is not None and takeover_status.bucket_of(job) is None:
         raise Skipped("It was imported before, and deleted here. Another bucket has its name now.")
-    elif bucket.owner != spec.name or (job is None and not selectors.is_bucket_empty(bucket)):
+    # An existing bucket is used only if it is the account's, and is empty or filled by this import.
+    if bucket.owner != spec.name or (job is None and not selectors.is_bucket_empty(bucket)):
         raise Skipped(f"{bucket.owner} already has a bucket with this name here. {rename}")
 
 
 def _import_setting(  # noqa: PLR0913  (the import, the setting, and what it refers to)
     spec: ImportRequest,
     report: Report,
-    name: str,
+    bucket_name: str,
     setting: str,
     data: bytes,
     target_names: Mapping[MinioTarget, str],
@@ -145,26 +162,39 @@ def _import_setting(  # noqa: PLR0913  (the import, the setting, and what it ref
 ) -> None:
     """Convert one setting of a bucket, and store it unless the setting was written here before.
 
+    `data` is the content of MinIO's file for the setting. In a dry run nothing is stored, and the
+    bucket may not exist.
+
     Raises:
         Skipped: A setting that protects objects cannot be imported, so the whole bucket is skipped.
     """
-    bucket, label = selectors.find_bucket(name), setting.replace("_", " ")
-    with report.item("setting", f"{name}: {label}") as item:
-        classes = StorageClass.objects.values_list("name", flat=True)
-        keys = named_keys.service().usable_names(spec.name) if named_keys.exist() else []
-        document = Converter(
-            name, item.notes, classes, report.usable("target"), target_names, keys, rules.is_silo
-        ).convert(setting, data)
+    bucket, label = selectors.find_bucket(bucket_name), setting.replace("_", " ")
+    with report.item("setting", f"{bucket_name}: {label}") as item:
+        encryption_keys = named_keys.service().usable_names(spec.name) if named_keys.exist() else []
+        converter = Converter(
+            bucket=bucket_name,
+            notes=item.notes,  # The converter adds a note for each part that does not fit.
+            classes=StorageClass.objects.values_list("name", flat=True),
+            targets=report.usable("target"),  # The notification targets that were not skipped.
+            target_names=target_names,
+            keys=encryption_keys,
+            is_silo=rules.is_silo,  # Silo is a fork of MinIO that reads policies differently.
+        )
+        document = converter.convert(setting, data)
+        is_policy = setting == "policy"
+        ban = restriction_of_anonymous(rules.restrictions, bucket_name) if is_policy else None
         if not document:
+            # The file leaves nothing to set.
             item.result = Result.SKIPPED
         elif bucket and registers.settings_of(bucket).last_write_hlc(setting):
             # The setting has the timestamp of a write, so it was set or deleted here before.
             item.result = Result.EXISTS
-        elif setting == "policy" and (why := restriction_of_anonymous(rules.restrictions, name)):
-            # The other notes describe a policy that is in force.
+        elif ban:
+            # MinIO forbade anonymous access despite the policy, so the policy is not stored. The
+            # converter's notes would read as if it were in force.
             item.notes.clear()
             raise Skipped(
-                f"The bucket arrives private. {why.reason} To open it to anonymous requests, give "
+                f"The bucket arrives private. {ban.reason} To open it to anonymous requests, give "
                 f"it this policy: {document}"
             )
         elif bucket and not report.is_dry_run:
@@ -194,6 +224,8 @@ def _start_import_job(spec: ImportRequest, name: str, earlier: CopyJob | None) -
             # deleted some of MinIO's files and then started MinIO again.
             deletes=Deletes.KEEP.value,
             scanned_ms=spec.scanned_ms,
+            # Whether each copy is compared with MinIO's record. A restarted job keeps its earlier
+            # value, because it does not copy everything again. The jobs of 0.5.0 have False.
             verifies_all=earlier is None or Options.from_json(earlier.options).verifies_all,
         )
     import_jobs.start(

@@ -6,7 +6,9 @@ object versions in the "catalog". MinIO's "traces" are file times that change wh
 of the objects fits beside MinIO's files.
 
 "Parity" is the number of drives that may fail. MinIO groups its drives into erasure sets, and the
-sets into pools; in a set, a missing drive has the path "". The "index" is this node's database.
+sets into pools; in a set, a missing drive has the path "". A `Volume` is all drives of one MinIO.
+The "index" is this node's database. A `Disk` is a folder in which this node stores objects, and
+several disks may be on one drive.
 """
 
 import shutil
@@ -86,32 +88,36 @@ def look(say: Say) -> Survey:
     drives = settings.RS3GW_MINIO_DRIVES
     if process := traces.running_process(drives):
         raise MinioRuns(f"it is the process {process}")
-    before, volume = traces.read(drives), open_volume(drives)
+    traces_at_start = traces.read(drives)
+    volume = open_volume(drives)
     stored = StoredSettings(volume)
     _require_all_sets(volume, stored)
     config, iam = stored.config(), stored.iam()
-    parity = stored_settings.parity(config, len(volume.sets[0]))
+    drives_per_set = len(volume.sets[0])
+    parity = stored_settings.parity(config, drives_per_set)
     _require_enough_drives(volume, parity)
     state = minio_catalog.state()
-    if state is None or not is_current(state, before):
-        scan.write_catalog(volume, before, say)
-    if traces.seconds_until_certain(before):
+    if state is None or not is_current(state, traces_at_start):
+        scan.write_catalog(volume, traces_at_start, say)
+    if traces.seconds_until_certain(traces_at_start):
         say("waiting a few seconds, to be sure that MinIO has stopped")
-    if not traces.stay_unchanged(before):
+    # This call does the waiting, until a running MinIO would have left new traces.
+    if not traces.stay_unchanged(traces_at_start):
         raise MinioRuns("it has just written to them")
+    # Read the state again, because a scan may have written the catalog meanwhile.
     state = minio_catalog.state()
     assert state is not None
-    # Leave out the empty buckets whose names are invalid here. `check_new_bucket_name` returns the
-    # problem with a name, if there is one.
-    wanted = [
-        name for name in state.buckets if _has_objects(name) or not check_new_bucket_name(name)
-    ]
-    buckets = {name: stored.bucket_files(name) for name in wanted}
+    # Leave out the empty buckets whose names are invalid here.
+    kept_names = [name for name in state.buckets if _has_objects(name) or _is_valid_name(name)]
+    left_out_names = sorted(set(state.buckets) - set(kept_names))
+    settings_files = {name: stored.bucket_files(name) for name in kept_names}
+    # A size of 0 tells the import not to check the room for a bucket; `parity_that_fits` does that.
+    sizes = dict.fromkeys(settings_files, 0)
     return Survey(
         state=replace(state, parity=parity),
-        contents=Contents(buckets, dict.fromkeys(buckets, 0), iam),
+        contents=Contents(buckets=settings_files, sizes=sizes, iam=iam),
         config=config,
-        notes=list(_notes(volume, stored, config, sorted(set(state.buckets) - set(wanted)))),
+        notes=list(_notes(volume, stored, config, left_out_names)),
     )
 
 
@@ -121,48 +127,67 @@ def is_current(state: minio_catalog.State, now: traces.Traces) -> bool:
     A drive that has failed since the scan changes nothing. A drive that has returned may have more
     objects, and makes the catalog outdated.
     """
+    # Traces map each drive to a time. Each present drive must have the same time as at the scan.
     return now.items() <= state.traces.items()
 
 
 def _has_objects(bucket: str) -> bool:
-    return bool(minio_catalog.keys_from(bucket, "", 1))
+    return bool(minio_catalog.keys_from(bucket, first="", count=1))
+
+
+def _is_valid_name(bucket: str) -> bool:
+    problem = check_new_bucket_name(bucket)
+    return not problem
 
 
 def _require_all_sets(volume: Volume, stored: StoredSettings) -> None:
     """Raise `VolumeUnusable` if the node was not given all of MinIO's drives and pools."""
-    count, named = sum(map(len, volume.sets)), len(settings.RS3GW_MINIO_DRIVES)
+    drive_count = sum(map(len, volume.sets))
+    named_count = len(settings.RS3GW_MINIO_DRIVES)
     advice = "Name all of them, as MinIO's command did. Drives of several machines cannot be read."
-    if count > named:
-        raise VolumeUnusable(f"MinIO had {count} drives, and the command names {named}. {advice}")
+    if drive_count > named_count:
+        raise VolumeUnusable(
+            f"MinIO had {drive_count} drives, and the command names {named_count}. {advice}"
+        )
     # MinIO's parity is not known yet, but it is at most half of a set.
     _require_enough_drives(volume, max(map(len, volume.sets), default=0) // 2)
-    if len(pools := stored.pools()) > volume.pools:
-        raise VolumeUnusable(f"MinIO had the drives {' and '.join(pools)}. {advice}")
+    # MinIO has recorded the command-line argument of each pool. `volume.pools` counts those found.
+    recorded_pools = stored.pools()
+    if len(recorded_pools) > volume.pools:
+        raise VolumeUnusable(f"MinIO had the drives {' and '.join(recorded_pools)}. {advice}")
 
 
 def _require_enough_drives(volume: Volume, parity: int) -> None:
     """Raise `VolumeUnusable` if any erasure set lacks more than `parity` drives."""
     if not volume.sets or any(drives.count("") > parity for drives in volume.sets):
-        why = "; ".join(f"{folder}: {why}" for folder, why in volume.absent.items())
-        raise VolumeUnusable(f"More drives are missing than MinIO can bear. {why}.")
+        reasons = "; ".join(f"{folder}: {why}" for folder, why in volume.absent.items())
+        raise VolumeUnusable(f"More drives are missing than MinIO can bear. {reasons}.")
 
 
 def _notes(
     volume: Volume, stored: StoredSettings, config: ServerConfig, empty_folders: list[str]
 ) -> Iterator[str]:
-    """Yield a sentence for each thing that the takeover leaves out or changes, but accepts."""
+    """Yield a sentence for each thing that the takeover leaves out or changes, but accepts.
+
+    `empty_folders` names the empty buckets that are left out because their names are invalid.
+    """
     for folder, why in volume.absent.items():
         yield f"MinIO's objects are read without {folder}, because {why}."
     if volume.healing:
         yield f"MinIO had not finished healing {', '.join(sorted(volume.healing))}."
-    if (damaged := minio_catalog.with_obstacle(Obstacle.DAMAGED)).count:
+    # The catalog's answers have a `count`, and print as the first few names. An `Obstacle` prints
+    # as the end of a sentence, such as "are compressed".
+    damaged = minio_catalog.with_obstacle(Obstacle.DAMAGED)
+    if damaged.count:
         yield f"These objects {Obstacle.DAMAGED}: {damaged}."
-    if (leftovers := minio_catalog.with_remark(minio_catalog.LEFTOVER)).count:
+    leftovers = minio_catalog.with_remark(minio_catalog.LEFTOVER)
+    if leftovers.count:
         yield (
             "Versions that too few drives have to be read are left out, as MinIO does, and their "
             f"files are never removed: {leftovers}."
         )
-    if (files := minio_catalog.with_remark(minio_catalog.OTHER_FILE)).count:
+    files = minio_catalog.with_remark(minio_catalog.OTHER_FILE)
+    if files.count:
         yield f"These files are no objects of MinIO, and are left out: {files}."
     if empty_folders:
         yield f"These have no objects, and cannot be buckets here: {', '.join(empty_folders)}."
@@ -182,14 +207,18 @@ def obstacles(survey: Survey) -> Iterator[str]:
     Most reasons are objects or buckets that MinIO can serve and rs3gw would leave out. Damaged
     objects are no reason, because MinIO cannot serve them either.
     """
-    for obstacle in (one for one in Obstacle if one is not Obstacle.DAMAGED):
-        if (found := minio_catalog.with_obstacle(obstacle)).count:
-            yield f"These objects {obstacle}: {found}."
+    for obstacle in Obstacle:
+        if obstacle is Obstacle.DAMAGED:
+            continue
+        affected = minio_catalog.with_obstacle(obstacle)
+        if affected.count:
+            yield f"These objects {obstacle}: {affected}."
     yield from access_rules.reasons_to_refuse(survey.config, survey.contents)
     for name in survey.contents.buckets:
         if problem := check_new_bucket_name(name):
             yield f"The bucket {name} cannot keep its name. {problem}"
-    if not all(map(minio_drives.variable, minio_drives.ROOT_KEY)):
+    has_root_user_and_password = all(map(minio_drives.variable, minio_drives.ROOT_KEY))
+    if not has_root_user_and_password:
         yield "Set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD. MinIO's default for both is minioadmin."
     if settings.RS3GW_CLUSTER_ENABLED:
         yield NOT_ALONE
@@ -197,6 +226,8 @@ def obstacles(survey: Survey) -> Iterator[str]:
 
 def parity_that_fits(survey: Survey) -> int:
     """Return how many drives may fail here: as many as under MinIO, or fewer for lack of room.
+
+    A parity that the operator has set in `CHOSEN_PARITY` takes the place of MinIO's.
 
     Raises:
         Refused: The copy does not fit, or only without any protection.
@@ -208,9 +239,11 @@ def parity_that_fits(survey: Survey) -> int:
         small_bytes=small_bytes,
         large_bytes=large_bytes,
     )
-    drives, index_free_bytes = _measure_drives(), shutil.disk_usage(settings.RS3GW_DATA_DIR).free
+    drives = _measure_drives()
+    index_free_bytes = shutil.disk_usage(settings.RS3GW_DATA_DIR).free
     is_in_sqlite = settings.RS3GW_DATABASE_URL.startswith("sqlite")
     if not is_in_sqlite:
+        # A database server takes no room on these drives.
         drives = replace(drives, index_drive=None)
     elif objects.database_bytes > index_free_bytes:
         raise Refused(
@@ -221,7 +254,8 @@ def parity_that_fits(survey: Survey) -> int:
     wanted = settings.RS3GW_INIT_PROTECTION_DISKS if is_chosen else survey.state.parity
     # Try the parities from the highest to the lowest. A parity that the operator has chosen is not
     # lowered for lack of room, and any other is not lowered to 0.
-    most = min(wanted, len(drives.total_bytes) - 1, PARITY_MAX)
+    drive_count = len(drives.total_bytes)
+    most = min(wanted, drive_count - 1, PARITY_MAX)
     least = most if is_chosen else min(1, most)
     for parity in range(most, least - 1, -1):
         if drive_room.fits(objects, drives, parity):
@@ -267,15 +301,26 @@ def _measure_drives() -> drive_room.Drives:
     disks = [disk for folder in folders if (disk := _disk_at(folder))]
     if not disks:
         raise Refused(f"The node cannot use the folder {OWN_FOLDER} on any drive.")
-    groups, index_device = by_drive(disks), shared_space.space_at(data_dir).device
-    spaces = list(map(space_of, groups))
-    rooms = (Room(free - int(disk_reserve.reserve_bytes(total)), total) for free, total in spaces)
-    places = (n for n, group in enumerate(groups) if any(d.device == index_device for d in group))
-    return drive_room.Drives(
-        total_bytes=[total for _, total in spaces],
-        usable_bytes=[room.rebuild_bytes for room in rooms],
-        index_drive=next(places, None),
+    disks_of_each_drive = by_drive(disks)
+    spaces = list(map(space_of, disks_of_each_drive))
+    # A `device` is the number of a file system.
+    index_device = shared_space.space_at(data_dir).device
+    positions_with_index = (
+        position
+        for position, disks_of_drive in enumerate(disks_of_each_drive)
+        if any(disk.device == index_device for disk in disks_of_drive)
     )
+    return drive_room.Drives(
+        total_bytes=[total for _free, total in spaces],
+        usable_bytes=[_usable_bytes(free, total) for free, total in spaces],
+        index_drive=next(positions_with_index, None),
+    )
+
+
+def _usable_bytes(free_bytes: int, total_bytes: int) -> int:
+    """Return a drive's free room, less its reserve and the share kept for clients' new writes."""
+    reserve_bytes = int(disk_reserve.reserve_bytes(total_bytes))
+    return Room(free_bytes - reserve_bytes, total_bytes).rebuild_bytes
 
 
 def _disk_at(path: str) -> Disk | None:

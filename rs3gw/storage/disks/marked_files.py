@@ -1,8 +1,9 @@
 """Adds the missing database rows for files that a killed process or a failed write has left.
 
 Each copy or erasure-coded piece of an object is a file on a disk, with a row in the node's table of
-files. While a file may exist without its row, it has a *mark* (see `file_marks`). A background task
-calls `record_abandoned` to deal with marks that nobody has removed.
+files. While a file may exist without its row, it has a *mark*: an empty file in the node's data
+directory, which names the disk and the file. A background task calls `record_abandoned` to deal
+with marks that nobody has removed. A `Folder` gives access to the files of one disk.
 
 Once such a file has its row, it counts as a copy or a piece while an object needs it, and is
 deleted as garbage afterwards. If another disk has the same file, one of the two is deleted.
@@ -33,11 +34,11 @@ def record_abandoned() -> bool:
     Returns:
         Whether any working disk had marks, in which case the caller should call again soon.
     """
-    by_disk = defaultdict(list)
+    marks_by_disk = defaultdict(list)
     for mark in file_marks.existing():
-        by_disk[mark.disk_id].append(mark)
+        marks_by_disk[mark.disk_id].append(mark)
     has_more = False
-    for disk_id, marks in by_disk.items():
+    for disk_id, marks in marks_by_disk.items():
         folder = body_locations.folder_of(disk_id)
         if folder is None:
             _remove(marks)
@@ -47,7 +48,8 @@ def record_abandoned() -> bool:
                 # A failing disk is reported by its regular probe, so an error is ignored here. The
                 # marks stay for the next run.
                 with suppress(OSError):
-                    _record(folder, list(filter(_is_abandoned, marks))[: body_locations.BATCH_ROWS])
+                    abandoned = [mark for mark in marks if _is_abandoned(mark)]
+                    _record(folder, abandoned[: body_locations.BATCH_ROWS])
     return has_more
 
 
@@ -61,6 +63,7 @@ def _is_ready(folder: Folder) -> bool:
     files of lost objects (`unknown_files`). That search needs the marks, to tell the remains of
     unfinished writes from the files that it looks for.
     """
+    # `disk` is None for a folder that is not in the node's list of disks, like the data directory.
     is_slow = folder.disk is not None and folder.disk.state == DiskState.SLOW
     return not is_slow and folder.id not in blind_periods.open_periods()
 
@@ -70,19 +73,24 @@ def _is_abandoned(mark: Mark) -> bool:
     try:
         return abs(clock.now() - Path(mark.path).stat().st_mtime) >= ABANDONED_SECONDS
     except FileNotFoundError:
+        # The writer has removed the mark meanwhile.
         return False
 
 
 def _record(folder: Folder, marks: Sequence[Mark]) -> None:
     """Add a row for each marked file that is on the disk but not in the table; remove the marks."""
     names = [mark.name for mark in marks if pieces.is_file_name(mark.name)]
-    recorded = body_locations.disks_of(names)
-    unrecorded = [
-        (name, status.st_size)
-        for name in names
-        if recorded.get(name) != folder.id
-        and (status := folder.stat(folder.file_name(name), Wait.BRIEFLY))
-    ]
+    recorded_disk_by_name = body_locations.disks_of(names)
+    unrecorded = []
+    for name in names:
+        if recorded_disk_by_name.get(name) == folder.id:
+            continue
+        path = folder.file_name(name)
+        # The status is None if the file does not exist. A slow disk is not waited for long.
+        status = folder.stat(path, Wait.BRIEFLY)
+        if status is not None:
+            unrecorded.append((name, status.st_size))
+    # This call also deletes one of the two files if another disk has the same file.
     disk_comparison.record_files(folder.id, unrecorded)
     _remove(marks)
 
