@@ -1,9 +1,10 @@
 """Provides the base class for REST views whose data belong to one node, such as its disks.
 
-Behind a load balancer any node of the region may receive a request, so these views take the query
-parameter `?node=NAME`. The receiving node checks the login and relays the request to the named
-node. With `?node=all`, a GET is sent to every node and the answers are returned in one list.
-Without the parameter, the receiving node answers for itself.
+Behind a load balancer any node of the region (the cluster) may receive a request, so these views
+take the query parameter `?node=NAME`, where the name is the node's `node_id`. The receiving node
+checks the login and relays the request to the named node. With `?node=all`, a GET is sent to every
+node and the answers are returned in one list. Without the parameter, the receiving node answers
+for itself.
 """
 
 from typing import Any
@@ -36,7 +37,7 @@ class _SchemaWithNode(AutoSchema):
     """Adds the parameter `node` to the OpenAPI description of each operation of a view."""
 
     def get_override_parameters(self) -> list[Any]:
-        text = _ONE_NODE + _ALL_NODES if self.method == "GET" else _ONE_NODE
+        text = (_ONE_NODE + _ALL_NODES) if self.method == "GET" else _ONE_NODE
         return [
             *super().get_override_parameters(),
             OpenApiParameter(NODE_PARAMETER, description=text),
@@ -70,11 +71,14 @@ class NodeOwnedView(APIView):
     def initial(self, request: Request, *args: Any, **kwargs: Any) -> None:
         """Check the login and its permissions, and relay the request if it is for other nodes.
 
+        If the view runs here, the node's name is added to the response's headers.
+
         Raises:
             _Answered: The request was relayed, and the exception holds the response.
         """
         super().initial(request, *args, **kwargs)
         node_id = request.query_params.get(NODE_PARAMETER) or identity.load().node_id
+        # A request that another node has relayed concerns only this node, and is not sent to all.
         if node_id == ALL_NODES and not sending.is_relayed(self._http_request):
             raise _Answered(self._answers_of_all(request))
         if not self.is_answered_here(node_id):
@@ -82,7 +86,10 @@ class NodeOwnedView(APIView):
         self.headers[NODE_HEADER] = node_id
 
     def is_answered_here(self, node_id: str) -> bool:
-        """Return whether this node runs the view itself for a request that names `node_id`."""
+        """Return whether this node runs the view itself for a request that names `node_id`.
+
+        A subclass may override this to answer for other nodes too.
+        """
         return node_id == identity.load().node_id
 
     def handle_exception(self, exc: Exception) -> Any:
@@ -90,12 +97,19 @@ class NodeOwnedView(APIView):
         return exc.response if isinstance(exc, _Answered) else super().handle_exception(exc)
 
     def _answers_of_all(self, request: Request) -> Response:
-        """Send a GET to every node, and return each node's answer or why it is unknown."""
+        """Send a GET to every node, and return each node's answer or why it is unknown.
+
+        Raises:
+            ValidationError: The request is not a GET.
+        """
         if request.method != "GET":
             raise ValidationError({NODE_PARAMETER: ["A change needs the name of one node."]})
         query = dict(request.query_params.lists())
         answers = sending.ask_all(self._http_request, request.path, query)
+        # If a node has not answered, `json()` is None and `unknown` is a sentence that says why.
+        # Otherwise `unknown` is "".
         nodes = [
-            {"node": one.node_id, "answer": one.json(), "unknown": one.unknown} for one in answers
+            {"node": answer.node_id, "answer": answer.json(), "unknown": answer.unknown}
+            for answer in answers
         ]
         return Response({"nodes": nodes})

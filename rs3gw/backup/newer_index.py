@@ -18,7 +18,9 @@ Two things are compared:
 - Each record of the journal has a *position*, a growing number that the database must have reached
   too.
 
-`index_copies.load()` reads the node's own record of its backups, a file in the data directory.
+The node's *own record* of its backups is a file in the data directory, which `index_copies.load()`
+reads. It has the backup on each disk (`copies`), the newest `serial`, and the IDs of the encryption
+keys that the node has used (`key_ids`).
 """
 
 import shlex
@@ -54,15 +56,18 @@ class Database(Enum):
     """Whose rows the database has, judged by its writer ID.
 
     The writer ID (`actor`) marks a node's changes, and is stored both in the database and in the
-    data directory. It is the same in both for `OWN`, and unknown to the data directory for
-    `FOREIGN`.
+    data directory.
     """
 
+    # The database and the data directory have the same writer ID.
     OWN = auto()
+    # The database does not exist, or has no writer ID yet.
     EMPTY = auto()
+    # SQLite cannot read the database's file.
     DAMAGED = auto()
     # The database has a writer ID that this data directory had earlier, but has replaced since.
     FORMER = auto()
+    # The data directory does not know the database's writer ID.
     FOREIGN = auto()
 
 
@@ -75,7 +80,8 @@ class Backup(NamedTuple):
         key_id: The public name of the key with which the backup is encrypted.
         has_stamp: Whether the disk has a stamp file. Builds up to commit 6287348a wrote none.
         is_of_member: Whether the stamp says that the node had peers.
-        last_record: The newest record of the journal on the disk, if it was read and has any.
+        last_record: The newest record of the journal on the disk; None if the journal is empty or
+            was not read. It has the record's highest position (`last`) and its time (`written_ms`).
     """
 
     serial: int
@@ -100,12 +106,15 @@ def describe_if_newer(database: Database, paths: Sequence[str]) -> str:
     """
     keeps_backups = bool(index_copies.load().copies)
     newer = []
-    for backup, known, lacks_records in _compare(database, paths):
-        is_newer = backup.serial > known.highest or (lacks_records and keeps_backups)
+    for backup, expected, is_journal_ahead in _compare(database, paths):
+        is_newer = backup.serial > expected.highest or (is_journal_ahead and keeps_backups)
+        if not is_newer:
+            continue
         # Ignore the backup of a node with peers if the disk is not in the node's list of disks. A
         # node that joins its peers again takes its disks back once it has the index from them.
-        if is_newer and (not backup.is_of_member or disk_list.find(backup.disk_id)):
-            newer.append(backup)
+        if backup.is_of_member and not disk_list.find(backup.disk_id):
+            continue
+        newer.append(backup)
     return _describe_newest(newer) if newer else ""
 
 
@@ -122,13 +131,15 @@ def why_not_added(path: str) -> str:
     """
     # `folder.run` calls a function with a time limit, because the disk may hang.
     folder = disk_folder(disk_probes.new_disk(path))
-    expected, state = disk_stamps.expectations(), index_copies.load()
+    expected_by_disk, own_record = disk_stamps.expectations(), index_copies.load()
     # The backups up to this serial were declared obsolete by the node that wrote them.
-    ended = folder.run(partial(ended_serial, [path]))
+    obsolete_serial = folder.run(partial(ended_serial, [path]))
     for backup in folder.run(partial(_backups_on, path)):
         # Without a stamp, only the node's own record can show that it knows the backup.
-        recorded = state.serial if backup.key_id in state.key_ids and not backup.has_stamp else 0
-        if backup.serial > max(ended, recorded, expected[backup.disk_id].highest):
+        is_own_without_stamp = backup.key_id in own_record.key_ids and not backup.has_stamp
+        recorded_serial = own_record.serial if is_own_without_stamp else 0
+        known_serial = max(recorded_serial, expected_by_disk[backup.disk_id].highest)
+        if backup.serial > max(obsolete_serial, known_serial):
             return (
                 f"It has a backup of an index {backup.describe()}, which this database does not "
                 f"know. `rs3gw setup --recover` brings that node back with its objects: see "
@@ -141,6 +152,8 @@ def why_not_added(path: str) -> str:
 def recovery_command() -> str:
     """Return the shell command that recovers this node with its own settings and key."""
     file = Path(settings.RS3GW_ENV_FILE).absolute()
+    # `rs3gw setup` installs a node as a system service, or in a folder with a file of settings and
+    # a file of secrets. It can recover only those two kinds.
     if file == systemd_node.SETTINGS:
         return "rs3gw setup --recover --systemd"
     if file.name == folder_node.SETTINGS and file.with_name(folder_node.SECRETS).exists():
@@ -157,6 +170,7 @@ def _locating_variables(settings_file: Path) -> str:
         return f"{env_file.VARIABLE}={shlex.quote(str(settings_file))}"
     data_dir = str(settings.RS3GW_DATA_DIR)
     words = f"RS3GW_DATA_DIR={shlex.quote(data_dir)}"
+    # `RS3GW_BODY_DIRS` are the paths of the node's disks.
     if data_dir in settings.RS3GW_BODY_DIRS:
         disks = shlex.quote(",".join(settings.RS3GW_BODY_DIRS))
         return f"RS3GW_BODY_DIRS={disks} {words}"
@@ -168,8 +182,8 @@ def find() -> list[Backup]:
     compared = _compare(database_state(), own_paths())
     return [
         backup
-        for backup, known, lacks_records in compared
-        if backup.serial > known.issued or lacks_records
+        for backup, expected, is_journal_ahead in compared
+        if backup.serial > expected.issued or is_journal_ahead
     ]
 
 
@@ -196,7 +210,7 @@ def note_restore(created_at: str) -> None:
 
 
 def note_recovery() -> None:
-    """Record that the database has the best of the backups on the disks."""
+    """Record that the database was recovered from the disks, so no backup there counts as newer."""
     serial = _newest_serial()
     disk_stamps.note_restore(restored=serial, found=serial)
 
@@ -218,12 +232,14 @@ def database_state() -> Database:
     if is_unopened and not Path(connection.settings_dict["NAME"]).exists():
         return Database.EMPTY
     try:
+        # The row of the event log's first shard has the database's writer ID.
         actors = ClockShard.objects.filter(shard=0).values_list("actor", flat=True)
         actor = actors.first() if _has_table(ClockShard._meta.db_table) else None
     except DatabaseError as error:
-        if not is_sqlite or isinstance(error, OperationalError):
-            raise
-        return Database.DAMAGED
+        # An `OperationalError`, such as a locked database, does not show that the file is damaged.
+        if is_sqlite and not isinstance(error, OperationalError):
+            return Database.DAMAGED
+        raise
     if actor is None:
         return Database.EMPTY
     # A restore first proposes an identity and then adopts it. Read the proposed identity first,
@@ -247,23 +263,26 @@ def _compare(database: Database, paths: Sequence[str]) -> Iterator[tuple[Backup,
         The backup, what the database expects of its disk's stamp, and whether the journal on that
         disk has records that the database lacks.
     """
-    # Read the disks before the database. A running node's database is then never behind the
-    # records.
+    # Read the disks before the database. In the other order, a running node could write a record
+    # in between, and its own journal would seem to be ahead.
     backups = list(map(_with_last_record, _own_backups(paths)))
     has_journal = database is Database.OWN and _has_table(JournalNote._meta.db_table)
     position = notes.last_position() if has_journal else 0
-    has_rows = database is Database.OWN and _has_table(DiskStamp._meta.db_table)
-    expected = disk_stamps.expectations() if has_rows else disk_stamps.Expectations()
+    has_stamp_table = database is Database.OWN and _has_table(DiskStamp._meta.db_table)
+    # An empty `Expectations` gives serials of 0 for every disk, so that every backup is newer.
+    expected_by_disk = disk_stamps.expectations() if has_stamp_table else disk_stamps.Expectations()
     for backup in backups:
-        known = expected[backup.disk_id]
-        if database is Database.OWN and not backup.has_stamp and not known.highest:
+        expected = expected_by_disk[backup.disk_id]
+        was_never_stamped = not backup.has_stamp and expected.highest == 0
+        if database is Database.OWN and was_never_stamped:
             # Builds up to commit 6287348a wrote no stamps. Only a file in the data directory has
             # the serials of their backups.
-            state = index_copies.load()
+            own_record = index_copies.load()
             # `newer_serial` is a backup that a restore has passed over, so the database lacks it.
-            issued = 0 if backup.serial == state.newer_serial else state.serial
-            known = Expected(issued=issued, noticed=max(state.serial, state.newer_serial))
-        yield backup, known, _is_newer(backup.last_record, position, known)
+            issued = 0 if backup.serial == own_record.newer_serial else own_record.serial
+            noticed = max(own_record.serial, own_record.newer_serial)
+            expected = Expected(issued=issued, noticed=noticed)
+        yield backup, expected, _is_newer(backup.last_record, position, expected)
 
 
 def _with_last_record(backup: Backup) -> Backup:
@@ -276,12 +295,14 @@ def _with_last_record(backup: Backup) -> Backup:
     return backup._replace(last_record=max(spans, key=lambda span: span.last, default=None))
 
 
-def _is_newer(record: Span | None, position: int, known: Expected) -> bool:
+def _is_newer(record: Span | None, position: int, expected: Expected) -> bool:
     """Return whether a journal record is newer than the database, which is at `position`."""
     if record is None:
         return False
+    if position:
+        return record.last > position
     # A restored database has no position, so the time of its backup is compared instead.
-    return record.last > position if position else record.written_ms // 1000 > known.issued
+    return record.written_ms // 1000 > expected.issued
 
 
 def _newest_serial() -> int:
@@ -295,22 +316,25 @@ def _own_backups(paths: Sequence[str]) -> list[Backup]:
     Backups of other nodes are left out, and so are backups that the node has declared obsolete
     ("ended") when it stopped keeping its index on its disks.
     """
-    found, ended = list[Backup](), 0
+    found: list[Backup] = []
+    obsolete_serial = 0
     for path in paths:
         # A disk that hangs now is compared when it returns.
         with suppress(OSError):
             folder = disk_folder(disk_probes.new_disk(path))
             found += folder.run(partial(_backups_on, path))
-            ended = max(ended, folder.run(partial(ended_serial, [path])))
-    keys = {key_id(index_copies.key(secret), STORE_ID) for secret in secretbox.node_secrets()}
+            obsolete_serial = max(obsolete_serial, folder.run(partial(ended_serial, [path])))
+    # Backups are encrypted with a key that is derived from one of the node's secret keys.
+    own_keys = (index_copies.key(secret) for secret in secretbox.node_secrets())
+    own_key_ids = {key_id(key, STORE_ID) for key in own_keys}
     # A backup with an unknown key counts too if its disk is listed, because a data directory that
     # was put back from an old copy may have only a former key.
     own = (
         backup
         for backup in found
-        if backup.key_id in keys or (backup.has_stamp and disk_list.find(backup.disk_id))
+        if backup.key_id in own_key_ids or (backup.has_stamp and disk_list.find(backup.disk_id))
     )
-    return [backup for backup in own if backup.serial > ended]
+    return [backup for backup in own if backup.serial > obsolete_serial]
 
 
 def _backups_on(path: str) -> list[Backup]:
@@ -320,6 +344,8 @@ def _backups_on(path: str) -> list[Backup]:
         # A head file describes one backup, and lies in the folder `disk-ID/index`.
         disk_root = file.parents[1]
         stamp = disk_stamps.read_file(disk_root)
+        # A missing or damaged stamp is read as generation 0.
+        has_stamp = bool(stamp.generation)
         # `among` parses the name, and gives nothing if it is not that of a head file.
         for name in HeadName.among([file.name]):
             backup = Backup(
@@ -327,8 +353,8 @@ def _backups_on(path: str) -> list[Backup]:
                 path=path,
                 disk_id=disk_root.name.removeprefix("disk-"),
                 key_id=name.key_id,
-                has_stamp=bool(stamp.generation),
-                is_of_member=bool(stamp.generation) and not stamp.is_alone,
+                has_stamp=has_stamp,
+                is_of_member=has_stamp and not stamp.is_alone,
             )
             backups.append(backup)
     return backups

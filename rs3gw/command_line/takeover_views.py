@@ -19,18 +19,25 @@ def report(takeover: Mapping[str, Any]) -> Iterator[str]:
     A table lists the versions that are "unsettled" (such as missing or unverified) or were
     repaired.
     """
+    # The advice may be "".
     yield f"{takeover['headline']}. {takeover['advice']}".strip()
-    for count in takeover["counts"]:
-        yield f"  Versions that {count['meaning']}: {count['count']:,}"
-    if versions := takeover["unsettled"] + takeover["repaired"]:
+    for state in takeover["counts"]:
+        # `meaning` describes the state in words that complete "Versions that ...".
+        yield f"  Versions that {state['meaning']}: {state['count']:,}"
+    versions = takeover["unsettled"] + takeover["repaired"]
+    if versions:
         yield from table(versions, ("state", "bucket", "key", "version_id"))
     yield from files_left(takeover)
 
 
 def files_left(takeover: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the lines that name the files which the last removal has left on MinIO's drives."""
+    """Yield the lines that name the files which the last removal has left on MinIO's drives.
+
+    `left_count` counts all those files, but `left_files` has the paths of only the first ones.
+    """
     if takeover["left_files"]:
         yield f"Files and folders that are left on the drives: {takeover['left_count']:,}"
+        # `format_cell` makes a value safe to print on one line of a terminal.
         yield from (f"  {format_cell(path)}" for path in takeover["left_files"])
 
 
@@ -43,6 +50,7 @@ def removal_plan(plan: Mapping[str, Any]) -> Iterator[str]:
     )
     if replaced := plan["replaced_versions"]:
         yield f"Versions among them that clients had deleted or overwritten already: {replaced:,}."
+    # This is a sentence that says how many drives may fail once MinIO's files are gone.
     yield plan["protection"]
     yield "This stays:"
     yield from (f"  {format_cell(sentence)}" for sentence in plan["stays"])

@@ -1,8 +1,11 @@
 """The admin page "Running work", which lists long-running jobs and lets a person control them.
 
-A job belongs either to the whole region, such as the copy of a bucket, or to one node, such as the
-check of a disk. Every node knows the region's jobs, whose `node` is "". `with_node_values` collects
-a `NodeWork` from each node, so that the page shows all jobs whichever node serves it.
+A job belongs either to the whole region (the cluster), such as the copy of a bucket, or to one
+node, such as the check of a disk. Every node knows the region's jobs, whose `node` is "".
+
+`with_node_values` collects a `NodeWork` from each node, so that the page shows all jobs whichever
+node serves it. The view gets them as `nodes`, in which `known` has the `NodeWork` of each node that
+has answered, by the node's ID. `@page(path, name)` serves a view as the URL `admin:<name>`.
 """
 
 from collections.abc import Callable
@@ -55,7 +58,7 @@ def _own_work(request: HttpRequest) -> NodeWork:
 @page("work/", "work")
 @with_node_values(NodeWork, _own_work)
 def work_page(request: HttpRequest, nodes: NodeValues[NodeWork]) -> HttpResponse:
-    """Show the unfinished jobs, the running ones first, and the jobs that have ended last."""
+    """Show the unfinished jobs, the running ones first, and the most recently ended jobs."""
     unfinished = _jobs_of_all(nodes, lambda work: work.unfinished)
     ended = _jobs_of_all(nodes, lambda work: work.ended)
     context = {
@@ -72,11 +75,11 @@ def _jobs_of_all(
     nodes: NodeValues[NodeWork], select: Callable[[NodeWork], list[JobSummary]]
 ) -> list[JobSummary]:
     """Return the region's jobs once, as this node knows them, and then the jobs of each node."""
-    own = nodes.known.get(identity.load().node_id)
-    jobs = [job for job in select(own) if not job.node] if own else []
-    for work in nodes.known.values():
-        jobs += [job for job in select(work) if job.node]
-    return jobs
+    own_work = nodes.known.get(identity.load().node_id)
+    own_jobs = select(own_work) if own_work else []
+    region_jobs = [job for job in own_jobs if not job.node]
+    node_jobs = [job for work in nodes.known.values() for job in select(work) if job.node]
+    return region_jobs + node_jobs
 
 
 @page("work/<str:action>/", "work-action")
@@ -84,22 +87,28 @@ def _jobs_of_all(
 def job_action_view(request: HttpRequest, action: str) -> HttpResponse:
     """Apply an action of `ACTION_MESSAGES` to the job in the field `work`, and redirect back.
 
-    An action on one node's job is refused unless the request's address names that node.
+    An action on one node's job is refused unless the request's address names that node, or the
+    region has only one node. The success message offers to undo the action, if that is possible.
     """
     work_id = request.POST.get("work", "")
-    if not (running_work.is_of_region(work_id) or is_for_one_node(request)):
+    is_job_of_one_node = not running_work.is_of_region(work_id)
+    if is_job_of_one_node and not is_for_one_node(request):
         messages.error(request, NO_NODE_NAMED)
         return redirect_back(request, "admin:work")
     try:
-        changed = running_work.apply_job_action(work_id, action, user=request.user)
+        job = running_work.apply_job_action(work_id, action, user=request.user)
     except NotPermitted:
         raise PermissionDenied from None
     except Rs3gwError as error:
         messages.error(request, error.message)
         return redirect_back(request, "admin:work")
-    success, undo_action = ACTION_MESSAGES[action]
-    text = success.format(node=with_own_node("on") if changed.node else "", title=changed.title)
-    undo_url = at_node(reverse("admin:work-action", args=[undo_action or action]), changed.node)
-    undo = Undo(undo_url, "work", work_id)
-    show_success(request, text, undo if undo_action else None)
+    template, undo_action = ACTION_MESSAGES[action]
+    on_this_node = with_own_node("on") if job.node else ""
+    text = template.format(node=on_this_node, title=job.title)
+    undo = None
+    if undo_action:
+        # `at_node` makes the address name the job's node, if the job has one.
+        undo_url = at_node(reverse("admin:work-action", args=[undo_action]), job.node)
+        undo = Undo(undo_url, field="work", value=work_id)
+    show_success(request, text, undo)
     return redirect_back(request, "admin:work")

@@ -5,6 +5,10 @@ with another database. Django and allauth name the logged-in person by primary k
 from node to node, and Django adds a hash that is made with the node's own secret key. These parts
 are removed before the data enter the cookie (`without_person`). Each node fills them in again for
 the user whom the server-side login record names (`with_person`).
+
+A person is a Django `User`, and allauth is the library that handles logins. Django keeps the user's
+primary key under `SESSION_KEY`, and the hash, which changes with the password, under
+`HASH_SESSION_KEY`. The form that any node can read is called *portable*.
 """
 
 from collections.abc import Mapping
@@ -29,15 +33,17 @@ def person_in(data: Data) -> tuple[User | None, bool]:
     """Return the user whom a session's data name, and whether the login is complete.
 
     A login is incomplete while it waits for the second factor. The user is None if the data name
-    nobody, or if the password has changed since it was checked.
+    nobody who exists, or if the login is complete but the password has changed since.
     """
     if SESSION_KEY in data:
         user = User.objects.filter(pk=data[SESSION_KEY]).first()
         # Another request may have changed the password while this request was logging in.
         is_current = user is not None and user.get_session_auth_hash() == data.get(HASH_SESSION_KEY)
         return (user if is_current else None), True
-    if pending_key := data.get(_PENDING_LOGIN, {}).get("user_pk"):
-        return User.objects.filter(pk=base36_to_int(pending_key)).first(), False
+    # allauth writes the primary key of a pending login in base 36.
+    pending_pk = data.get(_PENDING_LOGIN, {}).get("user_pk")
+    if pending_pk:
+        return User.objects.filter(pk=base36_to_int(pending_pk)).first(), False
     return None, False
 
 
@@ -55,7 +61,9 @@ def with_person(portable: Data, user: User | None, *, is_complete: bool) -> dict
     """Return a copy of a cookie's data with this node's references to `user` filled in.
 
     Any person that the data themselves name is removed first, so a cookie cannot choose its user.
-    If `user` is None, the session is anonymous.
+    If `user` is None, the session is anonymous. With `is_complete` the user is logged in. Without
+    it the user only becomes the person of the login that waits for its second factor, if the data
+    have such a login.
     """
     data = without_person(portable)
     pending = data.pop(_PENDING_LOGIN, None)
@@ -63,7 +71,8 @@ def with_person(portable: Data, user: User | None, *, is_complete: bool) -> dict
         return data
     data[_CHECKED_PERSON] = str(user.pk)
     if is_complete:
-        data[SESSION_KEY], data[HASH_SESSION_KEY] = str(user.pk), user.get_session_auth_hash()
+        data[SESSION_KEY] = str(user.pk)
+        data[HASH_SESSION_KEY] = user.get_session_auth_hash()
     elif pending:
         data[_PENDING_LOGIN] = {**pending, "user_pk": int_to_base36(user.pk)}
     return data
@@ -77,5 +86,6 @@ def drop_oldest_sign_on(portable: Data) -> bool:
     states = portable.get(_SIGN_ON_STATES, {})
     if len(states) <= 1:
         return False
-    del states[next(iter(states))]
+    oldest_id = next(iter(states))
+    del states[oldest_id]
     return True

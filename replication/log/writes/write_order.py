@@ -1,9 +1,9 @@
 """Makes sure that a write wins over every write of its key that was acknowledged before it began.
 
-Any node of a region (a member) accepts writes, and of two writes of a key the one with the later
-timestamp wins. So before a write gets its timestamp, this node fetches the key's earlier writes
-from the other members. The timestamp is then later than theirs, and an older write can never
-replace its successor.
+A region is a cluster of nodes, which are called its members. Any member accepts writes, and of two
+writes of a key the one with the later timestamp wins. So before a write gets its timestamp, this
+node fetches the key's earlier writes from the other members. The timestamp is then later than
+theirs, and an older write can never replace its successor.
 
 Usually that needs no request, thanks to promises. A promise is a short lease in which a member
 undertakes to notify this node of each write before it answers its own client. If every member's
@@ -12,7 +12,8 @@ mode `quorum` or `sync` asks a majority of the members for the key instead.
 
 A promise can break unnoticed, and does not cover the writes of background jobs. So if a member
 confirms a write but serves another version of the key, `WriteOrder.is_kept_by` checks afterwards
-whether the order was violated.
+whether the order was violated. A *rival* is a write that wins over the new write, although neither
+has seen the other. It violates the order only if it was acknowledged before the new write began.
 
 Each write is recorded as an event. The pair (`actor`, `seq`) identifies the write by its writer's
 ID and that writer's sequence number. `hlc` is its timestamp, from a hybrid logical clock, and
@@ -59,9 +60,10 @@ class WriteOrder:
         """Return whether the write `event` certainly follows all writes acknowledged before it.
 
         Unless a majority was asked before the write, the key is now fetched from a majority, to
-        find the writes that win over `event`. Such a rival is harmless if it is known to have been
-        concurrent. False means that the order is unknown. Because the rivals are here afterwards, a
-        retry of the write will follow them.
+        find the rivals of `event`. A rival is harmless if it is known to have been concurrent.
+
+        False means that the order is unknown, which includes that the check has failed. The fetched
+        rivals stay on this node, so a retry of the write will get a later timestamp than theirs.
         """
         if self.evidence is Evidence.MAJORITY:
             return True
@@ -74,7 +76,7 @@ class WriteOrder:
                 return not rivals
             return _were_all_promised(self.bucket, rivals)
         except (Rs3gwError, OperationalError):
-            # The write is stored, so its client must not be told that it was refused.
+            # The write is stored already. Raising would tell its client that it was refused.
             return False
 
 
@@ -96,11 +98,13 @@ def fetch_earlier_writes_of_keys(bucket: Bucket, keys: Iterable[str]) -> dict[st
     Once a majority could not be reached, the remaining keys get the same result without another
     attempt, so that the request waits for only one timeout.
     """
-    orders, last = {}, None
+    orders = {}
+    failed_order: WriteOrder | None = None
     for key in keys:
-        if last is None or last.evidence is not Evidence.NONE:
-            last = fetch_earlier_writes(bucket, key)
-        orders[key] = last
+        order = failed_order or fetch_earlier_writes(bucket, key)
+        if order.evidence is Evidence.NONE:
+            failed_order = order
+        orders[key] = order
     return orders
 
 
@@ -114,6 +118,7 @@ def fetch_promised_writes(bucket: Bucket, key: str) -> bool:
     """
     if not change_notes.is_client_request() or bucket_consistency.has_local_reads(bucket):
         return False
+    # With `is_read=False`, a fetch that takes too long does not raise `ReadRefused`.
     members_with_missing_writes = latest_changes.fetch_key(bucket.name, key, is_read=False)
     return not members_with_missing_writes
 
@@ -121,10 +126,11 @@ def fetch_promised_writes(bucket: Bucket, key: str) -> bool:
 def fetch_earlier_attributes(bucket: Bucket, key: str, mode: ReplicationMode) -> bool:
     """Fetch the acknowledged changes of a key's tags, access lists and locks.
 
-    These changes are rare enough to ask a majority each time, unless the mode is `async`.
+    The changes that were announced under promises are fetched in every mode. A majority is then
+    asked too, even if all promises hold, because such changes are rare enough for that.
 
     Returns:
-        Whether a majority has answered.
+        Whether a majority has answered. Always False in the mode `async`, which asks no majority.
     """
     fetch_promised_writes(bucket, key)
     if mode == ReplicationMode.ASYNCHRONOUS:
@@ -143,12 +149,14 @@ def _fetch_from_majority(bucket: Bucket, key: str) -> Evidence:
 
 def _overtaking_writes_of_region(bucket: Bucket, event: ReplicationEvent) -> list[Entry]:
     """Return the versions, written in this region, that win over `event` without having seen it."""
-    current = selectors.find_bucket(bucket.name) or bucket
+    current_bucket = selectors.find_bucket(bucket.name) or bucket
     # A key can have several concurrent values, called siblings. Its "heads" are the siblings that
     # decide which value wins.
-    heads = key_heads.read_heads(current.pk, event.key, [event.version_id])
-    write = Sibling(Stamp(event.actor, event.seq, event.hlc), event.context)
-    entries = rows.read_entries([value.row_id for value in overtaking_values(heads, write)])
+    heads = key_heads.read_heads(current_bucket.pk, event.key, [event.version_id])
+    own_write = Sibling(Stamp(event.actor, event.seq, event.hlc), event.context)
+    winners = overtaking_values(heads, own_write)
+    # An entry is the full record of one version of an object.
+    entries = rows.read_entries([winner.row_id for winner in winners])
     # An expiry (a delete by a lifecycle rule) is no rival: it loses against every write that it has
     # not seen, whatever its timestamp.
     return [
@@ -168,12 +176,16 @@ def _were_all_promised(bucket: Bucket, writes: list[Entry]) -> bool:
     Raises:
         PeerError: The node that made one of the writes does not answer.
     """
+    # Ask the writers for a new promise. The result has only those that have answered.
     members = promise_requests.ask_again({entry.origin_node for entry in writes})
     for entry in writes:
         member = members.get(entry.origin_node)
-        # `member.held` is this node's record of the promises that the member has given it.
-        if member is None or not member.held.has_promised(entry.actor, entry.seq):
+        if member is None:
             return False
+        promises_from_member = member.held
+        if not promises_from_member.has_promised(entry.actor, entry.seq):
+            return False
+        # The event is None if the writer's log no longer has it.
         event = latest_changes.read_event(member, bucket.name, entry.key, (entry.actor, entry.seq))
         if event is None or UNNOTED in event.payload:
             return False

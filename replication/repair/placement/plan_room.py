@@ -9,7 +9,12 @@ sizes and the free space of the nodes, and `core.change_room` does the arithmeti
   erasure code of which any `k` restore the body.
 - `PlanInputs` has all that a plan is computed from: the nodes, the protection goal, and the stored
   maps that assign bodies to nodes.
+  Its `piece_plan()` has the nodes and the form, and its `plan()` also has the map.
+- A *disk* is a folder in which a node stores bodies. Disks on the same *drive* (the hardware) fail
+  together, so a plan counts them as one. To *drain* a disk is to move all its bodies elsewhere.
 - A `Machine` is a node in a plan. Its `disks` are one number of bytes for each of its disks.
+- A *group* is all bodies whose files lie on the same nodes in the same form. A *load* is a number
+  of bodies with their total size.
 - A `Room` is the free and the total bytes of a node or a disk. Background work must leave some
   space for the writes of clients. So it may use only `Room.rebuild_bytes` for whole copies, and
   `Room.coding_bytes` for pieces.
@@ -43,12 +48,10 @@ NewRooms = Mapping[str, Room] | None
 
 
 def stored() -> Stored:
-    """Return the counts and sizes of the small bodies and of the large bodies.
-
-    The bodies are grouped by which nodes have their files.
-    """
+    """Return the load of each group, separately for the small bodies and for the large bodies."""
     large = copy_counts.large_groups()
-    return Stored(copy_tally.minus(copy_counts.groups(), large), large)
+    small = copy_tally.minus(copy_counts.groups(), large)
+    return Stored(small=small, large=large)
 
 
 def lack_of_room(
@@ -65,19 +68,21 @@ def lack_of_room(
     """
     plan, bodies = after.piece_plan(), stored()
     # The fraction of all bytes that are in large bodies.
-    share = copy_counts.large_share()
+    large_share = copy_counts.large_share()
     needed_bytes = stored_bytes = move_previews.total_load().size_bytes
     if not stored_bytes:
         return ""
     # First, there must be enough disks and nodes to keep the files of a body apart.
-    missing_disks, missing_nodes = piece_room.lack(plan, is_coded=bool(share))
-    if lack := plan_texts.lack(plan, missing_disks, missing_nodes):
-        return lack
+    missing_disks, missing_nodes = piece_room.lack(plan, is_coded=bool(large_share))
+    if too_few_message := plan_texts.lack(plan, missing_disks, missing_nodes):
+        return too_few_message
     # Second, all bodies must fit once the change is complete.
-    if before and bodies.to_write(plan).bodies:
+    if before and bodies.to_write(plan).bodies > 0:
+        # The change writes new files, so add room for growth to the stored bytes.
         needed_bytes = change_room.needed_bytes(stored_bytes, _room_bytes(before, rooms))
     space = _space(after, rooms, disk_id)
-    if (room_bytes := change_room.room_bytes(plan, space, share)) < needed_bytes:
+    room_bytes = change_room.room_bytes(plan, space, large_share)
+    if room_bytes < needed_bytes:
         new_bytes = needed_bytes - stored_bytes
         for_new = f", and {format_bytes(new_bytes)} more for new ones" if new_bytes else ""
         return (
@@ -85,10 +90,10 @@ def lack_of_room(
             f"would hold only {format_bytes(room_bytes)}. {_what_to_add(space, needed_bytes)}"
         )
     # Third, there must be enough free space to carry the change out.
-    if full := ", ".join(change_room.too_full_to_begin(plan, space, bodies)):
+    if full_nodes := ", ".join(change_room.too_full_to_begin(plan, space, bodies)):
         return (
-            f"An object needs room for its new form beside its old one, and disks of {full} are "
-            "too full for that. Add a disk there, or delete objects."
+            f"An object needs room for its new form beside its old one, and disks of {full_nodes} "
+            "are too full for that. Add a disk there, or delete objects."
         )
     return ""
 
@@ -115,9 +120,9 @@ def spare_bytes() -> int:
 
     The space that rebuilds leave for the writes of clients does not count.
     """
-    return max(
-        0, _room_bytes(body_holders.current_inputs()) - move_previews.total_load().size_bytes
-    )
+    room_bytes = _room_bytes(body_holders.current_inputs())
+    stored_bytes = move_previews.total_load().size_bytes
+    return max(0, room_bytes - stored_bytes)
 
 
 def too_full_to_begin(inputs: PlanInputs) -> list[str]:
@@ -127,8 +132,8 @@ def too_full_to_begin(inputs: PlanInputs) -> list[str]:
 
 def _room_bytes(inputs: PlanInputs, rooms: NewRooms = None) -> int:
     """Return how many bytes of bodies fit in all under the plan for these inputs."""
-    plan, share = inputs.piece_plan(), copy_counts.large_share()
-    return change_room.room_bytes(plan, _space(inputs, rooms), share)
+    plan, large_share = inputs.piece_plan(), copy_counts.large_share()
+    return change_room.room_bytes(plan, _space(inputs, rooms), large_share)
 
 
 def _space(inputs: PlanInputs, rooms: NewRooms = None, disk_id: str = "") -> Space:
@@ -138,17 +143,21 @@ def _space(inputs: PlanInputs, rooms: NewRooms = None, disk_id: str = "") -> Spa
     of all bytes that the plan puts on the node. The arguments are those of `lack_of_room`.
     """
     plan = inputs.piece_plan()
-    k, all_rooms = goal_costs.large_form(plan).k, _rooms(plan, rooms)
+    k = goal_costs.large_form(plan).k
+    node_rooms = _rooms(plan, rooms)
 
-    def for_files(room: Room) -> int:
+    def free_for_new_form(room: Room) -> int:
         return room.rebuild_bytes if k == 1 else room.coding_bytes
 
-    free = {name: replace(room, free_bytes=for_files(room)) for name, room in all_rooms.items()}
-    own_free = [for_files(room) for room in member_room.own_devices().values()]
+    free_by_node = {
+        name: replace(room, free_bytes=free_for_new_form(room)) for name, room in node_rooms.items()
+    }
+    own_drive_rooms = member_room.own_devices().values()
+    free_on_own_drives = [free_for_new_form(room) for room in own_drive_rooms]
     machines = usable(plan, down=(), disk_id=disk_id, new=rooms)
     return Space(
-        usable=[_without_leftovers(one, k) for one in machines],
-        free=_machines_with(plan, free, own_free),
+        usable=[_without_leftovers(machine, k) for machine in machines],
+        free=_machines_with(plan, free_by_node, free_on_own_drives),
         shares=move_previews.shares_of(inputs.plan()),
     )
 
@@ -178,14 +187,14 @@ def _without_leftovers(machine: Machine, k: int) -> Machine:
     if name not in body_holders.current_inputs().waiting_nodes:
         return machine
     # A file of the code `other_k` has 1/`other_k` of its body's size.
-    left_bytes = sum(
+    leftover_bytes = sum(
         load.size_bytes * files_by_node.get(name, 0) // other_k
         for group, load in copy_counts.large_groups().items()
         for other_k, files_by_node in holdings.counts_in(group).items()
         if other_k != k
     )
-    part = max(0.0, 1 - left_bytes / max(1, sum(machine.disks)))
-    return replace(machine, disks=tuple(int(part * size) for size in machine.disks))
+    remaining_share = max(0.0, 1 - leftover_bytes / max(1, sum(machine.disks)))
+    return replace(machine, disks=tuple(int(remaining_share * size) for size in machine.disks))
 
 
 def _rooms(plan: PiecePlan, new: NewRooms) -> dict[str, Room]:
@@ -194,12 +203,13 @@ def _rooms(plan: PiecePlan, new: NewRooms) -> dict[str, Room]:
     A node that has announced its disks, but has not reported its free space yet, counts as full.
     """
     rooms = {}
-    for one in plan.machines:
-        room = (new or {}).get(one.node_id) or member_room.room_of(one.node_id)
+    for machine in plan.machines:
+        joining_room = (new or {}).get(machine.node_id)
+        room = joining_room or member_room.room_of(machine.node_id)
         # `room_of` gives `UNLIMITED` for a node that has not reported.
-        if one.disks and room == UNLIMITED:
-            room = Room(free_bytes=0, total_bytes=sum(one.disks))
-        rooms[one.node_id] = room
+        if machine.disks and room == UNLIMITED:
+            room = Room(free_bytes=0, total_bytes=sum(machine.disks))
+        rooms[machine.node_id] = room
     return rooms
 
 
@@ -216,10 +226,14 @@ def usable(
         disk_id: A disk of this node that does not count; "" for none.
         new: The space of nodes that are about to join.
     """
-    groups, reported, rooms = copy_counts.groups(), _rooms(plan, new), {}
+    groups = copy_counts.groups()
+    reported = _rooms(plan, new)
+    rooms = {}
+    # `working_disks` has the number of working disks by the node's name.
     for name in plan.working_disks.keys() - down:
-        size_bytes = reported[name].rebuild_bytes + copy_tally.bytes_on(groups, name)
-        rooms[name] = Room(size_bytes, size_bytes)
+        capacity_bytes = reported[name].rebuild_bytes + copy_tally.bytes_on(groups, name)
+        # Describe the node as empty, so that its whole capacity is divided among its disks.
+        rooms[name] = Room(free_bytes=capacity_bytes, total_bytes=capacity_bytes)
     own_drives = _own_drive_capacities(disk_id)
     # A node that stores its bodies at an S3 endpoint has unlimited space, whatever its drives.
     is_unlimited = member_room.own_room() == UNLIMITED
@@ -234,6 +248,8 @@ def _own_drive_capacities(excluded_disk_id: str) -> list[int]:
     """
     in_use = (d for d in disk_list.all_disks() if d.is_working and d.use == DiskUse.IN_USE)
     staying = [disk for disk in in_use if disk.id != excluded_disk_id]
+    # Begin with the free bytes of each file system that stays. Then add the bodies of all disks on
+    # it, even of a disk that is left out, because moving those away frees their space there.
     capacity = Counter({disk.device: member_room.room_on(disk).rebuild_bytes for disk in staying})
     for disk in disk_list.all_disks():
         if disk.is_working and disk.device in capacity:

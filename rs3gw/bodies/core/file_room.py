@@ -1,9 +1,13 @@
 """Computes which disks and nodes have room for the files of one body that a repair must make.
 
 A body is the stored bytes of an object. Its files are whole copies (`k` = 1), or pieces of an
-erasure code, each of which has 1/`k` of the body's size. Each file must go to another *device*,
-which is a group of disks that fail together. `body_steps` and `wanted_files` use these pure
-estimates when they plan the work of the repair queue.
+erasure code, each of which has 1/`k` of the body's size. A `Piece` names a file of either kind.
+
+No two files of a body may share a *device*, which is a group of a node's disks that fail together.
+So where this module counts disks, the disks of one device count as one. A `Room` is the free and
+the total bytes of a device or of a whole node.
+
+`body_steps` and `wanted_files` use these pure estimates to plan the work of the repair queue.
 """
 
 from collections.abc import Sequence
@@ -25,7 +29,8 @@ class FileRoom:
 
     Args:
         body: The body's size and history.
-        region: The state and the free space of each node. `region.own` is this node's name.
+        region: The cluster. `own` is this node's name, `devices` has the room of each of this
+            node's devices by its number, and `members` has the state of each node by its name.
         present: The body's existing files: `here` on this node, and `held` on each node.
     """
 
@@ -40,7 +45,9 @@ class FileRoom:
         The fraction is 0 for a body that never had all its files, and for a body whose fetch was
         requested after damage. Such a body may take all the room.
         """
-        if not self._body.was_protected or self._body.requested is Step.FETCH:
+        never_had_all_files = not self._body.was_protected
+        is_fetch_requested = self._body.requested is Step.FETCH
+        if never_had_all_files or is_fetch_requested:
             return 0.0
         return client_share(k)
 
@@ -60,25 +67,33 @@ class FileRoom:
         For a node that is down or unknown, only the files that it already has count.
         """
         state = self._region.members.get(node)
-        present = holdings.disks_with(self._present.held.get(node, ()), wanted)
+        files_by_disk = self._present.held.get(node, ())
+        present_count = holdings.disks_with(files_by_disk, wanted)
         if state is None or not state.is_up:
-            return present
+            return present_count
         if node == self._region.own:
-            used = {file.device for piece, file in self._present.here.items() if piece in wanted}
-            return len(used | self.own_devices(k))
+            own_files = self._present.here.items()
+            devices_with_file = {file.device for piece, file in own_files if piece in wanted}
+            return len(devices_with_file | self.own_devices(k))
         # Each file takes 1/k of the body's size, and a node can have one file on each working disk.
-        fitting = self.usable_bytes(k, state.room) * k // max(1, self._body.size_bytes)
-        return max(present, min(state.working_disks, present + fitting))
+        fitting_count = self.usable_bytes(k, state.room) * k // max(1, self._body.size_bytes)
+        possible_count = min(state.working_disks, present_count + fitting_count)
+        return max(present_count, possible_count)
 
     def keeps(self, node: str, wanted: Sequence[Piece]) -> int:
         """Return how many of the `wanted` files a node has on separate disks, or has room for."""
-        return min(len(wanted), self.files_max(node, wanted[0].k, wanted))
+        k = wanted[0].k
+        return min(len(wanted), self.files_max(node, k, wanted))
 
     def is_ample(self, node: str, wanted: Sequence[Piece]) -> bool:
-        """Return whether a node can take these files without using the room kept for clients."""
+        """Return whether a node can take these files without using the room kept for clients.
+
+        Room is required for all of `wanted`, even for files that the node already has.
+        """
         # `rebuild_bytes` is the free space minus the room that is kept for clients.
         file_bytes = self._body.size_bytes // wanted[0].k
         if node != self._region.own:
             return len(wanted) * file_bytes < self._region.members[node].room.rebuild_bytes
         rooms = self._region.devices.values()
-        return sum(file_bytes < room.rebuild_bytes for room in rooms) >= len(wanted)
+        roomy_device_count = sum(file_bytes < room.rebuild_bytes for room in rooms)
+        return roomy_device_count >= len(wanted)

@@ -3,7 +3,8 @@
 A body is the stored bytes of an object, given here as a pair of its SHA-256 and its size. Its files
 are whole copies (`k` = 1), or pieces of an erasure code of which any `k` restore it. Each file goes
 to a separate disk. The repair queue calls this module after a disk was lost, and when a body is
-converted to another code.
+converted to another code. A `Piece` names a file of either kind, and `Terms` are the instructions
+by which a node chooses the disks for its new files.
 
 If other nodes have all the missing pieces, the pieces are copied from there. Otherwise the files
 are computed from the body, wherever that can be read, and are stored only if the bytes that were
@@ -45,33 +46,46 @@ def make(body: Body, decision: Decision, paced: Paced) -> None:
     Args:
         decision: `to_make` has the files that this node lacks, and `to_make_for_others` those of
             other nodes. `present.here` are this node's existing files, and `wanted` says which
-            files each node should have. An existing file that is not wanted is *spare*, and will be
-            deleted later.
+            files each node should have (`wanted.own` for this node, `wanted.files` by node). An
+            existing file that is not wanted is *spare*, and will be deleted later.
         paced: Passes chunks on within the bandwidth limit for repairs.
 
     Raises:
         OSError, StorageError: The body cannot be read, or this node has stored no file.
     """
-    own = identity.load().node_id
+    sha256, _ = body
+    own_node = identity.load().node_id
     missing = decision.to_make
+    # All missing files belong to one code.
     k = missing[0].k
-    # New files must avoid the disks of the `staying` files. Those are all existing files if there
-    # are enough unused disks. Otherwise a new file may share a disk with a spare file.
-    unused_devices, _ = decision.devices_for(missing[0])
-    has_enough_free = len(unused_devices) >= len(missing)
-    staying = [p for p in decision.present.here if has_enough_free or p in decision.wanted.own]
-    terms = {own: _terms(body, k, staying, decision.room.kept_share(k))}
+    own_terms = _terms(body, k, _own_files_to_avoid(decision), decision.room.kept_share(k))
     # Copy the pieces if the census (the periodic count of all files) has seen them on other nodes.
-    at_members = {one.piece: one for one in piece_places.by_census(body[0])} if k > 1 else {}
-    if at_members.keys() >= set(missing):
+    seen_elsewhere = piece_places.by_census(sha256) if k > 1 else []
+    source_of = {source.piece: source for source in seen_elsewhere}
+    if all(piece in source_of for piece in missing):
         with suppress(BodyMissing):
-            return _copy(body, [at_members[piece] for piece in missing], terms[own], paced)
+            _copy(body, [source_of[piece] for piece in missing], own_terms, paced)
+            return
     # Otherwise, or if the copy has not found them, compute the files from the body.
     for_others = decision.to_make_for_others
-    for node, theirs in for_others.items():
-        staying = [piece for piece in decision.wanted.files[node] if piece not in theirs]
-        terms[node] = _terms(body, k, staying, CLIENT_SHARE)
-    return _compute(body, {own: missing, **for_others}, terms, paced)
+    terms = {own_node: own_terms}
+    for node, missing_there in for_others.items():
+        staying = [piece for piece in decision.wanted.files[node] if piece not in missing_there]
+        terms[node] = _terms(body, k, apart_from=staying, kept_share=CLIENT_SHARE)
+    _compute(body, {own_node: missing, **for_others}, terms, paced)
+
+
+def _own_files_to_avoid(decision: Decision) -> list[Piece]:
+    """Return this node's existing files whose disks must not get one of the new files.
+
+    These are all existing files if there are enough unused disks. Otherwise they are only the
+    wanted files, so that a new file may share a disk with a spare file.
+    """
+    # A device is a group of disks that fail together, and counts as one disk.
+    unused_devices, _devices_with_spare_files = decision.devices_for(decision.to_make[0])
+    if len(unused_devices) >= len(decision.to_make):
+        return list(decision.present.here)
+    return [piece for piece in decision.present.here if piece in decision.wanted.own]
 
 
 def rewrite(body: Body, piece: Piece) -> None:
@@ -80,22 +94,24 @@ def rewrite(body: Body, piece: Piece) -> None:
     The damaged file stays in place until then, because its intact blocks may be needed to restore
     the body.
     """
-    own = identity.load().node_id
+    own_node = identity.load().node_id
     terms = _terms(body, piece.k, apart_from=(), kept_share=0.0)
     # `iter` passes the chunks on without a bandwidth limit.
-    _compute(body, {own: [piece]}, {own: terms}, paced=iter)
+    _compute(body, {own_node: [piece]}, {own_node: terms}, paced=iter)
 
 
 def _terms(body: Body, k: int, apart_from: Iterable[Piece], kept_share: float) -> Terms:
     """Return the instructions by which a node chooses the disks for repaired files.
 
     Args:
-        apart_from: The node's existing files, whose disks must not get a new file.
+        apart_from: The node's existing files, whose disks must not get a new file. Files of a code
+            other than `k` are ignored.
         kept_share: The fraction of each disk that must stay free for the writes of clients.
     """
+    sha256, body_bytes = body
     return Terms(
-        name=body[0],
-        file_bytes=Stripes(k, body[1]).file_bytes,
+        name=sha256,
+        file_bytes=Stripes(k, body_bytes).file_bytes,
         purpose=Purpose.REPAIR,
         apart_from=tuple(piece for piece in apart_from if piece.k == k),
         kept_share=kept_share,
@@ -108,12 +124,14 @@ def _compute(body: Body, files: Files, terms: Mapping[str, Terms], paced: Paced)
     The first node in `files` must be this node, and only its failure raises an error. Another node
     that fails makes its pieces itself later.
     """
+    sha256, body_bytes = body
     # `is_named` says that the body's hash is known in advance. `may_give_up` answers whether the
     # write can do without certain nodes, and a repair never says so.
     stream = FileStream(
-        files, terms, expected_bytes=body[1], is_named=True, may_give_up=lambda _: False
+        files, terms, expected_bytes=body_bytes, is_named=True, may_give_up=lambda _: False
     )
-    stream.send_all(paced(read_checked(body)), body[0])
+    # `read_checked` raises an error at the end if the bytes do not match the hash.
+    stream.send_all(paced(read_checked(body)), sha256)
     # A share is one node's part of the write, and the first share is this node's.
     _record(stream.shares[0].result)
 
@@ -122,6 +140,7 @@ def _copy(body: Body, sources: Sequence[StoredPiece], terms: Terms, paced: Paced
     """Copy pieces from other nodes to this node's disks, without decoding the body."""
     result = Result()
     try:
+        # A segment is the next bytes of each of the files.
         for segment in _copied_segments(body, sources, paced):
             # `result.files` are the open temporary files, and None asks for new ones. The result
             # has none after the last segment, or if all writes have failed.
@@ -129,6 +148,7 @@ def _copy(body: Body, sources: Sequence[StoredPiece], terms: Terms, paced: Paced
             if not result.files:
                 break
     finally:
+        # Temporary files are left only if the copy was interrupted.
         segment_writes.discard(result.files.values())
     _record(result)
 
@@ -138,30 +158,42 @@ def _copied_segments(body: Body, sources: Sequence[StoredPiece], paced: Paced) -
 
     Each segment has one block of each piece, with the block's checksum. The first segment also has
     the files' header. A last, empty segment completes the files.
+
+    Raises:
+        BodyMissing: The sources have not delivered the complete pieces.
     """
+    sha256, body_bytes = body
     # The checksums of a file's blocks start from a seed that depends on the file's name.
-    seeds = {one.piece: pieces.seed_of(one.piece.file_name(body[0]), body[1]) for one in sources}
+    seeds = {
+        source.piece: pieces.seed_of(source.piece.file_name(sha256), body_bytes)
+        for source in sources
+    }
     offset = 0
     # Stripe number N consists of block number N of each piece.
     for stripe, blocks in enumerate(piece_reads.read_each(body, sources)):
-        header = [] if stripe else [pieces.HEADER.pack(pieces.MAGIC, body[1])]
+        header = [pieces.HEADER.pack(pieces.MAGIC, body_bytes)] if stripe == 0 else []
         data: dict[Piece, list[Block]] = {}
         for piece, seed in seeds.items():
-            block = b"".join(paced(iter([bytes(blocks[piece.number])])))
+            # Pass the block through `paced` as a single chunk, to keep to the bandwidth limit.
+            chunks = iter([bytes(blocks[piece.number])])
+            block = b"".join(paced(chunks))
             data[piece] = [*header, block, pieces.block_sum(seed, stripe, block)]
+        # Each file gets the same number of bytes, so measure the first.
         size_bytes = sum(map(len, data[sources[0].piece]))
         yield Segment(offset, size_bytes, data, ending=None)
         offset += size_bytes
-    if offset != Stripes(sources[0].piece.k, body[1]).file_bytes:
+    if offset != Stripes(sources[0].piece.k, body_bytes).file_bytes:
         raise BodyMissing("its source ended early")
-    yield Segment(offset, 0, dict.fromkeys(seeds, ()), Ending(body[0]))
+    yield Segment(offset, 0, dict.fromkeys(seeds, ()), Ending(sha256))
 
 
 def _record(result: Result) -> None:
     """Record this node's new files in the database; raise an error if it has stored none."""
+    # `folders` has the disk of each file that was moved into place.
     if result.new_files and result.new_files.folders:
         result.new_files.record()
     elif result.error and not result.full_disks:
+        # If any disk was full, the lack of room is reported instead of this error.
         raise result.error
     else:
         raise StorageFull(NO_DISK)

@@ -3,7 +3,10 @@
 A node may take over the drives only while MinIO is stopped, but MinIO holds no lock that would show
 this. However, MinIO writes to the folder `.minio.sys/tmp` of a drive at each start and for each
 upload, and when idle it tests each drive there every 15 seconds. The modification times in that
-folder are its "traces".
+folder are its "traces". A drive is given as the path of one of MinIO's folders.
+
+`drive_reads.read_all` takes pairs of a drive and a function. It returns the results of the
+functions in order, with None for each drive that hangs.
 """
 
 import os
@@ -36,11 +39,16 @@ def read(drives: Iterable[str]) -> dict[str, int]:
 
 
 def _last_used_ns(drive: str) -> int | None:
-    """Return the latest mtime in a drive's `.minio.sys/tmp`; None without MinIO's files."""
+    """Return the latest mtime in a drive's `.minio.sys/tmp`; None without MinIO's files.
+
+    After an error in that folder, the result is the latest mtime that was read until then, or 0.
+    """
     last_ns = None
     with suppress(OSError):
+        # Every drive of MinIO has this file. Without it `stat` raises, and the result stays None.
         Path(drive, SYSTEM_FOLDER, "format.json").stat()
-        last_ns, folder = 0, Path(drive, SYSTEM_FOLDER, "tmp")
+        last_ns = 0
+        folder = Path(drive, SYSTEM_FOLDER, "tmp")
         for path in (folder, *folder.iterdir()):
             last_ns = max(last_ns, path.stat().st_mtime_ns)
     return last_ns
@@ -54,13 +62,15 @@ def have_changed(before: Traces, now: Traces) -> bool:
 def seconds_until_certain(before: Traces) -> float:
     """Return how much longer the traces must stay unchanged to prove that MinIO has stopped."""
     age_seconds = clock.now() - max(before.values(), default=0) / 1e9
+    # The age is negative if the traces lie in the future. Even then the wait is `QUIET_SECONDS`.
     return min(QUIET_SECONDS, max(0.0, QUIET_SECONDS - age_seconds))
 
 
 def stay_unchanged(before: Traces) -> bool:
     """Wait until a running MinIO would have left new traces; return True if none have appeared."""
     deadline = clock.monotonic() + seconds_until_certain(before)
-    while not have_changed(before, read(before)):
+    drives = list(before)
+    while not have_changed(before, read(drives)):
         if clock.monotonic() >= deadline:
             return True
         clock.sleep(POLL_SECONDS)
@@ -74,18 +84,20 @@ def running_process(drives: Iterable[str]) -> int | None:
     None does not prove that MinIO has stopped.
     """
     identities = drive_reads.read_all([(drive, partial(_identity_of, drive)) for drive in drives])
-    wanted = {identity for identity in identities if identity is not None}
+    drive_identities = {identity for identity in identities if identity is not None}
     for process in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):
             program, *words = os.fsdecode((process / "cmdline").read_bytes()).split("\0")
             if Path(program).name not in ("minio", "silo") or "server" not in words:
                 continue
-            names = minio_drives.expand(word for word in words if word)
+            # Any argument may name a drive. `expand` spells out ranges such as `/disk{1...4}`.
+            paths = minio_drives.expand(word for word in words if word)
             # The process may run in a container, where `/data` is another folder than here. So its
             # paths are resolved through its own root or working directory in /proc.
-            seen = (f"{process}/{'root' if name[0] == '/' else 'cwd'}/{name}" for name in names)
-            if not wanted.isdisjoint(map(_identity_of, seen)):
-                return int(process.name)
+            for path in paths:
+                base = "root" if path[0] == "/" else "cwd"
+                if _identity_of(f"{process}/{base}/{path}") in drive_identities:
+                    return int(process.name)
     return None
 
 

@@ -3,7 +3,12 @@
 This is the writing step of a "takeover", in which a node starts on the drives of a stopped MinIO.
 `volume_survey` has read the drives into a `Survey`. This module passes that to the same import code
 that serves a running MinIO, with the account `root` as the owner. It also records the access keys
-that MinIO may have locked out, so that an admin can review them. `say` receives lines for the log.
+that MinIO may have locked out, so that an admin can review them. Such a key is called *restricted*,
+and is imported turned off.
+
+In a `Survey`, `config` is MinIO's server configuration, and `contents.iam` has its users, access
+keys and policies. `AUTHOR` is the name under which the takeover's changes are recorded. `say`
+receives lines for the log.
 """
 
 from dataclasses import replace
@@ -27,7 +32,12 @@ __all__ = ["AUTHOR", "create", "log_notes", "review_earlier_takeover"]
 
 def create(survey: Survey) -> Report:
     """Create the buckets, users and keys that the survey found, and start to copy the objects."""
-    access_key, secret_key = map(minio_drives.variable, minio_drives.ROOT_KEY)
+    # MinIO's root key is read from its environment variables.
+    user_variable, password_variable = minio_drives.ROOT_KEY
+    access_key = minio_drives.variable(user_variable)
+    secret_key = minio_drives.variable(password_variable)
+    # No running MinIO is asked, so there is no endpoint and no export. `scanned_ms`, the time at
+    # which the drives were listed, tells the import that the objects come from the drives.
     spec = ImportRequest(
         endpoint="",
         access_key=access_key,
@@ -43,11 +53,16 @@ def create(survey: Survey) -> Report:
     if services.would_give_rights_to_logins(spec, survey.contents.iam):
         spec = replace(spec, prefix=services.TAKEOVER_PREFIX)
     report = Report(is_dry_run=False)
-    with report.item("drives", ", ".join(settings.RS3GW_MINIO_DRIVES)) as drives:
-        drives.notes += survey.notes
+    with report.item("drives", ", ".join(settings.RS3GW_MINIO_DRIVES)) as drives_item:
+        drives_item.notes += survey.notes
     _record_restricted_keys(survey, access_key)
     services.import_contents(
-        spec, report, survey.contents, survey.config, [], bucket_defaults=_bucket_defaults(survey)
+        spec,
+        report,
+        survey.contents,
+        survey.config,
+        notes=[],
+        bucket_defaults=_bucket_defaults(survey),
     )
     return report
 
@@ -61,7 +76,9 @@ def _bucket_defaults(survey: Survey) -> dict[str, bytes]:
     if minio_variables.wants_encryption():
         defaults["bucket-encryption.xml"] = server_defaults.ENCRYPTION
     origins = survey.config.get("api", "cors_allow_origin")
-    if origins not in ("", "*") and "*" in settings.RS3GW_CORS_ORIGINS:
+    minio_limits_origins = origins not in ("", "*")
+    node_allows_any_origin = "*" in settings.RS3GW_CORS_ORIGINS
+    if minio_limits_origins and node_allows_any_origin:
         defaults["cors.xml"] = server_defaults.cors_rule(origins)
     return defaults
 
@@ -70,27 +87,30 @@ def _record_restricted_keys(survey: Survey, root_user: str) -> None:
     """Record which keys MinIO may have locked out, and why, before the import creates the keys.
 
     The root key exists before the import. So the first takeover turns that key off here, if the key
-    is restricted.
+    is restricted. Records that exist already are not changed.
     """
-    iam, known = survey.contents.iam, key_records.read_all()
+    iam = survey.contents.iam
+    stored_records = key_records.read_all()
     restrictions = access_rules.find_restrictions(survey.config, survey.contents)
-    keys = {**iam.keys, root_user: Key(root_user, "")}
+    # Check the root key too, in place of any key of the same name. Its secret does not matter.
+    keys = {**iam.keys, root_user: Key(user=root_user, secret="")}
     restricted = access_rules.restricted_keys(restrictions, keys, iam, root_user)
-    is_first = not key_review.has_taken_over()
+    is_first_takeover = not key_review.has_taken_over()
     root_key = access_keys.find_key(root_user)
-    if is_first and root_key and root_key.is_enabled and root_user in restricted:
+    if is_first_takeover and root_key and root_key.is_enabled and root_user in restricted:
         # The node's first start has created this key, and no client has been served since.
         access_keys.disable_access_key(root_key, author=AUTHOR)
     records = {}
     for name, restriction in restricted.items():
-        if (Subject.KEY, name) not in known:
-            stored = access_keys.find_key(name)
+        if (Subject.KEY, name) not in stored_records:
+            existing_key = access_keys.find_key(name)
             records[Subject.KEY, name] = Record(
                 reason=restriction.reason,
                 is_certain=restriction.is_certain,
-                has_arrived_off=is_first or stored is None,
+                # A key from a former takeover may have been imported turned on, and be in use.
+                has_arrived_off=is_first_takeover or existing_key is None,
             )
-    if is_first and WHOLE_REVIEW not in known:
+    if is_first_takeover and WHOLE_REVIEW not in stored_records:
         # An empty record for the review as a whole says that the review is complete.
         records[WHOLE_REVIEW] = Record()
     key_records.save(records, author=AUTHOR)
@@ -99,6 +119,7 @@ def _record_restricted_keys(survey: Survey, root_user: str) -> None:
 def log_notes(report: Report, say: Say) -> None:
     """Log one line for each thing that was left out, or that works differently here."""
     for item in report.items:
+        # The notes of these two items are about the takeover as a whole.
         if item.kind in ("drives", "account"):
             lead = "note: "
         else:
@@ -109,6 +130,9 @@ def log_notes(report: Report, say: Say) -> None:
 
 def review_earlier_takeover(say: Say) -> None:
     """Check the keys that release 0.5.0 has imported from MinIO's drives.
+
+    That release imported restricted keys turned on. The review records and logs them, and the
+    public buckets that MinIO may have restricted. It turns nothing off.
 
     Call this at every start of a node on MinIO's drives, before anything is imported, and also
     when MinIO's files are gone.

@@ -3,7 +3,9 @@
 The facts (the `Evidence`) cover the node's data directory, its database, its drives and its peers.
 The values of the enums that appear here are parts of sentences, such as "is empty".
 
-An "index" is the database's metadata of all objects, of which the drives may have a backup.
+An "index" is the database's metadata of all objects, of which the drives may have a backup. A
+`Folder` is what was found in the data directory or on one drive. A drive that a node has claimed
+for its objects is called a disk of that node.
 """
 
 from collections.abc import Iterator
@@ -26,8 +28,10 @@ def facts(evidence: Evidence) -> list[tuple[str, str]]:
 def warnings(evidence: Evidence) -> Iterator[str]:
     """Yield the warnings about settings that let an existing node start, but endanger its data."""
     settings = evidence.settings
+    # `unsafe_folder` is a whole message, about a folder of the node that MinIO could erase.
     if settings.unsafe_folder:
         yield settings.unsafe_folder
+    # `other_volume` is the path of a folder that MinIO would use, and this node does not.
     if settings.other_volume:
         yield (
             f"MinIO's volume is at {settings.other_volume}, but this node keeps its data in "
@@ -37,6 +41,7 @@ def warnings(evidence: Evidence) -> Iterator[str]:
 
 def _describe_folder(folder: Folder) -> str:
     """Return one sentence about a folder: why it cannot be examined, or what it contains."""
+    # `reach` says whether the folder can be read, and `problem` is the operating system's error.
     if folder.reach is not Reach.PRESENT:
         problem = f" ({folder.problem})" if folder.problem else ""
         unknown = ", so its contents are unknown" if folder.is_unknown else ""
@@ -46,14 +51,17 @@ def _describe_folder(folder: Folder) -> str:
 
 def _states_of(folder: Folder) -> Iterator[str]:
     """Yield the phrases that describe a readable folder: its owner, backup, age, space and lock."""
+    # `node` names the node whose data directory this is, and `disk_of` the node whose disk it is.
     # A node's name is "" if it cannot be read. `rstrip` then removes the space before it.
     if folder.node is not None:
         yield f"has the node {folder.node}".rstrip()
     elif folder.disk_of is not None:
         yield f"is a disk of the node {folder.disk_of}".rstrip()
     elif folder.trace:
+        # A trace is a file which shows that an object store, such as MinIO, has used the folder.
         yield f"has data of {folder.trace.store}, such as {folder.trace.file}"
     elif folder.is_expected:
+        # The node's list of disks has a disk at this path.
         yield "lacks the disk that belongs there, which may not be mounted"
     else:
         yield "has no data of a store"
@@ -62,6 +70,7 @@ def _states_of(folder: Folder) -> Iterator[str]:
     if folder.age in (Age.OLDER, Age.NEWER):
         yield f"is {folder.age.name.lower()} than the database, and is read again"
     yield f"has {format_bytes(folder.free_bytes)} free" if folder.is_writable else "is read-only"
+    # `holder` describes the running process that has locked the folder.
     if folder.holder:
         yield f"is in use ({folder.holder})"
 
@@ -69,8 +78,11 @@ def _states_of(folder: Folder) -> Iterator[str]:
 def _describe_database(database: Database) -> str:
     """Return sentences on whose the database is, its release, and a newer index on the drives."""
     text = f"The database {database.contents}."
+    # Only a database with a node's rows has tables worth describing. The rows may be this node's,
+    # those of an identity that it has since replaced, or another node's.
     if database.contents in {Contents.OWN, Contents.FORMER, Contents.FOREIGN}:
         text += f" Its tables are {database.tables}."
+    # `newer_index` is a text such as "from 2026-01-02 03:04:05 UTC", or "".
     if database.newer_index:
         text += f" The drives have a newer index, {database.newer_index}."
     return text

@@ -59,7 +59,8 @@ PAUSE_SECONDS = 5
 # The longest wait in seconds for the lock under which stamps are compared and written.
 LOCK_SECONDS_MAX = 60.0
 _ROWS = "SELECT disk, written, issued, noticed, contents FROM storage_diskstamp"
-# Returns whether this node's region has any other node.
+# Returns whether this node's region (its cluster) has any other node. A `Slot` is a function whose
+# implementation is connected at the start, in `rs3gw.wiring`.
 has_other_members: Slot[[], bool] = Slot()
 
 
@@ -94,6 +95,7 @@ def read_file(root: Path) -> Stamp:
 def _read(folder: Folder) -> Stamp:
     """Return a folder's stamp; raise `OSError` if its disk is not mounted."""
     stamp = read_file(Path(folder.root))
+    # Check this after the read, because a disk that is gone by then seems to have generation 0.
     folder.require_mounted()
     return stamp
 
@@ -121,10 +123,11 @@ def compare(wait: Wait = Wait.BRIEFLY) -> list[Disk]:
     """
     stamps = _read_all(_present_disks(), wait)
     expected = _cached_expectations() if stamps else Expectations()
-    if any(expected[d.id].age_of(one.generation) is not Age.SAME for d, one in stamps.items()):
+    disk_ages = (expected[disk.id].age_of(stamp.generation) for disk, stamp in stamps.items())
+    if any(age is not Age.SAME for age in disk_ages):
         # The mismatch may only be a stamp that another thread is writing. So read again, locked.
         with _locked():
-            stamps = _read_all(stamps, wait)
+            stamps = _read_all(stamps.keys(), wait)
             _react(stamps)
     return list(stamps)
 
@@ -139,7 +142,8 @@ def ages(*, leave_out: Collection[str]) -> dict[str, tuple[Age, bool]]:
         By the disk's path: its age compared with the index, and whether its stamp was written by
         a node that was alone in its region.
     """
-    stamps = _read_all((one for one in _present_disks() if one.path not in leave_out), Wait.BRIEFLY)
+    disks = (disk for disk in _present_disks() if disk.path not in leave_out)
+    stamps = _read_all(disks, Wait.BRIEFLY)
     expected = expectations()
     return {
         disk.path: (expected[disk.id].age_of(stamp.generation), stamp.is_alone)
@@ -149,8 +153,11 @@ def ages(*, leave_out: Collection[str]) -> dict[str, tuple[Age, bool]]:
 
 def has_newer_disk() -> bool:
     """Return whether any disk is newer than the index."""
-    expected, stamps = expectations(), _read_all(_present_disks(), Wait.FULLY).items()
-    return any(expected[disk.id].age_of(one.generation) is Age.NEWER for disk, one in stamps)
+    expected = expectations()
+    stamps = _read_all(_present_disks(), Wait.FULLY)
+    return any(
+        expected[disk.id].age_of(stamp.generation) is Age.NEWER for disk, stamp in stamps.items()
+    )
 
 
 def _react(stamps: Mapping[Disk, Stamp]) -> None:
@@ -159,12 +166,14 @@ def _react(stamps: Mapping[Disk, Stamp]) -> None:
     The index then adopts these stamps, so that each mismatch is handled only once.
     """
     expected = expectations()
-    ages = {disk: expected[disk.id].age_of(one.generation) for disk, one in stamps.items()}
-    newer = [disk for disk in stamps if ages[disk] is Age.NEWER]
-    # The newest stamp tells whether the node was last alone in its region (its cluster).
-    if newer and max((stamps[disk] for disk in newer), key=lambda one: one.generation).is_alone:
-        _wait_for_confirmation(newer)
-    for disk, age in ages.items():
+    disk_ages = {disk: expected[disk.id].age_of(stamp.generation) for disk, stamp in stamps.items()}
+    newer = [disk for disk, age in disk_ages.items() if age is Age.NEWER]
+    if newer:
+        # The newest stamp tells whether the node was last alone in its region.
+        newest_stamp = max((stamps[disk] for disk in newer), key=lambda stamp: stamp.generation)
+        if newest_stamp.is_alone:
+            _mark_unconfirmed(newer)
+    for disk, age in disk_ages.items():
         if age is Age.SAME:
             continue
         _log_difference(disk.path, age)
@@ -176,7 +185,7 @@ def _react(stamps: Mapping[Disk, Stamp]) -> None:
         _accept(disk.id, stamps[disk])
 
 
-def _wait_for_confirmation(newer: Sequence[Disk]) -> None:
+def _mark_unconfirmed(newer: Sequence[Disk]) -> None:
     """Mark this node as unconfirmed because of these newer disks, unless it is marked already."""
     if node_confirmation.has_unconfirmed_mark():
         return
@@ -267,10 +276,11 @@ def renew_data_directory() -> bool:
     """Write a new stamp into the data directory if it has gained or lost files of objects.
 
     A stamp is written at most once in `PAUSE_SECONDS`. Return True if a change still waits for its
-    stamp, so that the caller calls again soon.
+    stamp, so that the caller calls again soon. An unconfirmed node writes none, and gets False.
     """
     folder = data_folder()
-    if not _has_had_object_files(folder.id) or not node_confirmation.is_confirmed():
+    may_be_stamped = _has_had_object_files(folder.id) and node_confirmation.is_confirmed()
+    if not may_be_stamped:
         return False
     if _is_due(folder.id):
         with _locked():
@@ -284,7 +294,9 @@ _has_had_object_files = cached_while_quiet(disk_totals.has_rows)
 def _is_due(folder_id: str) -> bool:
     """Return whether a folder has changed, and its last stamp is at least `PAUSE_SECONDS` old."""
     # A generation is normally the Unix time of its stamp (see `_stamp`), so it gives the age.
-    is_recent = 0 <= clock.now() - _cached_expectations()[folder_id].issued < PAUSE_SECONDS
+    age_seconds = clock.now() - _cached_expectations()[folder_id].issued
+    # The age is negative if the clock was set back, and that must not hold up the next stamp.
+    is_recent = 0 <= age_seconds < PAUSE_SECONDS
     return not is_recent and _has_changed(folder_id)
 
 
@@ -308,9 +320,11 @@ def renew(disk: Disk, *, above: int) -> int:
     Return the new generation, which is higher than `above`.
 
     Raises:
-        DiskError: The disk is newer than the index, or cannot be written.
+        DiskError: The disk cannot be written, or the node is unconfirmed, for example because this
+            disk is newer than the index.
     """
-    if not (generation := _stamp_disks([disk], above, Wait.FULLY)):
+    generation = _stamp_disks([disk], above, Wait.FULLY)
+    if not generation:
         raise DiskError(f"{disk.path} cannot be written. `rs3gw disks` shows its state.")
     return generation
 
@@ -325,7 +339,8 @@ def _stamp_disks(disks: Sequence[Disk], above: int, wait: Wait) -> int:
         _react(stamps)
         if not node_confirmation.is_confirmed():
             return 0
-        return _stamp(list(map(disk_folder, stamps)), above, wait)
+        readable_folders = [disk_folder(disk) for disk in stamps]
+        return _stamp(readable_folders, above, wait)
 
 
 def _stamp(folders: Sequence[Folder], above: int, wait: Wait) -> int:
@@ -337,16 +352,21 @@ def _stamp(folders: Sequence[Folder], above: int, wait: Wait) -> int:
     The caller holds the lock, and has compared the present stamps with the index.
     """
     expected = expectations()
-    last = max([above, *(one.highest for one in expected.values())])
-    new = max(last + 1, int(clock.now()))
+    highest_known = max([above, *(row.highest for row in expected.values())])
+    generation = max(highest_known + 1, int(clock.now()))
     contents = {folder.id: _contents_of(folder.id) for folder in folders}
     # Record the number as issued, write the stamps, and then record it as written. In this order, a
     # crash between any two steps leaves no mismatch.
-    _store({folder.id: replace(expected[folder.id], issued=new) for folder in folders})
-    stamp = Stamp(new, is_alone=not has_other_members())
-    done = [folder.id for folder in folders if _write(folder, stamp, wait)]
-    _store({one: Expected(written=new, issued=new, contents=contents[one]) for one in done})
-    return new if done else 0
+    _store({folder.id: replace(expected[folder.id], issued=generation) for folder in folders})
+    stamp = Stamp(generation, is_alone=not has_other_members())
+    written_rows = {}
+    for folder in folders:
+        if _write(folder, stamp, wait):
+            written_rows[folder.id] = Expected(
+                written=generation, issued=generation, contents=contents[folder.id]
+            )
+    _store(written_rows)
+    return generation if written_rows else 0
 
 
 def _write(folder: Folder, stamp: Stamp, wait: Wait) -> bool:
@@ -369,7 +389,8 @@ def _store(rows: Mapping[str, Expected]) -> None:
 
     def write() -> None:
         if connection.vendor == "postgresql":
-            # Even a server that may lose its last commits must not fall behind a stamp.
+            # The server may be set to commit asynchronously. If it lost this commit in a crash, the
+            # disk would seem newer than the index.
             database.execute("SET LOCAL synchronous_commit = on", ())
         for disk_id, row in rows.items():
             DiskStamp(disk=disk_id, **asdict(row)).save()
