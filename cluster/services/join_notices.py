@@ -1,11 +1,13 @@
 """Produces the notice that tells an operator how the joining of a node will affect stored objects.
 
-A new node can change the way in which the region protects its objects, for example which erasure
-code it uses. So the joining node describes its storage in labels (`own_labels`) and sends them with
-its join request, and the node that admits it answers with a notice (`for_request`).
+A region is a cluster of nodes. A new node can change the way in which the region protects its
+objects, for example which erasure code it uses. So the joining node describes its storage in
+*labels*, which are named texts (`own_labels`), and sends them with its join request. The node that
+admits it answers with a notice (`for_request`).
 
 The text of the notice is made in a higher layer, which this package may not import. It is reached
-through slots: callbacks that `rs3gw.wiring` connects at the start.
+through slots: callbacks that `rs3gw.wiring` connects at the start. Calling a slot calls its
+callback, and `Slot[[arguments], result]` gives the types.
 """
 
 from collections.abc import Mapping
@@ -27,20 +29,22 @@ DISKS_MAX = 1000
 disk_sizes: Slot[[], list[int]] = Slot()
 # Returns the notice for the join of a node with this name and these labels; "" if nothing changes.
 for_node: Slot[[str, Mapping[str, str]], str] = Slot()
-# Returns the notice for the join of a node whose disks are not known yet, as when a token is made.
+# Returns the notice for the join of a node whose disks are not known yet. The code that makes
+# a join token uses it.
 for_any_node: Slot[[], str] = Slot()
 
 
 def own_labels() -> dict[str, str]:
     """Return the labels that describe this node's disks, zone and weight in a join request.
 
-    The result is empty if the disks cannot be measured.
+    A zone is a group of nodes that can fail together. The weight sets the node's share of the
+    objects. The result is empty if the disks cannot be measured.
     """
     try:
         labels = {LABEL_DISKS: disk_labels.to_label(disk_sizes()), "zone": settings.RS3GW_ZONE}
     except OSError:
         return {}
-    # The weight sets the node's share of the objects. It is sent only if the operator has set it.
+    # The weight is sent only if the operator has set it to a number. None stands for `auto`.
     if env.is_set("RS3GW_NODE_WEIGHT") and settings.RS3GW_NODE_WEIGHT is not None:
         labels[LABEL_WEIGHT] = f"{settings.RS3GW_NODE_WEIGHT:g}"
     return labels
@@ -48,6 +52,9 @@ def own_labels() -> dict[str, str]:
 
 def for_request(node_id: str, request: object) -> dict[str, str]:
     """Return `{"notice": text}` to add to the answer to a join request, or {} without a notice.
+
+    There is no notice if the request has no labels or too many disks, or if the join changes
+    nothing.
 
     Args:
         node_id: The name of the joining node.
@@ -62,6 +69,8 @@ def for_request(node_id: str, request: object) -> dict[str, str]:
         labels = json_codec.decode(dict[str, str], request["labels"])
     except ValueError:
         raise MalformedMessage("labels must map names to text.") from None
-    if len(disk_labels.parse(labels.get(LABEL_DISKS, ""))) > DISKS_MAX:
+    joining_disk_sizes = disk_labels.parse(labels.get(LABEL_DISKS, ""))
+    if len(joining_disk_sizes) > DISKS_MAX:
         return {}
-    return {"notice": text} if (text := for_node(node_id, labels)) else {}
+    notice = for_node(node_id, labels)
+    return {"notice": notice} if notice else {}

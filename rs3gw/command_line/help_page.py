@@ -1,6 +1,8 @@
 """Renders the pages of `rs3gw --help` and `rs3gw help --all`, and the error for an unknown command.
 
 The names of the commands, their sections and their one-line summaries come from `catalog.py`.
+There, `PAGE` lists all commands by section, and `EVERYDAY` only the common ones. In the texts, a
+*step* is a subcommand, and `HOME` is the folder in which rs3gw's documents are installed.
 """
 
 from collections.abc import Iterable, Mapping
@@ -51,14 +53,19 @@ def _page(sections: Mapping[str, Iterable[str]]) -> str:
     for title, names in sections.items():
         lines.append(title)
         for name in names:
-            marked = f"{name} *" if name in ON_MACHINE else name
-            lines.append(f"  {marked:17}  {SUMMARIES[name]}")
+            label = f"{name} *" if name in ON_MACHINE else name
+            lines.append(f"  {label:17}  {SUMMARIES[name]}")
         lines.append("")
     return "\n".join([*lines, FOOT])
 
 
 def no_such_command(name: str) -> str:
     """Return the error message for an unknown command, with the most similar command as a hint."""
-    near = get_close_matches(name, [*SUMMARIES, *FORMER_NAMES], n=1)
-    guess = f" Did you mean {FORMER_NAMES.get(near[0], near[0])}?" if near else ""
-    return f"Unknown command: {name!r}.{guess} `rs3gw help --all` lists the commands."
+    matches = get_close_matches(name, [*SUMMARIES, *FORMER_NAMES], n=1)
+    hint = ""
+    if matches:
+        [closest] = matches
+        # If the closest match is the former name of a renamed command, suggest its current name.
+        current_name = FORMER_NAMES.get(closest, closest)
+        hint = f" Did you mean {current_name}?"
+    return f"Unknown command: {name!r}.{hint} `rs3gw help --all` lists the commands."

@@ -3,7 +3,8 @@
 A region is one node or a cluster of nodes, which share their logins. The administrator comes from
 RS3GW_INIT_ADMIN_USER and RS3GW_INIT_ADMIN_PASSWORD, or is `admin` with a random password. A node
 that is configured with the addresses of other nodes (its seeds) cannot know yet whether the region
-has logins. It leaves the random password to `awaited_credentials`, which asks those nodes.
+has logins. Such a node creates no `admin` at first. The module `awaited_credentials` asks the other
+nodes later, and calls `create_awaited` if the region is new and they choose this node.
 """
 
 import logging
@@ -34,15 +35,16 @@ def ensure_admin() -> tuple[str, str]:
     """Create the admin that the settings name, unless that user exists.
 
     If the settings name none, a node that has generated its own secret key and has no users creates
-    `admin` with a random password.
+    `admin` with a random password. A name without a password creates nobody.
 
     Returns:
-        The name of the new admin, or "" if none was created; and the password if it was
-        generated, or else "".
+        The new admin's name and generated password. The password is "" if it came from the
+        settings. Both are "" if no admin was created.
     """
     name, password = settings.RS3GW_INIT_ADMIN_USER, settings.RS3GW_INIT_ADMIN_PASSWORD
     users = get_user_model().objects
-    if not name and settings.RS3GW_HAS_OWN_KEY and not users.exists():
+    has_generated_secret_key = settings.RS3GW_HAS_OWN_KEY
+    if not name and has_generated_secret_key and not users.exists():
         return _ensure_generated_admin()
     if not name or not password:
         return "", ""
@@ -56,10 +58,12 @@ def ensure_admin() -> tuple[str, str]:
             )
         return "", ""
     # Derive the salt from the cluster's secret. The same settings then give the same hash on all
-    # nodes, which therefore recognise each other's admin as the same user.
+    # nodes, which therefore recognise each other's admin as the same user. Without a secret, the
+    # salt is None, and Django chooses a random one.
     secret = settings.RS3GW_CLUSTER_SECRET
     salt = secretbox.derive_key(secret, f"first-admin/{name}").hex()[:32] if secret else None
-    return (str(name), "") if _create_admin(name, make_password(password, salt)) else ("", "")
+    is_created = _create_admin(name, make_password(password, salt))
+    return (str(name), "") if is_created else ("", "")
 
 
 def _ensure_generated_admin() -> tuple[str, str]:
@@ -72,12 +76,14 @@ def _ensure_generated_admin() -> tuple[str, str]:
         # The node has joined an existing region with a token.
         return "", ""
     if cluster_conf.is_enabled() and cluster_conf.cluster_config().other_seeds():
+        # Leave a note on disk for `awaited_credentials`, which decides once the nodes have met.
         first_credentials.begin_waiting(Credential.LOGIN)
         logger.info("once the nodes have met, `rs3gw serve` says where the region's login is")
         return "", ""
     if cluster_conf.is_enabled() and last_members.addresses():
         # The node has no seeds, but remembers other nodes from before it lost its database.
         return "", ""
+    # Note that this node prints the password, so that other nodes can refer the operator to it.
     first_credentials.record_creation(Credential.LOGIN)
     password = _create_generated_admin()
     return (ADMIN_USER, password) if password else ("", "")
@@ -89,7 +95,8 @@ def create_awaited() -> str:
     Returns:
         The lines to print, with the address and the password; "" if the user exists already.
     """
-    if not (password := _create_generated_admin()):
+    password = _create_generated_admin()
+    if not password:
         return ""
     # Replicate the new user, and wait for the other nodes. If this fails, the background worker
     # replicates the user a few seconds later.
@@ -110,6 +117,7 @@ def _create_generated_admin() -> str:
 def _create_admin(name: str, hashed_password: str) -> bool:
     """Create a superuser unless the name is taken, and return whether it was created."""
     fields = {"password": hashed_password, "is_staff": True, "is_superuser": True}
-    # Hashing takes a while, and the worker may have received this user from the region meanwhile.
+    # The user may exist even if the caller has just found none: while the password was hashed, the
+    # background worker may have received that user from another node.
     _, is_new = get_user_model().objects.get_or_create(username=name, defaults=fields)
     return bool(is_new)

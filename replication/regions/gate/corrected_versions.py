@@ -4,11 +4,12 @@ An import from MinIO's drives may have stored a version with wrong bytes, and re
 When the importing region finds that out, it sends a correction: an event that writes the same
 version again, with the right bytes or only with a mark that the bytes are wrong.
 
-An object lock or a bucket's history protects a version's bytes from every change by another region,
-so this region does not trust the sender. It reads its own copy and the new bytes, and accepts the
-correction only if its own copy does not match the version's entity tag (ETag) and the new bytes do.
-A change that only marks the version as wrong needs just the first of these two proofs.
-`gate.batches` calls `is_proven` for the events that arrive from other regions.
+A version is *protected* if an object lock or its bucket's history of past versions forbids deleting
+it. No other region may change the bytes of such a version, so this region does not trust the
+sender. It reads its own copy and the new bytes, and accepts the correction only if its own copy
+does not match the version's entity tag (ETag, made from MD5s) and the new bytes do. A change that
+only marks the version as wrong needs just the first of these two proofs. `gate.batches` calls
+`is_proven` for the events that arrive from other regions.
 
 A region is a cluster of nodes, and a *paired* region is one that replicates with this region. An
 `Entry` is the metadata of one object version, and a *body* is its stored bytes. Below, `old` is the
@@ -42,7 +43,7 @@ READ_AT_ONCE_BYTES_MAX = 2**20
 # result, and after that the sender is told to retry the event.
 WAIT_SECONDS_MAX = 5.0
 # The most background comparisons that are remembered, which bounds the memory of `_comparisons`.
-READINGS_MAX = 1000
+COMPARISONS_MAX = 1000
 _comparing_threads = ThreadPoolExecutor(max_workers=2, thread_name_prefix="corrected-versions")
 # The running and finished background comparisons. The key identifies the stored version and its
 # correction, each by the ID of its writer (actor) and its sequence number.
@@ -63,7 +64,8 @@ ACCEPTS_CORRECTIONS = Endpoint(
 @serve(ACCEPTS_CORRECTIONS)
 def handle_corrections_query(_: Caller, __: None) -> dict[str, bool]:
     """Tell a paired region whether every node here runs a release that accepts corrections."""
-    return {"accepts": not cluster_selectors.nodes_below(Level.V0_6_0)}
+    outdated_nodes = cluster_selectors.nodes_below(Level.V0_6_0)
+    return {"accepts": not outdated_nodes}
 
 
 def is_proven(
@@ -88,17 +90,22 @@ def is_proven(
     if not bucket:
         return False
     old = selectors.find_entry(bucket, event.key, event.version_id)
-    if not old or not lock_and_history_checks.protection_reason(bucket, old):
+    if not old:
+        return False
+    is_protected = bool(lock_and_history_checks.protection_reason(bucket, old))
+    if not is_protected:
         return False
     new = entry_conversion.entry_from_event(event, bucket)
-    if lock_and_history_checks.has_same_content(old, new) or not _may_be_correction(old, new):
+    # Newly marking the bytes as wrong counts as a change, because readers no longer get them.
+    is_unchanged_for_readers = lock_and_history_checks.has_same_content(old, new)
+    if is_unchanged_for_readers or not _may_be_correction(old, new):
         return False
     try:
         if old.size_bytes <= READ_AT_ONCE_BYTES_MAX:
             return _compare(old, new, arriving)
         return _compare_in_background(old, new, arriving, WAIT_SECONDS_MAX if may_wait else 0)
     except Rs3gwError:
-        # A body cannot be read now, so the next attempt reads again.
+        # A body cannot be read now. Forget the failed comparison, so that a retry reads again.
         _comparisons.pop(_comparison_key(old, new), None)
         return None
 
@@ -113,8 +120,8 @@ def _compare_in_background(
 ) -> bool | None:
     """Compare the old and the new bytes of a version in a thread, and wait for the result.
 
-    A comparison that is under way is reused. The result is None if the comparison does not end
-    within `wait_seconds`, or if too many others are running.
+    A comparison that is under way or finished is reused. The result is None if the comparison does
+    not end within `wait_seconds`, or if too many others are running.
     """
 
     def compare(bodies: Mapping[str, bytes]) -> bool:
@@ -122,31 +129,46 @@ def _compare_in_background(
         with closing(connection):
             return _compare(old, new, bodies)
 
-    name = _comparison_key(old, new)
-    if name not in _comparisons and len(_comparisons) >= READINGS_MAX:
-        for finished in [key for key, future in list(_comparisons.items()) if future.done()]:
-            _comparisons.pop(finished, None)
-    if name not in _comparisons and len(_comparisons) < READINGS_MAX:
+    key = _comparison_key(old, new)
+    if key not in _comparisons and len(_comparisons) >= COMPARISONS_MAX:
+        _forget_finished_comparisons()
+    if key not in _comparisons and len(_comparisons) < COMPARISONS_MAX:
         # Pass only this version's bodies, so that the thread does not keep the whole batch in
         # memory.
-        own = {sha256: arriving[sha256] for sha256, _ in new.bodies() if sha256 in arriving}
-        _comparisons[name] = _comparing_threads.submit(compare, own)
+        new_bodies = {
+            sha256: arriving[sha256] for sha256, _size in new.bodies() if sha256 in arriving
+        }
+        _comparisons[key] = _comparing_threads.submit(compare, new_bodies)
     # The key is missing if there was no room for another comparison.
     with suppress(KeyError, TimeoutError):
-        return _comparisons[name].result(wait_seconds)
+        return _comparisons[key].result(wait_seconds)
     return None
+
+
+def _forget_finished_comparisons() -> None:
+    """Make room in `_comparisons`, which other threads may change at the same time."""
+    finished_keys = [key for key, future in list(_comparisons.items()) if future.done()]
+    for key in finished_keys:
+        _comparisons.pop(key, None)
+
+
+def _has_same_bodies(old: Entry, new: Entry) -> bool:
+    """Return whether two entries name the same bodies, by SHA-256 and size, whatever the marks."""
+    return old.contents() == new.contents()
 
 
 def _may_be_correction(old: Entry, new: Entry) -> bool:
     """Return whether a change could be a correction, judging by the metadata of both versions.
 
-    The entity tag and the size must stay the same, and the stored version's entity tag must be
-    expected to be the digest of its bytes.
+    The entity tag and the size must stay the same. The stored version must also be of a kind whose
+    right bytes match its entity tag, because otherwise a mismatch proves nothing.
     """
-    # `headers.source` marks a copy whose bytes were changed on their way from another region.
-    if (old.etag, old.size_bytes) != (new.etag, new.size_bytes) or old.headers.source:
+    if (old.etag, old.size_bytes) != (new.etag, new.size_bytes):
         return False
-    if old.contents() == new.contents():
+    # `headers.source` marks a copy whose bytes were changed on their way from another region.
+    if old.headers.source:
+        return False
+    if _has_same_bodies(old, new):
         # The bytes stay, so only the mark `WRONG_BYTES` can change. That mark stops the version
         # from being served, so it must not be set by mistake. It is refused for an unverified or
         # encrypted version, whose bytes may be right although they do not match the entity tag.
@@ -161,8 +183,11 @@ def _compare(old: Entry, new: Entry, arriving: Mapping[str, bytes]) -> bool:
 
     If the change keeps the bytes and only marks them as wrong, the first condition is enough.
     """
-    if gives_etag(body_reads.stored_md5s(old), old.etag):
+    are_old_bytes_right = gives_etag(body_reads.stored_md5s(old), old.etag)
+    if are_old_bytes_right:
         return False
-    if old.contents() == new.contents():
+    if _has_same_bodies(old, new):
         return True
-    return gives_etag(body_reads.stored_md5s(new, arriving=arriving), old.etag)
+    # Each new body is read from `arriving` if it is there, and otherwise from this region's disks.
+    new_md5s = body_reads.stored_md5s(new, arriving=arriving)
+    return gives_etag(new_md5s, old.etag)

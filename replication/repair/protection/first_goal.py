@@ -3,14 +3,16 @@
 The *goal* says how many disks and nodes may fail without a loss of objects. It is stored once for
 the whole region, and normally a person sets it. The settings `RS3GW_INIT_PROTECTION_*` let an
 automated installation set it instead. They apply only while the region has no goal, and only when
-that is safe: another node might know of a goal, or the new goal might delete copies.
+that is safe. It is not safe if another node might know of a goal, or if the new goal might delete
+copies.
 
 A background task calls `record_if_possible` until the goal is set. `record_for_new_drives` is for
 the first start of a single node with several drives.
 
 A region is a cluster of nodes. A *disk* is a storage folder of a node, and a *drive* is the
 hardware beneath it, so several disks may share one drive. Objects are stored as whole copies, or as
-the *pieces* of an erasure code.
+the *pieces* of an erasure code; a goal with `copies_only` rules out pieces. The *index* is the
+database of the objects, which a new node copies from the other nodes.
 """
 
 import logging
@@ -41,13 +43,14 @@ logger = logging.getLogger(__name__)
 CATCH_UP_SECONDS_MAX = 5.0
 # How many different warnings `_warn_once` logs in one process.
 WARNINGS_MAX = 20
-# By default half of a new node's drives may fail, but no more than this many, as with MinIO.
+# A new node's default goal lets half as many disks fail as the node has drives, but no more than
+# this many, as with MinIO.
 DEFAULT_DISKS_MAX = 4
 # The warnings that this process has logged already.
 _warnings: set[str] = process_state.resettable(set())
 # Each pair of a number of disks and a number of separate drives for which the warning about a
 # missing protection was logged already.
-_logged_disks: set[tuple[int, int]] = process_state.resettable(set())
+_warned_counts: set[tuple[int, int]] = process_state.resettable(set())
 
 
 def awaited() -> Goal | None:
@@ -64,15 +67,18 @@ def why_it_waits(goal: Goal) -> str:
     """Return why the goal from the settings cannot be set yet, as a sentence; "" if it can."""
     if _awaits_other_nodes():
         return "This node has not joined the other nodes yet."
-    if absent := [node.node_id for node in cluster.absent_peers()]:
-        return f"Start {', '.join(absent)}, which may know of another protection."
-    if copy_counts.coverage().incomplete:
+    if absent_nodes := [node.node_id for node in cluster.absent_peers()]:
+        return f"Start {', '.join(absent_nodes)}, which may know of another protection."
+    uncounted_nodes = copy_counts.coverage().incomplete
+    if uncounted_nodes:
         return "The files on the disks are not counted yet."
     preview = goal_changes.preview(goal)
-    lowers_stored_objects = preview.is_lowering and preview.before.used_bytes > 0
-    # Pieces without a goal exist if a database from before the goal was restored.
-    if goal_status.has_pieces_without_goal() or lowers_stored_objects:
+    has_objects = preview.before.used_bytes > 0
+    lowers_protection_of_objects = preview.is_lowering and has_objects
+    # Pieces without a goal exist if an index from before the goal was restored.
+    if goal_status.has_pieces_without_goal() or lowers_protection_of_objects:
         return "It may delete copies or pieces, so a person must set it."
+    # The obstacle says why the region would refuse this goal; it is "" if there is none.
     return preview.obstacle
 
 
@@ -80,23 +86,28 @@ def record_if_possible() -> bool:
     """Set the goal from the settings if that is safe now; otherwise log why it is not set.
 
     Before the goal is set, this node fetches the changes that it lacks from all other nodes,
-    because one of those changes may be a goal.
+    because one of those changes may be a goal. If there is no goal to set, this function only warns
+    of disks that have no protection.
 
     Returns:
         True if another node did not answer that fetch, so that the caller should try again soon,
-        even if nothing else changes.
+        even if nothing else changes. False in all other cases, whether or not the goal was set.
     """
-    if (goal := awaited()) is None:
+    goal = awaited()
+    if goal is None:
         _warn_of_unprotected_disks()
-    elif reason := why_it_waits(goal):
+        return False
+    if reason := why_it_waits(goal):
         _warn_once(f"the protection of RS3GW_INIT_PROTECTION_* is not set yet. {reason}")
-    elif missing_events.catch_up_with_members(CATCH_UP_SECONDS_MAX, clock.sleep):
+        return False
+    silent_nodes = missing_events.catch_up_with_members(CATCH_UP_SECONDS_MAX, clock.sleep)
+    if silent_nodes:
         return True
-    elif awaited():
-        # The changes that were just fetched have not brought a goal.
+    # Ask again, because the changes that were just fetched may have brought a goal.
+    if awaited():
         protection_goal.store_from_settings(goal)
-        expected = region_answers.expected_text()
-        logger.info("the settings have set the protection. Once objects have it, %s", expected)
+        may_fail = region_answers.expected_text()  # Such as "2 disks may fail".
+        logger.info("the settings have set the protection. Once objects have it, %s", may_fail)
     return False
 
 
@@ -104,21 +115,23 @@ def record_for_new_drives(disks: int | None = None) -> Goal | None:
     """Set the goal of a new single node at once, and return the goal; None if none was set.
 
     Nothing is set if the node already has a goal, buckets or other nodes, or if its drives cannot
-    meet the goal.
+    meet the goal. Nor is a goal set that would let no disk fail.
 
     Args:
         disks: How many disks may fail if the settings do not say. By default, half of the drives,
             up to `DEFAULT_DISKS_MAX`.
     """
-    has_others = _awaits_other_nodes() or cluster.registered_peers()
-    if protection_goal.current() or has_others or Bucket.objects.exists():
+    has_other_nodes = _awaits_other_nodes() or cluster.registered_peers()
+    if protection_goal.current() or has_other_nodes or Bucket.objects.exists():
         return None
     goal = awaited()
-    if not env.is_set("RS3GW_INIT_PROTECTION_DISKS") and goal is None:
-        drives = len(by_drive([disk for disk in disk_list.all_disks() if disk.is_working]))
+    # RS3GW_INIT_PROTECTION_DISKS=0 also gives no goal, but it switches the default off.
+    if goal is None and not env.is_set("RS3GW_INIT_PROTECTION_DISKS"):
+        working_disks = [disk for disk in disk_list.all_disks() if disk.is_working]
+        drive_count = len(by_drive(working_disks))
         copies_only = settings.RS3GW_INIT_PROTECTION_COPIES_ONLY
-        usual = min(drives // 2, DEFAULT_DISKS_MAX)
-        goal = Goal(disks=usual if disks is None else disks, copies_only=copies_only)
+        default_disks = min(drive_count // 2, DEFAULT_DISKS_MAX)
+        goal = Goal(disks=default_disks if disks is None else disks, copies_only=copies_only)
     if goal is None or not goal.disks or goal_changes.preview(goal).obstacle:
         return None
     protection_goal.store_from_settings(goal)
@@ -127,6 +140,7 @@ def record_for_new_drives(disks: int | None = None) -> Goal | None:
 
 def own_disk_count() -> int:
     """Return how many disks this node has, without those that were replaced or removed."""
+    # A disk that was replaced or removed stays in the list, with an empty path.
     return sum(bool(disk.path) for disk in disk_list.all_disks())
 
 
@@ -145,19 +159,21 @@ def _warn_of_unprotected_disks() -> None:
     There is no warning if other nodes keep further copies. It is repeated only when the number of
     disks or drives changes.
     """
-    if (count := own_disk_count()) < 2 or protection_goal.current() or _awaits_other_nodes():
+    disk_count = own_disk_count()
+    if disk_count < 2 or protection_goal.current() or _awaits_other_nodes():
         return
+    # The factor is the number of nodes that keep each object, where 0 means all nodes.
     if cluster.registered_peers() and settings.RS3GW_REPLICATION_FACTOR != 1:
         return
     drive_count = len(by_drive(disk_list.all_disks()))
-    if (count, drive_count) in _logged_disks:
+    if (disk_count, drive_count) in _warned_counts:
         return
-    _logged_disks.add((count, drive_count))
+    _warned_counts.add((disk_count, drive_count))
     advice = goal_advice.for_unprotected_disks()
     logger.warning(
         "the %d disks of this node have no protection: a disk that dies takes its objects with "
         "it. %s",
-        count,
+        disk_count,
         advice.obstacle or f"Run `{advice.command}`.",
     )
 

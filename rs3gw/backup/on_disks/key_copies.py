@@ -1,11 +1,15 @@
 """Keeps a copy of the node's secret key on each disk that has a backup of the node's database.
 
-The backups are encrypted with a key derived from the secret key. A node that has generated its key,
-and whose data directory is itself one of its disks, would lose the key together with the database.
-Only such a node copies its key to the other disks.
+A *disk* is a folder in which the node stores objects. The *data directory* is the folder with the
+node's database, and with its secret key if the node has generated that key itself.
 
-The file has the same name as in a data directory, because a recovery may make that disk the new
-data directory.
+The backups are encrypted with a key derived from the secret key. If a generated key is in a data
+directory that is also one of the disks, the failure of that disk would take the key together with
+the database, and no backup could be read. Only a node in that situation copies its key to the other
+disks.
+
+The copy has the same file name as in a data directory, because a recovery may make that disk the
+new data directory.
 """
 
 from collections.abc import Callable
@@ -33,35 +37,42 @@ def renew(disk: Disk) -> None:
         if generated_key.read(folder) != settings.SECRET_KEY:
             write_durably(folder / generated_key.FILE_NAME, f"{settings.SECRET_KEY}\n")
 
-    if index_copies.is_key_on_disks():
-        _change(disk, write)
+    should_copy_key = index_copies.is_key_on_disks()
+    if should_copy_key:
+        _change_key_file(disk, write)
     else:
         remove(disk)
 
 
 def remove(disk: Disk) -> None:
-    """Delete this node's key from a disk, unless the disk is or was a data directory."""
+    """Delete this node's key from a disk, unless the disk is or was a data directory.
+
+    A former key of this node is deleted too, but the key of another node stays.
+    """
 
     def delete(folder: Path) -> None:
-        is_data_dir = (folder / identity.FILE_NAME).exists()
-        if not is_data_dir and generated_key.read(folder) in secretbox.node_secrets():
+        # Only a data directory has the file with a node's identity.
+        if (folder / identity.FILE_NAME).exists():
+            return
+        current_and_former_keys = secretbox.node_secrets()
+        if generated_key.read(folder) in current_and_former_keys:
             (folder / generated_key.FILE_NAME).unlink()
 
-    _change(disk, delete)
+    _change_key_file(disk, delete)
 
 
-def _change(disk: Disk, change: Callable[[Path], None]) -> None:
+def _change_key_file(disk: Disk, change: Callable[[Path], None]) -> None:
     """Call `change` with the path of a disk, in a thread that does the I/O for that disk.
 
     Raises:
         BackupError: The disk is not mounted, or the key file cannot be read or written.
     """
 
-    def run() -> None:
+    def change_if_mounted() -> None:
         disk_folder(disk).require_mounted()
         change(Path(disk.path))
 
     try:
-        disk_folder(disk).run(run)
+        disk_folder(disk).run(change_if_mounted)
     except (OSError, UnicodeDecodeError) as error:
         raise BackupError(f"The key on {disk.path} cannot be changed: {error}") from None

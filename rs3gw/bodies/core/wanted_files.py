@@ -8,14 +8,16 @@ one file of either kind, and `WHOLE` names a node's first whole copy. Very small
 The *placement map* assigns each body to nodes: the *holders* get its whole copies, and each piece
 has a *slot* that names the piece's node. The files that the map asks for are the body's *final
 form*. The wanted set is the final form, with two exceptions. Other nodes *stand in* for nodes that
-are full. And if the pieces cannot all be made for now, whole copies are wanted instead.
+are full. And if the pieces cannot all be made for now, whole copies are wanted instead. A *coder*
+is a node that is to make pieces, which each node does for itself.
 
 Protection is measured in copies. A set of files is *worth* as many copies as disks must fail before
 the body is lost. For example, six pieces of which four are needed are worth three copies.
 
 Two kinds of mappings occur throughout. `Files` is a plan: by node name, the files that the node
 should have. `held` is the present state: by node name, the files that the node has, grouped by
-disk. Start reading at `WantedFiles.files`, which makes the main decision.
+disk. For example, `{"a": ((p0, p1), (p2,))}` says that node "a" has two pieces on one disk and a
+third on another. Start reading at `WantedFiles.files`, which makes the main decision.
 
 `body_steps` compares the wanted set with the present files, and makes or drops the difference. So
 one mechanism serves for encoding, for repair, for a growing region and for the return to copies.
@@ -39,10 +41,13 @@ class WantedFiles:
 
     Args:
         body: What this node knows about the body. Its `order` lists the holders, followed by the
-            nodes that may stand in. Its `nodes` are the nodes that have a `WHOLE`.
+            nodes that may stand in. Its `nodes` are the nodes that have a `WHOLE`, and its
+            `files` are this node's files. Its `slots` are empty unless it is to be erasure-coded.
+            `is_small` says that it belongs in the database of every node.
         region: The nodes (`members`) and the region's settings. `own` is this node's name. `copies`
             is how many copies a body must be worth, or 0 if no protection is set. `factor` is how
-            many nodes get a whole copy, or 0 for all nodes.
+            many nodes get a whole copy, or 0 for all nodes. `node_copies` is one more than the
+            number of nodes that may fail. `k` is that of the wanted erasure code.
         present: The files that exist. Its `codes` has the `k` of each form that exists, where 1
             stands for whole copies. `live_copies` is the worth of the files on nodes that are up.
         room: Tells how many files fit on a node. `room.keeps(node, files)` is how many of these
@@ -64,7 +69,8 @@ class WantedFiles:
         """Whether the body needs more than one whole copy on each of its nodes.
 
         That is so if the body is to be erasure-coded, or if fewer nodes have room than the body
-        needs copies.
+        needs copies. It is never so unless a protection is set and an object needs the body on the
+        nodes (`Use.NEEDED`).
         """
         if self._body.use is not Use.NEEDED or not self._region.copies:
             return False
@@ -77,8 +83,8 @@ class WantedFiles:
         if self.stays_as_it_is:
             # Plan only for this node. It keeps what it has, unless it needs a whole copy: for its
             # database, or because a fetch of the body was requested.
-            is_asked_for = self._body.is_small or self._body.requested is Step.FETCH
-            if self.is_plain and is_asked_for:
+            needs_whole_copy = self._body.is_small or self._body.requested is Step.FETCH
+            if self.is_plain and needs_whole_copy:
                 return {this_node: [WHOLE]}
             return {this_node: sorted(self._body.files)}
         if self._can_be_coded and not self._awaits_coders:
@@ -86,8 +92,11 @@ class WantedFiles:
         if not self._awaited_copies:
             return self._copies
         # As a stopgap, this node also takes the copies that other nodes have not made yet.
-        beyond_first = len(self._copies[this_node]) - 1 + self._awaited_copies
-        own_copies = file_sets.whole_copies(self._present.held[this_node], beyond_first)
+        planned_beyond_first = len(self._copies[this_node]) - 1
+        own_copies = file_sets.whole_copies(
+            self._present.held[this_node], further=planned_beyond_first + self._awaited_copies
+        )
+        # `own_copies` replaces this node's entry in the plan.
         return {**self._copies, this_node: own_copies}
 
     @property
@@ -98,6 +107,7 @@ class WantedFiles:
     @property
     def are_coded(self) -> bool:
         """Whether the wanted files are the pieces of an erasure code."""
+        # `files` returns the cached `pieces` object itself when it chooses the pieces.
         return self.files is self.pieces
 
     @property
@@ -116,8 +126,11 @@ class WantedFiles:
         """
         if self._body.use is not Use.KEPT:
             return self._body.is_inline
+        if self.is_plain:
+            return True
         members = self._region.members
-        return self.is_plain or not any(members[node].is_leaving for node in self._present.held)
+        has_files_on_leaving_node = any(members[node].is_leaving for node in self._present.held)
+        return not has_files_on_leaving_node
 
     @property
     def is_stopgap(self) -> bool:
@@ -134,7 +147,10 @@ class WantedFiles:
 
     @property
     def copy_count(self) -> int:
-        """How many whole copies the body's files should be worth."""
+        """How many whole copies the body's files should be worth.
+
+        For a plain body, or if no protection is set, that is one copy for each holder.
+        """
         if self._region.copies and not self.is_plain:
             return self._region.copies
         return max(1, len(holders_of(self._body, self._region)))
@@ -147,19 +163,24 @@ class WantedFiles:
     def are_enough(self, files: Files) -> bool:
         """Return whether these files alone give the full protection, so that others may be dropped.
 
-        The answer is always False if every node is to keep a copy.
+        The answer is always False if every node is to keep a copy of a plain body. For any other
+        body, it is always False if no protection is set.
         """
         region = self._region
-        needed = region.factor if self.is_plain else region.copies
-        return 0 < needed <= strength(file_sets.as_held(files), region.members, region)
+        needed_copies = region.factor if self.is_plain else region.copies
+        if needed_copies <= 0:
+            return False
+        # Count the files of all members, including those that are down now.
+        worth_in_copies = strength(file_sets.as_held(files), live=region.members, region=region)
+        return worth_in_copies >= needed_copies
 
     def can_complete(self, files: Files) -> bool:
         """Return whether the nodes have or can make all these files, and the files are enough."""
         # A plain body needs no check of the room, because only nodes with room were chosen for it.
-        fit = self.is_plain or all(
+        do_all_fit = self.is_plain or all(
             self._room.keeps(node, wanted) == len(wanted) for node, wanted in files.items()
         )
-        return fit and self.are_enough(files)
+        return do_all_fit and self.are_enough(files)
 
     @property
     def is_final(self) -> bool:
@@ -171,7 +192,10 @@ class WantedFiles:
 
     @property
     def is_final_with_stand_ins(self) -> bool:
-        """Whether the body has exactly its final files, if files on stand-ins count too."""
+        """Whether the body has exactly its final files, if files on stand-ins count too.
+
+        A body that is not plain gives True only if it is erasure-coded.
+        """
         if self.is_plain:
             return len(self._present.held) == self.copy_count
         return bool(self.pieces) and self._has_exactly(self.pieces)
@@ -208,7 +232,10 @@ class WantedFiles:
         This node can make those copies in their place, as a stopgap. The result is 0 until this
         node has all its own copies.
         """
-        if self.is_plain or len(self._copies) >= self._region.copies or self.is_protected:
+        if self.is_plain:
+            return 0
+        has_node_for_each_copy = len(self._copies) >= self._region.copies
+        if has_node_for_each_copy or self.is_protected:
             return 0
         # For each node that is up and has its first copy: how many of its copies it still lacks.
         lacking = {
@@ -235,11 +262,12 @@ class WantedFiles:
         not to be erasure-coded. The node name "" stands for slots that have no node.
         """
         region, mapped, held = self._region, self._mapped_pieces, self._present.held
-        has_all_nodes = mapped.keys() <= region.members.keys()
-        if not has_all_nodes or file_sets.are_held(mapped, held):
+        has_slot_without_member = not mapped.keys() <= region.members.keys()
+        if has_slot_without_member or file_sets.are_held(mapped, held):
             return mapped
 
-        # Step 1: find the nodes whose pieces may stay on a stand-in that already has them.
+        # Step 1: find the nodes whose pieces may stay on a stand-in that already has them. These
+        # are first of all the nodes that lack room.
         replaceable = {
             node for node, wanted in mapped.items() if self._room.keeps(node, wanted) < len(wanted)
         }
@@ -253,17 +281,22 @@ class WantedFiles:
         # that can fail together; `StandIns` never lets a move weaken the protection.
         zones = {name: state.zone for name, state in region.members.items()}
         stand_ins = StandIns(self._body.order, zones, region.node_copies)
-        plan = stand_ins.present(mapped, held, replaceable)
+        plan = stand_ins.present(mapped, held, only=replaceable)
 
         def files_max(node: str) -> int:
-            """Return how many pieces a node can keep. An absent node keeps its planned pieces."""
+            """Return how many pieces a node can keep.
+
+            A node that is down, under maintenance, or whose list of files has not been read yet
+            (`is_known`) is waited for: it keeps its planned pieces and gets no more.
+            """
             state, wanted = region.members[node], plan.get(node, ())
             is_waited_for = not state.is_up or not state.is_known or state.is_under_maintenance
             return len(wanted) if is_waited_for else self._room.files_max(node, region.k, wanted)
 
         # Step 3: find new stand-ins for the pieces that still do not fit. If any of these pieces
         # finds none, the plan of step 2 stays.
-        return stand_ins.planned(plan, held, files_max) or plan
+        plan_with_new_stand_ins = stand_ins.planned(plan, held, files_max)
+        return plan_with_new_stand_ins or plan
 
     @cached_property
     def late_coders(self) -> list[str]:
@@ -271,9 +304,11 @@ class WantedFiles:
 
         A piece counts as made only if it does not share a disk with another of these pieces.
         """
-        held, files = self._present.held, sorted(self.pieces.items())
+        held = self._present.held
         return [
-            node for node, wanted in files if not holdings.has_apart(held.get(node, ()), wanted)
+            node
+            for node, wanted in sorted(self.pieces.items())
+            if not holdings.has_apart(held.get(node, ()), wanted)
         ]
 
     @cached_property
@@ -284,13 +319,14 @@ class WantedFiles:
         could fill its last room with pieces of different bodies, and no body would become complete.
         A node with ample room does not wait, and neither does the repair of lost pieces.
         """
-        own = self._region.own
-        if own not in self.late_coders:
+        this_node = self._region.own
+        if this_node not in self.late_coders:
             return False
-        if own == self.late_coders[0]:
+        first_in_turn = self.late_coders[0]
+        if this_node == first_in_turn:
             return True
         is_repair = not self._present.has_whole_copy and not self.is_protected
-        return is_repair or self._room.is_ample(own, self.pieces[own])
+        return is_repair or self._room.is_ample(this_node, self.pieces[this_node])
 
     @property
     def is_coding_useful(self) -> bool:
@@ -317,8 +353,9 @@ class WantedFiles:
         # A tangled node (see `_is_tangled`) is freed by a detour through whole copies. That detour
         # is not taken while a slot has no node (""): the pieces could not become complete, so the
         # copies would stay beside them and fill the disks.
-        is_tangled = "" not in self.pieces and any(map(self._is_tangled, self.late_coders))
-        if is_tangled and self.can_complete(self._copies):
+        has_node_for_each_slot = "" not in self.pieces
+        needs_detour = has_node_for_each_slot and any(map(self._is_tangled, self.late_coders))
+        if needs_detour and self.can_complete(self._copies):
             return False
         # A body that has a whole copy changes to pieces only if all the pieces can be made.
         return not self._present.has_whole_copy or self.can_complete(self.pieces)
@@ -330,14 +367,22 @@ class WantedFiles:
         its other disks. That happens when the placement map changes twice during one move. Whole
         copies then protect the body for a while, so that the spare pieces can be dropped.
         """
-        region, holding = self._region, self._present.held.get(node, ())
-        disks = [disk for disk in holding if any(piece.k == region.k for piece in disk)]
-        wanted_per_disk = [sum(piece in self.pieces[node] for piece in disk) for disk in disks]
-        is_crowded = 0 in wanted_per_disk and max(wanted_per_disk) > 1
-        return is_crowded and len(disks) >= region.members[node].working_disks
+        region = self._region
+        files_by_disk = self._present.held.get(node, ())
+        # For each disk that has pieces of the wanted code: how many of them the node should have.
+        wanted_per_disk = [
+            sum(piece in self.pieces[node] for piece in disk_files)
+            for disk_files in files_by_disk
+            if any(piece.k == region.k for piece in disk_files)
+        ]
+        has_disk_with_only_spares = 0 in wanted_per_disk
+        has_shared_disk = any(count > 1 for count in wanted_per_disk)
+        is_crowded = has_disk_with_only_spares and has_shared_disk
+        # A node that still has a disk without pieces can move a piece there.
+        return is_crowded and len(wanted_per_disk) >= region.members[node].working_disks
 
     @property
     def _awaits_coders(self) -> bool:
         """Whether the body has too few whole copies, and waits for another node to make pieces."""
-        is_short = self._present.has_whole_copy and not self.is_protected
-        return is_short and bool(self.late_coders) and not self.is_own_turn
+        has_too_few_copies = self._present.has_whole_copy and not self.is_protected
+        return has_too_few_copies and bool(self.late_coders) and not self.is_own_turn

@@ -4,8 +4,10 @@ A call into a file system cannot be interrupted, and a thread that hangs in one 
 from ending. So a child process makes the calls for each drive. A drive that has not answered in
 time is remembered for the rest of the start.
 
-This module needs no Django settings. Once the node runs, other code probes its disks and decides
-which of them hang.
+A *drive* is given as the path at which it is mounted, and a *folder* is any path, such as one on a
+drive. A folder counts as silent if it is, or lies inside, a path that has not answered.
+
+This module needs no Django settings. Once the node runs, other code decides which drives hang.
 """
 
 import os
@@ -22,6 +24,7 @@ from rs3gw.common import clock, process_state
 ANSWER_SECONDS = 20.0
 # The name of a folder that does not exist, which `try_writing` tries to remove.
 _ABSENT_NAME = ".rs3gw-absent"
+# The path of a drive or a folder. The functions return paths of the type that they were given.
 Place = TypeVar("Place", str, Path)
 Answer = TypeVar("Answer")
 # The absolute paths that have not answered. The child processes of a start inherit them.
@@ -45,6 +48,7 @@ def try_writing(drive: str | Path) -> None:
 
 def find(drives: Sequence[Place], test: Callable[[Place], None] = try_reading) -> list[Place]:
     """Test all drives at once, and return the drives that do not answer in time."""
+    # The answers do not matter: `ask_each` notes the silent drives in `_silent`.
     ask_each(drives, test)
     return among(drives)
 
@@ -65,7 +69,10 @@ def describe(silent: Iterable[str | Path]) -> str:
 
 
 def forget() -> None:
-    """Forget which drives have not answered, for a start that cannot go on without them."""
+    """Forget which drives have not answered, so that they are used and asked again.
+
+    This is for a start that cannot go on without those drives.
+    """
     _silent.clear()
 
 
@@ -74,17 +81,25 @@ def ask_each(
 ) -> list[Answer]:
     """Call `ask` for all folders at once, and return the answers that come in time.
 
-    A call that raises has no answer. A folder that hangs is remembered, and is not asked again.
+    Each call runs in a child process. A call that raises has no answer, so the result may be
+    shorter than `folders`. A folder that hangs is remembered, and is not asked again.
+
+    Args:
+        seconds_max: How long to wait for all answers together. None or 0 means `ANSWER_SECONDS`.
     """
     children = {folder: _start_child(folder, ask) for folder in leave_out(folders)}
-    answers, deadline = [], clock.monotonic() + (seconds_max or ANSWER_SECONDS)
-    for folder, (child, pipe) in children.items():
+    deadline = clock.monotonic() + (seconds_max or ANSWER_SECONDS)
+    answers = []
+    for folder, (child_pid, pipe) in children.items():
+        # If `ask` has raised, the child closes the pipe unused, and `recv` raises `EOFError`.
         with pipe, suppress(EOFError):
-            if not pipe.poll(max(0.0, deadline - clock.monotonic())):
-                os.kill(child, signal.SIGKILL)
+            seconds_left = max(0.0, deadline - clock.monotonic())
+            if not pipe.poll(seconds_left):
+                # The child is not waited for, because it cannot end while its call hangs.
+                os.kill(child_pid, signal.SIGKILL)
                 _silent.add(os.path.abspath(folder))  # noqa: PTH100  (`resolve` would hang too)
                 continue
-            os.waitpid(child, 0)
+            os.waitpid(child_pid, 0)
             answers.append(pipe.recv())
     return answers
 
@@ -95,7 +110,8 @@ def start_each(folders: Sequence[Place], work: Callable[[Place], object]) -> Non
     The caller must reap the child processes.
     """
     for folder in folders:
-        if not os.fork():
+        is_child = os.fork() == 0
+        if is_child:
             try:
                 work(folder)
             finally:
@@ -104,17 +120,19 @@ def start_each(folders: Sequence[Place], work: Callable[[Place], object]) -> Non
 
 def _start_child(folder: Place, ask: Callable[[Place], object]) -> tuple[int, Connection]:
     """Fork a child that sends back `ask(folder)`; return its process ID and the pipe to read."""
-    ours, theirs = Pipe(duplex=False)
-    if not (child := os.fork()):
+    reading_end, writing_end = Pipe(duplex=False)
+    child_pid = os.fork()
+    if child_pid == 0:
         try:
-            theirs.send(ask(folder))
+            writing_end.send(ask(folder))
         finally:
+            # Even after an error, the child must not go on to run its parent's code.
             os._exit(0)
-    theirs.close()
-    return child, ours
+    writing_end.close()
+    return child_pid, reading_end
 
 
 def _is_silent(folder: str | Path) -> bool:
     """Return whether a folder is, or lies inside, a path that has not answered."""
     path = Path(os.path.abspath(folder))  # noqa: PTH100  (`resolve` could hang)
-    return any(map(path.is_relative_to, _silent))
+    return any(path.is_relative_to(silent_path) for silent_path in _silent)

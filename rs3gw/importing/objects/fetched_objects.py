@@ -2,9 +2,13 @@
 
 An import copies a bucket from a `Source`, which is another S3 server or the drives of a stopped
 MinIO. `import_version` fetches one version, whole or in parts, verifies the bytes, and stores them.
-It never replaces what a client has written in this region ("here"). An `Entry` is the metadata of a
-stored version, and its "body" is the bytes. A copy has a "mark" in `headers.imported`, which names
-its version at the source. An "exact" import keeps version ids and dates.
+It never replaces what a client has written in this region, the cluster of nodes that imports
+("here"). An *exact* import keeps version ids and dates.
+
+A `ListedVersion` is a version as the source lists it; its `tag` is the entity tag (ETag), or "" if
+it has none. A `SourceObject` is a listed version together with its headers. An `Entry` is the
+metadata of a version that is stored here, and its *body* is the bytes. An imported copy has a
+*mark* in `headers.imported`, which names its version at the source.
 """
 
 import math
@@ -88,7 +92,8 @@ class ExactCopy:
 def headers_of(bucket: Bucket, source_object: SourceObject, *, is_exact: bool) -> ObjectHeaders:
     """Return the headers with which to store a fetched object, with the bucket's defaults.
 
-    An object with SSE-KMS stays encrypted. An object with SSE-S3 does so in an exact import.
+    An object that the source has encrypted with a named key (SSE-KMS) stays encrypted. One with the
+    server's own key (SSE-S3) stays encrypted in an exact import; otherwise the bucket decides.
     """
     encryption = {"alg": "AES256"} if is_exact and source_object.is_encrypted else {}
     if source_object.key_name is not None:
@@ -106,6 +111,7 @@ def _headers_for(
 
 
 def _marked_as_unverified(headers: ObjectHeaders) -> ObjectHeaders:
+    """Return the headers with a note that nothing at the source could verify the bytes."""
     return replace(headers, imported={**headers.imported, UNVERIFIED: "true"})
 
 
@@ -113,9 +119,15 @@ class Transfer(RateLimiter):
     """The bandwidth and the room that an import's threads share, and the signal to abort them.
 
     A rate of 0 bytes per second means no limit.
+
+    Attributes:
+        halted: Set this event to abort the reads of all threads.
+        room_bytes: How many more bytes the import may store. It is unlimited until the import sets
+            it from the free space.
     """
 
     def __init__(self, bytes_per_second: int = 0) -> None:
+        # `RateLimiter` takes a function that returns the rate, and provides `_lock` and `paced`.
         super().__init__(lambda: bytes_per_second)
         self.halted = threading.Event()
         self.room_bytes = math.inf
@@ -128,16 +140,20 @@ class Transfer(RateLimiter):
             self.room_bytes -= size_bytes
 
     def read(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
-        """Yield chunks within the limit; raise `Halted` when the transfer is aborted."""
+        """Yield chunks within the rate limit; raise `TransferInterrupted` once `halted` is set."""
         return self.paced(chunks, self.halted.is_set)
 
     def read_stored(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
-        """Yield the chunks of a locally stored object without a rate limit, until a halt."""
-        return RateLimiter(lambda: 0).paced(chunks, self.halted.is_set)
+        """Yield chunks like `read`, but without a rate limit, for an object that is stored here."""
+        unlimited = RateLimiter(lambda: 0)
+        return unlimited.paced(chunks, self.halted.is_set)
 
 
 def local_key_state(entry: Entry | None) -> LocalKeyState | None:
-    """Return the local state of a key for an import; None if it has no version."""
+    """Return what an import needs to know of a key's newest entry; None if there is no entry.
+
+    The state's `mark` is empty if a client has written the entry here.
+    """
     if entry is None:
         return None
     return LocalKeyState(
@@ -156,13 +172,17 @@ def import_version(
 ) -> int:
     """Fetch a version and store it, unless its key was written here; return its size.
 
-    A version whose bytes nothing at the source can verify is stored with the mark `UNVERIFIED`.
+    A version whose bytes nothing at the source can verify is stored with the mark `UNVERIFIED`. If
+    the listed version says that its key is deleted, the key is deleted here, and the result is 0.
+
+    Args:
+        exact: How to store the version in an exact import; None for an ordinary write.
 
     Raises:
         PeerError: The source stopped answering.
         EventRefused: The source refuses this object; `BytesMismatch` if its bytes are wrong.
         KeyChangedLocally: The key was changed here in the meantime.
-        Halted: The transfer was aborted; the parts that have arrived are kept.
+        TransferInterrupted: The transfer was aborted; the parts that have arrived are kept.
         Rs3gwError: The object cannot be stored.
     """
     if listed.is_delete:
@@ -172,6 +192,7 @@ def import_version(
         )
         return 0
     transfer.take_room(listed.size_bytes)
+    # The source gives no part sizes for an object that is to be fetched whole.
     if part_sizes := source.part_sizes(listed):
         return _import_in_parts(source, bucket, listed, part_sizes, transfer, exact=exact)
     return _import_whole(source, bucket, listed, transfer, exact)
@@ -201,7 +222,8 @@ def _import_whole(
         digests = [PartDigest(size_bytes, body.md5_hex)]
         if not _is_verified(source, source_object, digests, transfer):
             headers = _marked_as_unverified(headers)
-        # Keep the ETag, so that clients find the object unchanged.
+        # `md5_hex` becomes the stored ETag. Keep the source's ETag even if it is not the MD5, so
+        # that clients find the object unchanged.
         body.md5_hex = etag or body.md5_hex
         if exact:
             # Store the bytes here, because `exact.save` replaces the ordinary write.
@@ -216,15 +238,20 @@ def _import_whole(
             )
         return size_bytes
     finally:
+        # This frees only memory and temporary files. A body that was stored stays.
         body.discard()
 
 
 def _is_verified(
-    source: Source, found: SourceObject, digests: Sequence[PartDigest], transfer: Transfer
+    source: Source, source_object: SourceObject, digests: Sequence[PartDigest], transfer: Transfer
 ) -> bool:
-    """Return whether bytes match what their source recorded; raise `BytesMismatch` if wrong."""
+    """Return True if the bytes match the ETag, or something else that the source has recorded.
+
+    False means that nothing can verify the bytes. Wrong bytes raise `BytesMismatch`.
+    """
     md5s = [part.md5 for part in digests]
-    return gives_etag(md5s, found.listed.tag) or source.verify(found, digests, transfer.read)
+    matches_etag = gives_etag(md5s, source_object.listed.tag)
+    return matches_etag or source.verify(source_object, digests, transfer.read)
 
 
 def _unchanged_condition(bucket: Bucket, key: str) -> Callable[[Entry | None], None]:
@@ -238,7 +265,8 @@ def _unchanged_condition(bucket: Bucket, key: str) -> Callable[[Entry | None], N
         local = local_key_state(selectors.newest_entries(bucket, [key]).get(key))
         # `has_values` also finds a key of which only a delete is left.
         exists = local is not None or key_heads.has_values(bucket.pk, key)
-        if exists and (local is None or not local.mark):
+        is_imported_copy = local is not None and bool(local.mark)
+        if exists and not is_imported_copy:
             raise KeyChangedLocally
 
     return check
@@ -266,20 +294,10 @@ def _import_in_parts(
             owner=bucket.owner,
         ),
     )
-    data_key = stored_data_key(upload_headers(upload).encryption)
-    sizes = dict(UploadPart.objects.filter(upload=upload).values_list("number", "size_bytes"))
-    starts = [0, *accumulate(part_sizes)]
-    lengths = dict(enumerate(part_sizes, start=1))
-
-    def fetch(number: int) -> None:
-        chunks = transfer.read(source.read(listed, starts[number - 1], lengths[number]))
-        body = new_bodies.receive(chunks, bucket, key=data_key, expected_bytes=lengths[number])
-        part_writes.put_part(upload, number, body)
-
-    # Fetch, in parallel, the parts that are not stored yet with their full length.
-    missing = [number for number, length in lengths.items() if sizes.get(number) != length]
-    downloads = ParallelTransfers(source.window, transfer.bytes_per_second())
-    downloads.run(fetch, missing, lambda number: lengths[number], are_parts=True)
+    fetched_count = _fetch_missing_parts(
+        source, bucket, listed, part_sizes, transfer, upload=upload
+    )
+    has_reused_parts = fetched_count < len(part_sizes)
     # Verify the parts, and store them as one object.
     parts = list(UploadPart.objects.filter(upload=upload).order_by("number"))
     etags = [(part.number, part.etag) for part in parts]
@@ -293,6 +311,7 @@ def _import_in_parts(
         entry = _entry_of(upload, etags)
         if not _is_verified(source, source_object, _digests_of(entry, listed, transfer), transfer):
             entry.headers = _marked_as_unverified(entry.headers)
+            # `complete_upload` makes its own entry, with the headers of this `upload` object.
             upload.headers = entry.headers.to_json()
         if exact:
             exact.save(source_object, entry, None)
@@ -302,15 +321,49 @@ def _import_in_parts(
     except (KeyChangedLocally, InvalidPart, BytesMismatch) as error:
         # After a part was lost or is wrong, the next attempt must fetch the parts again.
         multipart_uploads.abort_upload(upload=upload)
-        if isinstance(error, BytesMismatch) and len(missing) < len(lengths):
-            # The wrong part may be one that an earlier attempt has left.
+        if isinstance(error, BytesMismatch) and has_reused_parts:
+            # The wrong part may be one that an earlier attempt has left. The upload is gone now, so
+            # this call fetches all parts, and does not repeat itself again.
             return _import_in_parts(source, bucket, listed, part_sizes, transfer, exact=exact)
         raise
     return listed.size_bytes
 
 
+def _fetch_missing_parts(
+    source: Source,
+    bucket: Bucket,
+    listed: ListedVersion,
+    part_sizes: Sequence[int],
+    transfer: Transfer,
+    *,
+    upload: MultipartUpload,
+) -> int:
+    """Fetch, in parallel, the parts that an upload lacks in full length; return their count."""
+    data_key = stored_data_key(upload_headers(upload).encryption)
+    # These three mappings are by part number, which counts from 1.
+    stored_sizes = dict(
+        UploadPart.objects.filter(upload=upload).values_list("number", "size_bytes")
+    )
+    full_sizes = dict(enumerate(part_sizes, start=1))
+    offsets = dict(enumerate(accumulate(part_sizes, initial=0), start=1))
+
+    def fetch(number: int) -> None:
+        chunks = transfer.read(source.read(listed, offsets[number], full_sizes[number]))
+        body = new_bodies.receive(chunks, bucket, key=data_key, expected_bytes=full_sizes[number])
+        part_writes.put_part(upload, number, body)
+
+    missing = [number for number, size in full_sizes.items() if stored_sizes.get(number) != size]
+    # `source.window` limits the parallel requests, by what is known of the source's speed.
+    downloads = ParallelTransfers(source.window, transfer.bytes_per_second())
+    downloads.run(fetch, missing, size_of=lambda number: full_sizes[number], are_parts=True)
+    return len(missing)
+
+
 def _entry_of(upload: MultipartUpload, etags: Sequence[tuple[int, str]]) -> Entry:
-    """Return the entry that completing an upload with these parts would store."""
+    """Return the entry that completing an upload with these parts would store.
+
+    `etags` has the number and the ETag of each part. This raises `InvalidPart` if a part is lost.
+    """
     chosen = multipart_uploads.choose_parts(multipart_uploads.gather_parts(upload.upload_id), etags)
     part_writes.require_bodies(upload, chosen)
     return multipart_parts.multipart_entry(upload, chosen)
@@ -323,6 +376,7 @@ def _digests_of(entry: Entry, listed: ListedVersion, transfer: Transfer) -> list
     stored parts are then read back to compute that MD5.
     """
     if listed.tag and not part_count_of(listed.tag):
+        # `stored_md5s` goes by the form of the entry's ETag: the source's makes it return one MD5.
         [md5] = body_reads.stored_md5s(replace(entry, etag=listed.tag), pace=transfer.read_stored)
         return [PartDigest(entry.size_bytes, md5)]
     return [PartDigest(part.size_bytes, part.etag) for part in entry.parts]
@@ -331,4 +385,7 @@ def _digests_of(entry: Entry, listed: ListedVersion, transfer: Transfer) -> list
 def _find_open_upload(bucket: Bucket, listed: ListedVersion) -> MultipartUpload | None:
     """Return the open upload of this version, if there is one."""
     candidates = selectors.open_uploads().filter(bucket=bucket, key=listed.key)
-    return next((one for one in candidates if upload_headers(one).imported == listed.mark), None)
+    for upload in candidates:
+        if upload_headers(upload).imported == listed.mark:
+            return upload
+    return None

@@ -1,11 +1,14 @@
 """Remembers up to which sequence number a mirror has given back versions that were lost here.
 
-Every version is identified by its writer (the "actor", a number for the node that wrote it) and
-that writer's sequence number. A region that has lost its data gets its versions back from its
-mirror, a second region with a copy of everything. A region normally knows which
-versions it has had from the replicated changes ("events") that it has applied. But returned
-versions are copied without events. Once such a version is deleted, nothing else would show that
-this region ever had it.
+Every object version is identified by its *writer* (in the code `actor`, a number for the node that
+wrote it) and by that writer's sequence number (`seq`). A *region* is a cluster of nodes, and its
+*index* is its database of versions. A region that has lost its data gets its versions back from its
+*mirror*, a second region with a copy of everything. A *lost writer* is a writer of this region
+whose versions were lost in that way.
+
+A region normally knows which versions it has had from the replicated changes (*events*) that it has
+applied. But returned versions are copied without events. Once such a version is deleted, nothing
+else would show that this region ever had it.
 
 So the highest returned number of each lost writer is kept in a register, a small value that is
 replicated to all nodes. The job that moves objects to storage classes calls `record`, and
@@ -44,24 +47,33 @@ def record() -> None:
     This does nothing in a region that has never lost its data. Writers of other regions are
     skipped.
     """
-    own = region_identity.load_own()
-    # `lost_before_hlc` is the timestamp before which changes were lost; 0 if there was no loss.
-    if not own.lost_before_hlc:
+    this_region = region_identity.load_own()
+    # `lost_before_hlc` is the time (of a hybrid logical clock) before which changes were lost. It
+    # is 0 if there was no loss.
+    if not this_region.lost_before_hlc:
         return
-    remote = set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
-    known = highest()
-    for last in _last_versions():
-        if last.actor not in remote and own.has_lost(last) and last.seq > known.get(last.actor, 0):
-            write_register(RETURNED, str(last.actor), Highest(seq=last.seq))
+    remote_writers = set(
+        AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True)
+    )
+    recorded_seqs = highest()
+    for newest in _newest_version_of_each_writer():
+        if newest.actor in remote_writers:
+            continue
+        # A version that the region had lost, and that is in the index now, must have come back.
+        has_come_back = this_region.has_lost(newest)
+        if has_come_back and newest.seq > recorded_seqs.get(newest.actor, 0):
+            write_register(RETURNED, str(newest.actor), Highest(seq=newest.seq))
 
 
-def _last_versions() -> Iterator[Stamp]:
+def _newest_version_of_each_writer() -> Iterator[Stamp]:
     """Yield the identity and the timestamp of each writer's newest version in the index.
 
-    Each writer costs one lookup in a database index, so the table is never scanned.
+    Each writer costs one lookup by `actor` and `seq`, so the table is never scanned.
     """
     rows = ObjectVersion.objects.order_by("-actor", "-seq").values_list("actor", "seq", "hlc")
     row = rows.first()
     while row:
-        yield Stamp(*row)
-        row = rows.filter(actor__lt=row[0]).first()
+        actor, seq, hlc = row
+        yield Stamp(actor, seq, hlc)
+        # Skip this writer's other versions. The next row is the newest of the next lower writer.
+        row = rows.filter(actor__lt=actor).first()

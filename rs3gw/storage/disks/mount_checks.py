@@ -3,11 +3,12 @@
 An operator adds a disk to a node by giving the path of a folder. If the drive is not mounted there
 yet, the node would fill the file system above the folder, and a later mount would hide its files.
 `disk_changes` therefore calls `require_mounted` before it uses a folder. A *marker* is the small
-file that identifies a folder as a disk of rs3gw.
+file that identifies a folder as a disk of rs3gw. The *data directory* holds the node's database.
 
 A *plain folder* is a disk that is deliberately just a directory on a shared file system, without a
 mount of its own. A `Probe` is the result of examining a folder: its marker, its state and its file
-system.
+system. A file system is identified by its `device` number and, on ZFS, by the number of its
+`dataset`, which is 0 elsewhere.
 """
 
 import math
@@ -31,39 +32,48 @@ def require_mounted(path: str, old: Disk | None, *, allow_shared: bool | None) -
     """Raise `DiskNotMounted` if a new folder is on a file system that has another purpose.
 
     That is the file system of the operating system, of the data directory, of another disk, or of
-    the folder in which other disks are mounted. A folder passes if it has a marker, if it is on the
-    file system of the disk that it replaces, or if the node's disks are evidently all plain folders
-    on this file system.
+    the folder in which other disks are mounted. A folder passes if it has a marker, or if it is on
+    the file system of the disk that it replaces. An additional folder also passes if the node's
+    disks are evidently all plain folders on this file system. A folder that does not work at all is
+    not judged here.
 
     Args:
         old: The disk that the folder replaces, if any.
-        allow_shared: True if the operator wants the folder in any case, and False if not. None
-            comes from scripts that were written before this option existed. They may still give a
-            node its first disk, or add a folder where the node already has plain folders.
+        allow_shared: True skips the check, because the operator wants the folder in any case. False
+            applies the whole check. None comes from scripts that were written before this option
+            existed, and lets two more cases pass: a node's first disk, and an additional folder on
+            a file system where only some of the node's disks are plain folders.
     """
     if allow_shared:
         return
-    found = disk_probes.probe_path(path)
-    if found.marker or found.state not in WORKING_STATES or (old and _was_there(old, found)):
+    probe = disk_probes.probe_path(path)
+    if probe.marker or probe.state not in WORKING_STATES:
         return
-    disks = [disk for disk in disk_list.all_disks() if disk.has_marker]
-    working = [disk for disk in disks if disk.is_working]
+    if old and _is_on_file_system_of(old, probe):
+        return
+    is_from_old_script = allow_shared is None
+    # A disk has no marker until the node has begun to use it.
+    marked_disks = [disk for disk in disk_list.all_disks() if disk.has_marker]
+    working_disks = [disk for disk in marked_disks if disk.is_working]
     # The node's disks on the same file system as the new folder.
-    sharers = [disk for disk in working if _is_same(disk, found)]
-    owner = _system_owner(found)
+    sharing_disks = [disk for disk in working_disks if _shares_file_system(disk, probe)]
+    # The owner is what else uses the file system, in words for the error; "" if nothing is known.
+    owner = _system_owner(probe)
     # The node evidently uses plain folders if two of its disks share this file system, or if one
     # disk shares it with the operating system or the data directory.
-    has_plain_folders = len(sharers) > 1 or bool(sharers and owner)
-    if old is None and has_plain_folders and (sharers == working or allow_shared is None):
+    has_plain_folders = len(sharing_disks) > 1 or bool(sharing_disks and owner)
+    adds_plain_folder = old is None and has_plain_folders
+    are_all_disks_here = sharing_disks == working_disks
+    if adds_plain_folder and (are_all_disks_here or is_from_old_script):
         return
-    if not disks and allow_shared is None:
-        # A script from before the option gives the node its first disk.
+    is_first_disk = not marked_disks
+    if is_first_disk and is_from_old_script:
         return
-    # Find out what else uses the file system. If nothing does, the folder has a mount of its own.
-    if not owner and sharers:
-        owner = f"the disk {sharers[0].path}"
+    # Look for other owners. If there is none, the folder has a mount of its own.
+    if not owner and sharing_disks:
+        owner = f"the disk {sharing_disks[0].path}"
     if not owner:
-        owner = _folder_of_mount_points(path, found, working)
+        owner = _folder_of_mount_points(path, probe, working_disks)
     if owner:
         raise DiskNotMounted(
             f"{path} is on the same file system as {owner}, so the new disk is probably not "
@@ -71,41 +81,54 @@ def require_mounted(path: str, old: Disk | None, *, allow_shared: bool | None) -
         )
 
 
-def _was_there(old: Disk, found: Probe) -> bool:
+def _is_on_file_system_of(old: Disk, probe: Probe) -> bool:
     """Return whether the probed folder is on the same file system as the disk that it replaces.
 
     The size is compared too, because after a reboot another file system may have the device number
     of a dead one.
     """
-    has_same_size = math.isclose(old.total_bytes, found.total_bytes, rel_tol=SAME_SIZE_TOLERANCE)
-    # A ZFS dataset is known by its name, and its size changes as others fill the pool.
-    return old.has_marker and _is_same(old, found) and (has_same_size or bool(old.dataset))
+    has_same_size = math.isclose(old.total_bytes, probe.total_bytes, rel_tol=SAME_SIZE_TOLERANCE)
+    # On ZFS the dataset's number is proof enough, and its size changes as others fill the pool.
+    is_size_plausible = has_same_size or bool(old.dataset)
+    return old.has_marker and _shares_file_system(old, probe) and is_size_plausible
 
 
-def _is_same(one: Disk | Space, found: Probe) -> bool:
-    """Return whether a disk or a folder is on the same file system as the probed folder."""
-    return (one.device, one.dataset) == (found.device, found.dataset)
+def _shares_file_system(place: Disk | Space, probe: Probe) -> bool:
+    """Return whether a disk or a folder is on the same file system as the probed folder.
+
+    A `Space`, which `space_at(path)` returns, identifies the file system of any folder.
+    """
+    return (place.device, place.dataset) == (probe.device, probe.dataset)
 
 
-def _system_owner(found: Probe) -> str:
+def _system_owner(probe: Probe) -> str:
     """Return "the operating system" or "the data directory" if the folder shares its file system.
 
     Return "" if the probed folder shares a file system with neither.
     """
     places = {"the operating system": Path("/"), "the data directory": settings.RS3GW_DATA_DIR}
-    return next((name for name, path in places.items() if _is_same(space_at(path), found)), "")
+    for name, path in places.items():
+        if _shares_file_system(space_at(path), probe):
+            return name
+    return ""
 
 
-def _folder_of_mount_points(path: str, found: Probe, working: list[Disk]) -> str:
+def _folder_of_mount_points(path: str, probe: Probe, disks: list[Disk]) -> str:
     """Return the folder in which other disks are mounted, if `path` is on its file system.
 
     For example, with disks at /srv/a and /srv/b, an unmounted /srv/c gives "/srv". Otherwise the
     result is "".
     """
-    above_disks = {parent for disk in working for parent in Path(disk.path).parents}
-    if common := next((parent for parent in Path(path).parents if parent in above_disks), None):
-        with suppress(OSError):
-            # `run` calls the function with a time limit, because the file system may hang.
-            space = disk_folder(disk_probes.new_disk(path)).run(partial(space_at, common))
-            return str(common) if _is_same(space, found) else ""
+    above_disks = {parent for disk in disks for parent in Path(disk.path).parents}
+    # The nearest folder above `path` that also has a disk somewhere below it.
+    common_parent = next((parent for parent in Path(path).parents if parent in above_disks), None)
+    if common_parent is None:
+        return ""
+    with suppress(OSError):
+        # The file system may hang. A throwaway `Disk` gives access to `run`, which calls a function
+        # with a time limit. No disk is added to the node.
+        folder = disk_folder(disk_probes.new_disk(path))
+        parent_space = folder.run(partial(space_at, common_parent))
+        if _shares_file_system(parent_space, probe):
+            return str(common_parent)
     return ""

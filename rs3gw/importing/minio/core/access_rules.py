@@ -3,10 +3,12 @@
 An import must give nobody more rights than MinIO did. MinIO can lock clients out by means that
 rs3gw does not have, such as an authorization plugin or LDAP, and any setting that rs3gw does not
 know might do so too. Each such finding is a `Restriction`, whose `Scope` says which clients it
-concerns.
+concerns. `reasons_to_refuse` also finds the settings under which rs3gw must not take over MinIO's
+drives, that is, read the objects directly from the files of a stopped MinIO.
 
-The inputs are MinIO's server configuration, its IAM records (users, groups, policies and keys), and
-the settings files of its buckets. `known_settings` lists the names that are known.
+The inputs are MinIO's server configuration (`ServerConfig`), and its `Contents`: the IAM records
+(users, groups, policies and keys) and the settings files of each bucket. A `Key` is a user's own
+access key or one of the user's service accounts. `known_settings` lists the names that are known.
 """
 
 import re
@@ -49,15 +51,27 @@ def find_restrictions(config: ServerConfig | None, contents: Contents) -> list[R
     Args:
         config: The server's configuration, or None if MinIO's admin API cannot be read.
     """
-    found = [*(_of_server(config) if config else ()), *contents.iam.restrictions]
+    restrictions = list(_server_restrictions(config)) if config else []
+    restrictions += contents.iam.restrictions
     for bucket, files in sorted(contents.buckets.items()):
-        what = f"The bucket {bucket} has settings"
-        found += because_unknown(Scope.BUCKET, bucket, what, _unknown_bucket_files(files))
-    return sorted(found, key=lambda one: not one.is_certain)
+        # `because_unknown` returns one restriction whose reason starts with `what` and lists the
+        # unknown names. It returns an empty list if there are no such names.
+        restrictions += because_unknown(
+            Scope.BUCKET,
+            name=bucket,
+            what=f"The bucket {bucket} has settings",
+            unknown=_unknown_bucket_files(files),
+        )
+    # False sorts before True, so the certain restrictions come first.
+    return sorted(restrictions, key=lambda restriction: not restriction.is_certain)
 
 
-def _of_server(config: ServerConfig) -> Iterator[Restriction]:
-    """Yield the restrictions that follow from MinIO's server settings and variables."""
+def _server_restrictions(config: ServerConfig) -> Iterator[Restriction]:
+    """Yield the restrictions that follow from MinIO's server settings and variables.
+
+    Their `name` is "", because their scopes refer to no particular user, key or bucket.
+    `config.get(section, key)` returns "" for a setting that has no value.
+    """
     # If the setting has a value, MinIO treats anything but `on` as `off`.
     if config.get("api", "root_access") not in ("", "on"):
         reason = "MinIO refused its root user and that user's service accounts (api root_access)."
@@ -87,7 +101,8 @@ def _of_server(config: ServerConfig) -> Iterator[Restriction]:
 def _unknown_settings(config: ServerConfig) -> Iterator[str]:
     """Yield `section key` for each unknown setting with a value, except in disabled sections."""
     for section, values in sorted(config.sections.items()):
-        kind = section.partition(":")[0]
+        # A section is named `kind` or `kind:id`, such as `notify_webhook:primary`.
+        kind, _, _ = section.partition(":")
         if values.get("enable") == "off":
             continue
         for key, value in sorted(values.items()):
@@ -116,7 +131,8 @@ def reasons_to_refuse(config: ServerConfig, contents: Contents) -> Iterator[str]
     With these settings, the objects on the drives may have other names or bytes than the objects
     that MinIO has served.
     """
-    unknown = [
+    # Each item is the start of a sentence, and the unknown name that continues it.
+    unknown_names = [
         *(("MinIO's setting", name) for name in _unknown_settings(config)),
         *(("The variable", name) for name in _unknown_variables(config)),
         *(
@@ -125,55 +141,63 @@ def reasons_to_refuse(config: ServerConfig, contents: Contents) -> Iterator[str]
             for name in _unknown_bucket_files(files)
         ),
     ]
-    for what, name in unknown:
+    for sentence_start, name in unknown_names:
         if known_settings.may_change_objects(name):
-            yield f"{what} {name} is unknown, and may change the names or the bytes of objects."
+            yield (
+                f"{sentence_start} {name} is unknown, and may change the names or the bytes of "
+                "objects."
+            )
     if config.get("cache", "drives") and config.get("cache", "commit") == "writeback":
         yield "With `cache commit=writeback`, the newest objects may be on MinIO's cache drives."
 
 
 def is_silo(config: ServerConfig | None, contents: Contents) -> bool:
     """Return whether the settings or the users were written by Silo, a fork of MinIO."""
-    names = {name for files in contents.buckets.values() for name in files}
+    # Silo has bucket settings files and environment variables that MinIO does not have.
+    names = {file_name for files in contents.buckets.values() for file_name in files}
     names.update(config.variables if config else ())
-    return contents.iam.is_of_silo or not names.isdisjoint(known_settings.NAMES_OF_SILO)
+    has_name_of_silo = not names.isdisjoint(known_settings.NAMES_OF_SILO)
+    return contents.iam.is_of_silo or has_name_of_silo
 
 
 def restricted_keys(
     restrictions: Sequence[Restriction], keys: Mapping[str, Key], iam: Iam, root_user: str
 ) -> dict[str, Restriction]:
-    """Return the keys that must arrive turned off: each key's name, with its first restriction.
+    """Return the keys that must arrive turned off: each key's ID, with its first restriction.
 
     Keys that are disabled already are left out.
     """
-    found: dict[str, Restriction] = {}
-    for name, key in keys.items():
+    restricted: dict[str, Restriction] = {}
+    for key_id, key in keys.items():
         for restriction in restrictions:
-            if key.is_enabled and _concerns(restriction, name, key, iam, root_user):
-                found[name] = restriction
+            if key.is_enabled and _concerns(restriction, key_id, key, iam, root_user):
+                restricted[key_id] = restriction
                 break
-    return found
+    return restricted
 
 
 def restriction_of_anonymous(
     restrictions: Iterable[Restriction], bucket: str
 ) -> Restriction | None:
     """Return the first restriction that forbids anonymous access to a bucket, or None."""
-    for one in restrictions:
-        if one.scope is Scope.EVERYONE or (one.scope, one.name) == (Scope.BUCKET, bucket):
-            return one
+    for restriction in restrictions:
+        is_for_this_bucket = restriction.scope is Scope.BUCKET and restriction.name == bucket
+        if restriction.scope is Scope.EVERYONE or is_for_this_bucket:
+            return restriction
     return None
 
 
-def _concerns(restriction: Restriction, name: str, key: Key, iam: Iam, root_user: str) -> bool:
-    """Return whether a restriction applies to the access key `key`, whose ID is `name`."""
-    is_of_root, user = key.user == root_user, iam.users.get(key.user)
+def _concerns(restriction: Restriction, key_id: str, key: Key, iam: Iam, root_user: str) -> bool:
+    """Return whether a restriction applies to the access key `key`, whose ID is `key_id`."""
+    is_of_root = key.user == root_user
+    user = iam.users.get(key.user)
     match restriction.scope:
         case Scope.EVERYONE | Scope.ALL_KEYS:
             concerns = True
         case Scope.ROOT:
             concerns = is_of_root
         case Scope.ALL_USERS:
+            # This scope leaves out the root user.
             concerns = not is_of_root
         case Scope.USER:
             concerns = key.user == restriction.name
@@ -182,20 +206,21 @@ def _concerns(restriction: Restriction, name: str, key: Key, iam: Iam, root_user
         case Scope.POLICY:
             concerns = restriction.name in iam.policies_of(key.user)
         case Scope.KEY:
-            concerns = name == restriction.name
+            concerns = key_id == restriction.name
         case Scope.BUCKET:
             # A key reaches a bucket if its user does, and the key's own policy, if any, does too.
             bucket = restriction.name
-            documents = map(iam.policies.get, iam.policies_of(key.user))
-            user_may = is_of_root or any(_may_reach(one, bucket) for one in documents)
-            concerns = user_may and (key.policy is None or _may_reach(key.policy, bucket))
+            policies = map(iam.policies.get, iam.policies_of(key.user))
+            user_may_reach = is_of_root or any(_may_reach(policy, bucket) for policy in policies)
+            concerns = user_may_reach and (key.policy is None or _may_reach(key.policy, bucket))
     return concerns
 
 
 def _may_reach(document: Any, bucket: str) -> bool:
     """Return whether a policy may allow access to a bucket or to its objects.
 
-    A policy of an unknown shape is assumed to allow the access.
+    The answer errs towards True. `Deny` statements are ignored, and any `Allow` with `NotResource`
+    counts. So does a policy that is missing (None), or whose JSON has an unknown shape.
     """
     try:
         for statement in as_list(document.get("Statement")):
@@ -215,9 +240,13 @@ def _may_match(pattern: str, bucket: str) -> bool:
     """
     # A star also matches slashes, so only the text before the first star can rule a bucket out.
     resource = _POLICY_VARIABLE.sub("*", pattern.removeprefix("arn:aws:s3:::"))
-    start, star, _ = resource.partition("*")
-    name, slash, _ = start.partition("/")
-    if star and not slash:
-        name += "*"
-    # The second test covers a `?` that stands for the slash after the name of the bucket.
-    return fnmatchcase(bucket, name) or fnmatchcase(f"{bucket}/", name[: len(bucket) + 1])
+    before_star, star, _ = resource.partition("*")
+    bucket_pattern, slash, _ = before_star.partition("/")
+    is_star_in_bucket_name = bool(star) and not slash
+    if is_star_in_bucket_name:
+        bucket_pattern += "*"
+    if fnmatchcase(bucket, bucket_pattern):
+        return True
+    # A `?` may stand for the slash after the bucket's name: `photos?2024` matches `photos/2024`.
+    bucket_with_slash = f"{bucket}/"
+    return fnmatchcase(bucket_with_slash, bucket_pattern[: len(bucket_with_slash)])
