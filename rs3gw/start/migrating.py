@@ -30,12 +30,17 @@ def run() -> None:
 
 
 def has_pending() -> bool:
-    """Return whether tables are missing or of an older release; raise `TablesNewer` for newer."""
-    return not MigrationRecorder(connection).has_table() or bool(pending())
+    """Return whether the tables have yet to be created, or lack a migration of this release.
+
+    Raises:
+        TablesNewer: The database has a migration that this release does not know.
+    """
+    was_ever_migrated = MigrationRecorder(connection).has_table()
+    return not was_ever_migrated or bool(pending())
 
 
 def migration_names() -> set[tuple[str, str]]:
-    """Return the app and name of each migration of this release, without importing it."""
+    """Return the app and name of each migration of this release, from the names of the files."""
     # Like Django, this skips the files whose names begin with "_", "~" or ".".
     return {
         (app.label, path.stem)
@@ -56,16 +61,21 @@ def pending() -> list[Migration]:
         return []
     executor = MigrationExecutor(connection)
     loader = executor.loader
+    # `replacements` are the squashed migrations, each of which stands for several others.
     known = loader.disk_migrations.keys() | loader.replacements.keys()
-    newer = [
+    # Ignore the records of apps that are not installed, or that have no migrations in this release.
+    unknown_names = [
         f"{app}.{name}"
         for app, name in sorted(loader.applied_migrations.keys() - known)
         if app in loader.migrated_apps
     ]
-    if newer:
+    if unknown_names:
+        example = unknown_names[0]
         raise TablesNewer(
-            f"A newer release of rs3gw has changed this database ({newer[0]}), and this one, "
+            f"A newer release of rs3gw has changed this database ({example}), and this one, "
             f"{VERSION}, could damage it. Start the newer release again, or restore a backup that "
             "this release made."
         )
-    return [migration for migration, _ in executor.migration_plan(loader.graph.leaf_nodes())]
+    # The leaves of the graph are the last migration of each app.
+    plan = executor.migration_plan(loader.graph.leaf_nodes())
+    return [migration for migration, _is_backwards in plan]

@@ -2,8 +2,10 @@
 
 A limit caps the bytes per second that replication sends to other regions. It is either stored by
 itself or set in a replication rule. It may have a weekly schedule, and an operator can lift
-(suspend) it until a given time. A limit applies either to all nodes together or to each node; to
-"convert" a limit means to change it from the second kind into the first.
+(suspend) it until a given time. A limit applies either to each node separately (`per_node`) or to
+all nodes together. To "convert" a limit means to make a `per_node` limit apply to all together.
+
+A rate of 0 means "no limit". A schedule consists of time windows with rates of their own.
 """
 
 from dataclasses import dataclass
@@ -37,6 +39,7 @@ class LimitRow:
         details: Further lines about the nodes and the schedule.
         current: The formatted rate at which all nodes send under the limit now.
         peak: The highest such rate that was seen.
+        changed_by: Who has last changed the limit; "" for a limit that is set in a rule.
         may_convert: Whether to offer the button that makes the nodes share the limit.
     """
 
@@ -64,6 +67,7 @@ def describe(request: HttpRequest, used: LimitInUse) -> LimitRow:
         used: The limit with its measured rates. `used.row` is the limit as a model instance, and
             `used.rule` is the replication rule that sets the limit, if there is one.
     """
+    # `limit` has the row's rate and schedule as plain values, and its times in Unix seconds.
     row, limit = used.row, used.row.to_limit()
     is_lifted = clock.now() < limit.lifted_until
     if used.rule is not None:
@@ -88,24 +92,30 @@ def describe(request: HttpRequest, used: LimitInUse) -> LimitRow:
 
 def _state(used: LimitInUse, *, is_lifted: bool) -> SafeString:
     """Return a badge with the rate that a limit allows now, or with the reason why it is off."""
+    # A bucket's limit ends when the bucket's name passes to another account.
     if is_limit_for_former_owner(used.row):
         return badge("Bucket has another owner", "off")
     if is_lifted:
         return badge(f"Lifted until {used.row.lifted_until:%Y-%m-%d %H:%M} UTC", "warn")
-    rate = used.bytes_per_second_now
-    return badge(format_rate(rate), "ok") if rate else badge("No limit", "off")
+    allowed_rate = used.bytes_per_second_now
+    return badge(format_rate(allowed_rate), "ok") if allowed_rate else badge("No limit", "off")
 
 
 def _details(used: LimitInUse, *, is_lifted: bool) -> list[str]:
-    """Return lines that say whether the nodes share a limit, and what it allows at other times."""
-    limit, nodes = used.row.to_limit(), member_limits.sharing_nodes()
+    """Return lines that say whether the nodes share a limit, and what it allows at other times.
+
+    The list is empty for a limit that has neither a rate nor a schedule.
+    """
+    limit, node_count = used.row.to_limit(), member_limits.sharing_nodes()
     if not limit.is_set:
         return []
-    details = ["For each node" if limit.per_node else "For all nodes together"]
-    if limit.per_node and used.bytes_per_second_now and nodes > 1:
-        details[0] += f": up to {format_rate(used.bytes_per_second_now * nodes)} from {nodes} nodes"
-    details += map(format_window, limit.schedule)
+    allowed_rate = used.bytes_per_second_now
+    sharing = "For each node" if limit.per_node else "For all nodes together"
+    if limit.per_node and allowed_rate and node_count > 1:
+        sharing += f": up to {format_rate(allowed_rate * node_count)} from {node_count} nodes"
+    details = [sharing, *map(format_window, limit.schedule)]
     if limit.schedule or is_lifted:
-        rate = limit.bytes_per_second
-        details.append(f"Otherwise {format_rate(rate) if rate else 'no limit'}")
+        # This rate applies outside the schedule's windows, while the limit is not lifted.
+        base_rate = limit.bytes_per_second
+        details.append(f"Otherwise {format_rate(base_rate) if base_rate else 'no limit'}")
     return details

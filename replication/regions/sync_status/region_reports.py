@@ -4,6 +4,10 @@ A node's status report consists of sections, one for each subject (see `cluster.
 `region_watch` regularly sends each paired region a request, the probe, to see whether the region is
 up. The probe's query names the sections that this node wants refreshed (`query_for`), the other
 region puts them into its answer (`produce`), and this node stores them (`receive`).
+
+A region is a cluster of nodes, and a paired region is one that this region replicates with. The
+argument `region` is always the name of the other region. A section's `wire_name` is its name in
+queries and answers.
 """
 
 from collections.abc import Sequence
@@ -42,13 +46,16 @@ def _is_due(section: Section[Any], region: str) -> bool:
     """Return whether this node's stored value of a section expires before the following probe."""
     age_seconds_max = section.age_seconds_max(region)
     if age_seconds_max is None:
+        # This node does not need the section from that region.
         return False
+    # Look only at what this process has received, without asking the node's other processes. A
+    # value that has never arrived has an infinite age.
     stored = section.received(region, asks_others=False)
     return stored.age_seconds + INTERVAL_SECONDS > age_seconds_max
 
 
 def produce(region: str, query: ContactQuery) -> dict[str, object]:
-    """Return this node's values of the sections that the probe of `region` asks for."""
+    """Return this node's values of the sections that a probe sent by `region` asks for."""
     return reports.produce_all(_named_in(query), region)
 
 
@@ -58,8 +65,10 @@ def receive(region: str, client: PeerClient, query: ContactQuery, answer: Contac
     An answer without `sections` comes from release 0.5.0. `client` is then used for a second
     request.
     """
-    sent = answer["sections"] if "sections" in answer else _ask_for_links(client, query)
-    reports.receive_all(_named_in(query), region, sent)
+    values_by_section = (
+        answer["sections"] if "sections" in answer else _ask_for_links(client, query)
+    )
+    reports.receive_all(_named_in(query), region, values_by_section)
 
 
 def _named_in(query: ContactQuery) -> list[Section[Any]]:
@@ -68,6 +77,7 @@ def _named_in(query: ContactQuery) -> list[Section[Any]]:
     return [section for section in declared_sections() if section.wire_name in names]
 
 
+# The decorator only marks the function as needed for release 0.5.0. It changes nothing.
 @fallback_for(Level.V0_5_0)
 def _ask_for_links(client: PeerClient, query: ContactQuery) -> dict[str, object]:
     """Fetch the section "links" from a region of 0.5.0, which has a separate endpoint for it.
@@ -76,5 +86,6 @@ def _ask_for_links(client: PeerClient, query: ContactQuery) -> dict[str, object]
     """
     if any(section.name == "links" for section in _named_in(query)):
         with suppress(PeerError):
+            # The request has no arguments.
             return {"links": call(client, LINKS, None)}
     return {}

@@ -1,8 +1,8 @@
 """Stores and reads the region's protection goal: how many disks and nodes may fail without loss.
 
 The goal is kept in a *register*: a small named value that is replicated to every node of the
-region, and for which the latest write normally wins. A person sets the goal, or `first_goal` takes
-it from a node's settings.
+region, and for which the latest write normally wins. A person sets the goal, or the module
+`first_goal` takes it from a node's settings. A region is a cluster of nodes.
 """
 
 from dataclasses import asdict, dataclass
@@ -34,12 +34,20 @@ def _outranks(ours: RecordedGoal | None, theirs: RecordedGoal | None) -> bool:
     A goal from settings never replaces a person's goal, nor an earlier goal from settings. Its node
     wrote it only because that node knew of no goal yet.
     """
-    if ours is None or theirs is None or theirs.from_settings_at is None:
+    if ours is None or theirs is None:
+        # One side has no goal, so the later write wins as usual.
         return False
-    return ours.from_settings_at is None or ours.from_settings_at < theirs.from_settings_at
+    if theirs.from_settings_at is None:
+        # A person has set the later goal.
+        return False
+    if ours.from_settings_at is None:
+        # A person has set our goal, and the later one is only from settings.
+        return True
+    return ours.from_settings_at < theirs.from_settings_at
 
 
-# Declares this kind of register. `apply` runs after a write, and `keeps` can reject a later write.
+# Declares this kind of register. `apply` runs after a write, and here invalidates the cache behind
+# `current`. If `keeps` returns True, the stored goal stays although a later write has arrived.
 GOALS = registers.Kind(
     "protection_goal", RecordedGoal, apply=registers.invalidate_cache, keeps=_outranks
 )
@@ -50,13 +58,14 @@ def read_uncached(name: str = NAME) -> Goal | None:
 
     A restore calls this directly, because the cache does not know the restored rows yet.
     """
-    found = GOALS.read(name)
-    if found is None:
+    recorded = GOALS.read(name)
+    if recorded is None:
         return None
-    return Goal(disks=found.disks, nodes=found.nodes, copies_only=found.copies_only)
+    # Return a plain `Goal`, so that equal goals compare as equal wherever they came from.
+    return Goal(disks=recorded.disks, nodes=recorded.nodes, copies_only=recorded.copies_only)
 
 
-_read = cache.cached_until_changed(read_uncached)
+_read_cached = cache.cached_until_changed(read_uncached)
 
 
 def current() -> Goal | None:
@@ -64,7 +73,7 @@ def current() -> Goal | None:
 
     A goal is never deleted, because objects may still be stored as erasure-coded pieces.
     """
-    return _read(NAME)
+    return _read_cached(NAME)
 
 
 def store(goal: Goal, *, author: str = "") -> None:

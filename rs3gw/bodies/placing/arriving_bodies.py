@@ -20,7 +20,9 @@ A body is written in *segments* of about 2 MiB, and takes one of three ways:
 
 - `Files` is a plan that lists the files of each node. `WHOLE` is a node's first whole copy.
 - A `WritePlanner` makes such plans, and judges whether the stored files make the write safe.
-- A `Gatherer` collects the arriving chunks into segments.
+- The `Placer` carries the plans out. `own` is this node's ID, and `next_files` is the plan to try
+  next. `learn` records which files of a stream were stored or have failed, for the later plans.
+- A `Gatherer` collects the arriving chunks into segments. `rest` is what it has not passed on yet.
 - A `FileStream` sends the segments to the nodes. It has a *share* for each node, with the files
   that the node was `asked` to write, those that it is still writing (`pieces`), and their
   `temporary` names.
@@ -131,31 +133,38 @@ def receive_stored(body: Body, chunks: Iterable[bytes], *, is_accepted: bool) ->
 def restore(body: Body, chunks: Iterable[bytes], *, is_accepted: bool = True) -> None:
     """Check the hash of a body from a backup or a storage class, and store it in the region.
 
+    Args:
+        is_accepted: Whether an object already refers to the body, which is then not refused for
+            lack of room.
+
     Raises:
         BodyMismatch: The bytes do not have the expected hash.
         StorageError: The body cannot be read or stored.
     """
+    sha256, _ = body
     staged = receive_stored(body, chunks, is_accepted=is_accepted)
-    span_streams.install(span_streams.checked(body[0], staged))
+    span_streams.install(span_streams.checked(sha256, staged))
 
 
 def restore_absent(bodies: Collection[Body], *, is_accepted: bool = True) -> None:
     """Store those of these bodies that the region's nodes lack, before a new version shares them.
 
     The bytes are read from wherever they were moved, such as a storage class. Small bodies are
-    skipped, because they are kept in the database.
+    skipped, because they are kept in the database. `is_accepted` is passed on to `restore`.
     """
     # Keep the garbage collector from deleting the bodies that are here before they are shared.
     for sha256, _ in bodies:
         blobs.reset_age(sha256)
-    large = [body for body in bodies if not body_reads.is_inline(body[1])]
-    for body in stored_bodies.absent_from_region(large):
-        restore(body, body_reads.read_body_range(*body, 0, body[1]), is_accepted=is_accepted)
+    large = [(sha256, size) for sha256, size in bodies if not body_reads.is_inline(size)]
+    for sha256, size_bytes in stored_bodies.absent_from_region(large):
+        chunks = body_reads.read_body_range(sha256, size_bytes, 0, size_bytes)
+        restore((sha256, size_bytes), chunks, is_accepted=is_accepted)
 
 
 def _needs_placer(body: Body) -> bool:
     """Return whether a body needs more than a row in the database or a single file on this node."""
-    return not body_reads.is_inline(body[1]) and not _has_one_place()
+    _, size_bytes = body
+    return not body_reads.is_inline(size_bytes) and not _has_one_place()
 
 
 def _is_in_region(body: Body) -> bool:
@@ -179,6 +188,8 @@ PULLED_FROM_REGION = span_streams.FinalForm(
 
 def _has_one_place() -> bool:
     """Return whether every body is kept as just one file on this node, and needs no plan."""
+    # The plan is None if the region has no protection goal. Its `copies` is one more than the
+    # number of disks that may fail.
     plan = body_holders.current_plan().pieces
     own_id = identity.load().node_id
     if plan and plan.copies > 1 and plan.disk_counts.get(own_id, 0) > 1:
@@ -218,6 +229,7 @@ class Arrival:
         except BaseException:
             self.close()
             raise
+        # A body that has turned out to be inline is complete as it is, and needs no files.
         return digests if digests.inline is not None else NewBody(digests, self)
 
     def _receive(self, chunks: Iterator[bytes]) -> None:
@@ -234,7 +246,7 @@ class Arrival:
             for segment in self._gatherer.add(chunk):
                 self._send(segment)
                 del segment
-            # Free the chunk now, because the next chunk may take long to arrive.
+            # Free the segment and the chunk now, because the next chunk may take long to arrive.
             del chunk
 
     def _send(self, chunks: Sequence[Block]) -> None:
@@ -244,7 +256,7 @@ class Arrival:
         else:
             self._send_or_refuse(self._stream, chunks)
         if self._spool:
-            self._spool.count(chunks)
+            self._spool.note_written(chunks)
 
     def _send_or_refuse(self, stream: FileStream, chunks: Sequence[Block]) -> None:
         """Write a later segment, and raise an error if too few files are left to hold the body.
@@ -259,14 +271,16 @@ class Arrival:
         if stream.file_count() >= stream.k:
             return
         self.placer.learn(stream)
-        if (spool := self._spool) is None:
+        spool = self._spool
+        if spool is None:
             raise self._refusal()
         # This node's disk has filled up or failed, so a member takes over.
         self._spool = None
         with spool.file:
-            earlier = ([chunk] for chunk in spool.read())
-            self._begin(next(earlier))
-            for segment in chain(earlier, [chunks]):
+            # Each chunk that is read back from the spool is sent as a segment of its own.
+            spooled_segments = ([chunk] for chunk in spool.read())
+            self._begin(next(spooled_segments))
+            for segment in chain(spooled_segments, [chunks]):
                 self._send(segment)
 
     def _begin(self, chunks: Sequence[Block]) -> None:
@@ -278,7 +292,8 @@ class Arrival:
         name = self._sha256 or _name_by_beginning(chunks, self._expected_bytes)
         for _ in range(ROUNDS_MAX):
             planner = self._planner(name)
-            if not (files := self.placer.next_files(planner)):
+            files = self.placer.next_files(planner)
+            if not files:
                 break
             is_final = self._can_stream(files, planner)
             if not is_final:
@@ -291,9 +306,12 @@ class Arrival:
             self._stream = stream = self.placer.open_stream(
                 files,
                 planner,
+                # How many files may be abandoned because their disks are slow.
                 may_lose=planner.may_lose(files) if is_final else 0,
                 purpose=Purpose.SPOOL if is_short_lived else Purpose.WRITE,
+                # Whether `name` is the real hash.
                 is_named=bool(self._sha256),
+                # These files will be the only source of the bytes, so wait for enough slow nodes.
                 can_read_again=False,
             )
             if self._has_begun(stream, chunks, name, is_final=is_final):
@@ -325,10 +343,12 @@ class Arrival:
             return False
         planner = self._planner(name)
         # Compare the files that are still being written with those of a new plan.
-        left = {share.node_id: share.pieces for share in stream.shares if share.pieces}
-        others = [piece for own in self.placer.next_files(planner).values() for piece in own]
-        has_better = sum(piece.k == stream.k for piece in others) > stream.file_count()
-        return planner.is_safe(file_sets.as_held(left)) and not has_better
+        still_written = {share.node_id: share.pieces for share in stream.shares if share.pieces}
+        new_plan = self.placer.next_files(planner)
+        # Only files of the same code, that is, with the same `k`, are comparable.
+        new_count = sum(piece.k == stream.k for pieces in new_plan.values() for piece in pieces)
+        has_better_plan = new_count > stream.file_count()
+        return planner.is_safe(file_sets.as_held(still_written)) and not has_better_plan
 
     def _planner(self, name: str) -> WritePlanner:
         """Return a planner for the expected size, or for the size so far if that is larger."""
@@ -346,8 +366,8 @@ class Arrival:
 
     def _place_for_spool(self, planner: WritePlanner) -> Files:
         """Plan the spool: on this node, or else on the emptiest node; empty if none fits."""
-        members = (n.node_id for n in cluster_selectors.routable())
-        by_room = sorted({*members} & {*write_room.taker_ids()}, key=write_room.free_bytes)
+        reachable = {node.node_id for node in cluster_selectors.routable()}
+        by_room = sorted(reachable & set(write_room.taker_ids()), key=write_room.free_bytes)
         for node in [self.placer.own, *reversed(by_room)]:
             if planner.takes_copy(node):
                 return {node: [WHOLE]}
@@ -370,6 +390,7 @@ class Arrival:
         if self._stream is not None:
             # The members may have changed during a long upload.
             placer.need = self._need()
+            # A spool that is not to become a final file stays unfinished, and is only read back.
             if not self._spool or self._wants_copy_here(body):
                 self._finish(self._stream, sha256)
         placer.complete(body, partial(self.read, sha256))
@@ -434,16 +455,17 @@ class _Spool:
     """Reads back the temporary whole copy that this node writes of an arriving body.
 
     It keeps the file open, so the file stays readable after it was moved into place or deleted.
+    All work on the disk goes through a `run` method, which raises `OSError` if the disk hangs.
     """
 
     def __init__(self, file: BodyFile) -> None:
         self.file, self._size_bytes, self._sum = file, 0, 0
 
     @classmethod
-    def of(cls, stream: FileStream, own: str) -> "_Spool | None":
-        """Open the spool that a stream writes; return None if it is not on a disk of node `own`."""
+    def of(cls, stream: FileStream, own_id: str) -> "_Spool | None":
+        """Open the spool that a stream writes; return None if it is not on a disk of this node."""
         [share] = stream.shares
-        if share.node_id != own or not share.temporary:
+        if share.node_id != own_id or not share.temporary:
             return None
         temporary = share.temporary[WHOLE]
         if (folder := body_locations.folder_of(temporary.disk)) is None:
@@ -453,7 +475,7 @@ class _Spool:
         except OSError as error:
             raise StorageFull.because("The body cannot be written", error) from error
 
-    def count(self, chunks: Iterable[Block]) -> None:
+    def note_written(self, chunks: Iterable[Block]) -> None:
         """Add chunks that were written to the spool to its expected size and checksum."""
         for chunk in chunks:
             self._size_bytes += len(chunk)
@@ -465,16 +487,16 @@ class _Spool:
         The checksum is compared at the end, because after a failed write or sync the file may have
         other bytes than it was given.
         """
-        total = 0
+        checksum = 0
         try:
             for start in range(0, self._size_bytes, SPOOL_READ_BYTES):
                 size_bytes = min(SPOOL_READ_BYTES, self._size_bytes - start)
                 chunk = self.file.run(partial(self._read_at, start, size_bytes))
-                total = block_sums.crc(chunk, total)
+                checksum = block_sums.crc(chunk, checksum)
                 yield chunk
         except OSError as error:
             raise BodyMissing from error
-        if total != self._sum:
+        if checksum != self._sum:
             raise BodyMissing
 
     def _read_at(self, start: int, size_bytes: int) -> bytes:
@@ -529,6 +551,7 @@ class NewBody(StagedBody):
             finally:
                 self.discard()
                 if not self._is_placed:
+                    # Some files may be in place, and need rows for the garbage collector.
                     self.ensure_recorded()
             if settings.RS3GW_CLUSTER_ENABLED:
                 # An object is about to refer to this body, so the body must not count as deleted,

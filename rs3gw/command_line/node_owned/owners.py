@@ -3,6 +3,12 @@
 Disks and repair jobs belong to a single node of a region (a cluster). With this module, a command
 such as `rs3gw disks drain ID` works without `--node`: it asks all nodes who has the disk, and has
 `node_choice` send the command's further requests to that node.
+
+`node_choice.name_node` chooses the given node. `node_choice.choose` chooses the node of `--node`,
+or else the node that answers at the command's address. If that address is a load balancer
+(`is_balanced`), it instead calls the function that it was given for the possible owners, and raises
+`RemoteError` unless there is exactly one. An `Answer` has one node's JSON response in `answer`, or
+in `unknown` a sentence that says why the node gave none.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -46,9 +52,13 @@ def _may_be_elsewhere(disk_id: str) -> bool:
     asked if the region has one node, or if the answering node cannot forward requests.
     """
     region = node_choice.region()
-    if not (region.has_relay and region.has_peers):
+    can_ask_other_nodes = region.has_relay and region.has_peers
+    if not can_ask_other_nodes:
         return False
-    return region.is_balanced or not _disks_named(disk_id, invocation.api().send("GET", DISKS))
+    if region.is_balanced:
+        return True
+    disks_of_answering_node = invocation.api().send("GET", DISKS)
+    return not _disks_named(disk_id, disks_of_answering_node)
 
 
 def _choose_for_disk_id(disk_id: str) -> None:
@@ -58,20 +68,20 @@ def _choose_for_disk_id(disk_id: str) -> None:
     Behind a load balancer, a disk that no node has is an error.
     """
     answers = node_answers.ask(DISKS)
-    nodes = [one["node"] for one in node_answers.rows_of(answers) if one["id"] == disk_id]
+    nodes = [disk["node"] for disk in node_answers.rows_of(answers) if disk["id"] == disk_id]
     if len(nodes) == 1:
         node_choice.name_node(nodes[0])
     elif nodes or not node_choice.region().is_balanced:
         node_choice.choose(lambda: nodes)
     else:
-        unknown = [one.unknown for one in answers if one.unknown]
+        problems = [reply.unknown for reply in answers if reply.unknown]
         missing = f"No node that answers has the disk {disk_id}. `rs3gw disks` lists them."
-        raise RemoteError(" ".join([missing, *unknown]))
+        raise RemoteError(" ".join([missing, *problems]))
 
 
 def _nodes_with_path(path: str) -> list[str]:
     """Return the nodes that may have a disk at `path`. Raise `RemoteError` if there are none."""
-    nodes = possible_owners(node_answers.ask(DISKS), lambda found: _disks_named(path, found))
+    nodes = possible_owners(node_answers.ask(DISKS), lambda response: _disks_named(path, response))
     if not nodes:
         raise RemoteError(f"No node has the disk {path}. `rs3gw disks` lists them.")
     return nodes
@@ -93,6 +103,7 @@ def find_disk(name: str) -> Any:
     """
     disks = _disks_named(name, invocation.api().send("GET", DISKS))
     if not disks:
+        # The option "node" is the name of the chosen node, if one was chosen.
         node = invocation.options().get("node", "The node")
         raise RemoteError(f"{node} has no disk {name}. `rs3gw disks` lists them.")
     return disks[0]
@@ -102,7 +113,9 @@ def _disks_named(name: str, response: Mapping[str, Any]) -> list[Any]:
     """Return the disks in a node's list whose ID or path is `name`.
 
     On a drive that was taken over from MinIO, the disk is the folder `.rs3gw`. The path of the
-    drive itself matches that disk too.
+    drive itself matches that disk too. A disk that matches by its ID is listed twice, which does no
+    harm: the callers use only the first disk, or whether there is one.
     """
+    # The paths are `name` itself, and the folder `.rs3gw` in it.
     paths, disks = minio_drives.disk_paths_for(name), response["results"]
     return [disk for path in paths for disk in disks if name == disk["id"] or path == disk["path"]]

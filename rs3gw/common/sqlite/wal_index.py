@@ -10,30 +10,38 @@ import os
 import sqlite3
 import threading
 
-# The size of the header, which SQLite stores twice, and the place of the first copy's checksum.
-_HEADER_BYTES, _CHECKSUM = 96, slice(40, 48)
+# SQLite stores the header of 48 bytes twice in a row, and both copies are mapped.
+_HEADER_BYTES = 96
+# The place of the checksum in the first copy.
+_CHECKSUM = slice(40, 48)
 
 
 class WalIndex:
     """The mapped `header` of one database's `-shm` file.
+
+    The constructor takes the path of the database itself.
 
     The file is never closed, because closing any descriptor of a file releases all POSIX locks that
     this process has on the file, including SQLite's.
     """
 
     def __init__(self, path: str) -> None:
-        # While a connection is open, SQLite neither deletes nor truncates the file.
+        # This connection is kept only to stay open. While it is, SQLite neither deletes nor
+        # truncates the file.
         self._connection = sqlite3.connect(path, check_same_thread=False)
         try:
             # Any read makes SQLite create the `-shm` file if it is missing.
             self._connection.execute("PRAGMA data_version").fetchall()
-            file = os.open(f"{os.path.realpath(path)}-shm", os.O_RDONLY | os.O_CLOEXEC)
+            # SQLite puts that file beside the real database, not beside a symbolic link to it.
+            descriptor = os.open(f"{os.path.realpath(path)}-shm", os.O_RDONLY | os.O_CLOEXEC)
         except (OSError, sqlite3.Error):
             self._connection.close()
             raise
-        self.header = mmap.mmap(file, _HEADER_BYTES, access=mmap.ACCESS_READ)
+        self.header = mmap.mmap(descriptor, _HEADER_BYTES, access=mmap.ACCESS_READ)
 
 
+# Keeps two threads from mapping the same header. The spare mapping would be closed when it is
+# dropped, and so release the locks.
 _opening = threading.Lock()
 # The headers that this process has mapped, by the path of their database.
 opened: dict[str, WalIndex] = {}
@@ -49,4 +57,5 @@ def open_once(path: str) -> None:
 def checksum(path: str) -> int:
     """Return the header's checksum, which changes with each commit; 0 if it is not mapped."""
     index = opened.get(path)
+    # The number is signed, so that callers can store it as a signed 64-bit integer.
     return int.from_bytes(index.header[_CHECKSUM], signed=True) if index else 0

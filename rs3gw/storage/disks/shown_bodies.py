@@ -1,13 +1,15 @@
 """Remembers which bodies a paired region has shown that it possesses, until their objects arrive.
 
-A body is the stored bytes of an object, named by their SHA-256. Another region may replicate an
+A body is the stored bytes of an object, named by their SHA-256. A paired region is another cluster
+that replicates objects to this one, and sends each body ahead of its object. It may replicate an
 object only if it really has the object's body, because knowing a hash must not give access to bytes
-that are stored here. The region *shows* a body by sending its bytes or a proof of them. This module
-keeps a mark for each such pair of a region and a body.
+that are stored here. The region *shows* a body by sending its bytes, or a proof that can be
+computed only from the bytes. This module keeps a mark for each such pair of a region and a body.
 
 A mark is an empty file in the data directory's folder `incoming`. So every process of the node sees
-the mark, and an unused mark is deleted after the same grace period as an unused body. A mark is not
-synced: if it is lost, the region shows the body once more.
+the mark. The module `abandoned_files` deletes a mark that has not been touched for a grace period,
+the same as for an unused body. A mark is not synced to the disk: if it is lost, the region shows
+the body once more.
 """
 
 import hashlib
@@ -25,7 +27,10 @@ DIGEST_BYTES = 16
 
 
 def add(region: str, sha256: str) -> None:
-    """Mark that a region has all bytes of a body. The caller must have verified that."""
+    """Mark that a region has all bytes of a body. The caller must have verified that.
+
+    If the mark cannot be written, that is only logged.
+    """
     path = _path(region, sha256)
     try:
         path.parent.mkdir(mode=0o700, exist_ok=True)
@@ -35,7 +40,7 @@ def add(region: str, sha256: str) -> None:
 
 
 def renew(region: str, sha256: str) -> bool:
-    """Return whether a body is marked for a region, and begin the mark's grace period anew."""
+    """Return whether a body is marked for a region, and if so, begin the grace period anew."""
     try:
         os.utime(_path(region, sha256))
     except OSError:
@@ -56,4 +61,5 @@ def name_digest(text: str) -> str:
 
 def _path(region: str, sha256: str) -> Path:
     """Return the path of the mark for a region and a body."""
-    return data_folder().incoming / f"{SHOWN_PREFIX}{name_digest(f'{region}/{sha256}')}"
+    digest = name_digest(f"{region}/{sha256}")
+    return data_folder().incoming / f"{SHOWN_PREFIX}{digest}"

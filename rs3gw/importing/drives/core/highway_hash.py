@@ -1,8 +1,8 @@
 """Computes HighwayHash-256 with MinIO's fixed key, in pure Python.
 
-MinIO stores this checksum before each block in its shard files, to detect bit rot. This
-implementation hashes only a few megabytes a second, so callers use it only where no faster check
-can tell which shard is damaged.
+MinIO splits an object into shards, one for each drive, and stores this checksum before each block
+of a shard, to detect bit rot. This implementation hashes only a few megabytes a second, so callers
+use it only where no faster check can tell which shard is damaged.
 
 The state consists of four vectors (`v0`, `v1`, `mul0`, `mul1`) of four 64-bit "lanes" each, and the
 input is mixed in as "packets" of 32 bytes. The names and constants are those of the algorithm.
@@ -12,6 +12,7 @@ import struct
 from collections.abc import Sequence
 
 DIGEST_BYTES = 32
+# Converts between 32 bytes and four little-endian lanes, for packets and vectors alike.
 _PACKET = struct.Struct("<4Q")
 _KEY = bytes.fromhex("4be734fa8e238acd263e83e6bb968552040f935da39f441497e09d1322de36a0")
 # The initial values of the vectors `mul0` and `mul1`.
@@ -25,7 +26,10 @@ _SHUFFLE = bytes(half + place for half in (0, 16) for place in _ZIPPER)
 _TABLE_PADDING = bytes(256 - _PACKET.size)
 _FINAL_ROUNDS = 10
 # Masks that keep the lowest bits of a number.
-_32_BITS, _64_BITS, _126_BITS, _128_BITS = ((1 << bits) - 1 for bits in (32, 64, 126, 128))
+_32_BITS = (1 << 32) - 1
+_64_BITS = (1 << 64) - 1
+_126_BITS = (1 << 126) - 1
+_128_BITS = (1 << 128) - 1
 _LANES = range(4)
 
 
@@ -46,9 +50,11 @@ class _State:
             mul0[n] ^= (new_v1 & _32_BITS) * (v0[n] >> 32)
             v0[n] = new_v0 = (v0[n] + mul1[n]) & _64_BITS
             mul1[n] ^= (new_v0 & _32_BITS) * (new_v1 >> 32)
+        # Add the shuffled `v1` to `v0`, and then the shuffled new `v0` to `v1`.
         for target, source in ((v0, v1), (v1, v0)):
             # With the lanes as its table, `translate` picks their bytes in the order of `_SHUFFLE`.
-            shuffled = _PACKET.unpack(_SHUFFLE.translate(_PACKET.pack(*source) + _TABLE_PADDING))
+            table = _PACKET.pack(*source) + _TABLE_PADDING
+            shuffled = _PACKET.unpack(_SHUFFLE.translate(table))
             for n in _LANES:
                 target[n] = (target[n] + shuffled[n]) & _64_BITS
 
@@ -56,20 +62,24 @@ class _State:
         """Pad the last 1 to 31 bytes of the input to a packet, and mix it and its length in."""
         size = len(rest)
         # The number of bytes in complete words of four bytes.
-        whole = size - size % 4
+        whole_bytes = size - size % 4
         self.v0 = [(lane + (size << 32) + size) & _64_BITS for lane in self.v0]
-        self.v1 = [_rotate(lane >> 32, size) << 32 | _rotate(lane, size) for lane in self.v1]
-        packet = bytearray(rest[:whole].ljust(_PACKET.size, b"\0"))
-        # The algorithm prescribes these places for the bytes of an incomplete last word.
+        # Rotate each half of each lane by itself.
+        self.v1 = [(_rotate(lane >> 32, size) << 32) | _rotate(lane, size) for lane in self.v1]
+        packet = bytearray(rest[:whole_bytes].ljust(_PACKET.size, b"\0"))
+        leftover = rest[whole_bytes:]
+        # The algorithm prescribes these places for the 0 to 3 bytes of an incomplete last word. It
+        # repeats some bytes on purpose.
         if size >= 16:
             packet[28:] = rest[-4:]
-        elif odd := rest[whole:]:
-            packet[16:19] = odd[0], odd[len(odd) // 2], odd[-1]
+        elif leftover:
+            packet[16:19] = leftover[0], leftover[len(leftover) // 2], leftover[-1]
         self.update(_PACKET.unpack(packet))
 
     def finish(self) -> bytes:
         """Run the final rounds, and return the 32 bytes of the digest."""
         for _ in range(_FINAL_ROUNDS):
+            # Each round mixes in a permutation of `v0` as its packet.
             self.update([_swap_halves(self.v0[n]) for n in (2, 3, 0, 1)])
         return self._reduce(0) + self._reduce(2)
 
@@ -77,15 +87,18 @@ class _State:
         """Return half of the digest: the modular reduction of the lanes `first` and `first + 1`."""
         low = _add_two_lanes(self.v0, self.mul0, first)
         high = _add_two_lanes(self.v1, self.mul1, first) & _126_BITS
+        # This is the remainder of `high` * x^128 + `low` by the polynomial x^128 + x^2 + x.
         return ((low ^ (high << 1) ^ (high << 2)) & _128_BITS).to_bytes(16, "little")
 
 
 def digest(data: bytes) -> bytes:
     """Return the checksum that MinIO would store for these bytes."""
-    state, whole = _State(), len(data) - len(data) % _PACKET.size
-    for packet in _PACKET.iter_unpack(data[:whole]):
+    state = _State()
+    # The number of bytes in complete packets.
+    whole_bytes = len(data) - len(data) % _PACKET.size
+    for packet in _PACKET.iter_unpack(data[:whole_bytes]):
         state.update(packet)
-    if rest := data[whole:]:
+    if rest := data[whole_bytes:]:
         state.update_with_rest(rest)
     return state.finish()
 

@@ -1,9 +1,11 @@
 """Decides which files of a key may be deleted from one of MinIO's drives.
 
 After a node has copied the objects of a stopped MinIO into this region ("here"), it deletes MinIO's
-files. On each drive, a key is a folder. Its file `xl.meta` has a record of each version, and a
-version's data is in the files `DATA_DIR/part.N`. A version that `is_deleted` is one that MinIO had
-deleted but not purged yet. A "healing" drive is a replacement that MinIO had not finished filling.
+files. A key is an object's name, and is a folder on each drive. Its file `xl.meta` has a record of
+each version. A version's data is in the files `part.N` of a subfolder, the version's `data_dir`.
+
+A version that `is_deleted` is one that MinIO had deleted but not purged yet. A "healing" drive is a
+replacement that MinIO had not finished filling.
 """
 
 from collections.abc import Sequence
@@ -20,38 +22,45 @@ def removable_files(
     """Return the files of a key that may be deleted from one drive, in the order of deletion.
 
     The paths are relative to the key's folder. A single `xl.meta` describes all versions of the
-    key, so the result is empty unless every version on the drive is accounted for. `xl.meta` comes
-    last, because an interrupted removal needs it to find the remaining part files.
+    key, so the result is empty if any version on the drive is still needed, or if a record
+    cannot be parsed. `xl.meta` comes last, because an interrupted removal needs it to find the
+    remaining part files.
 
     Args:
         records: The version records in the drive's `xl.meta`.
-        settled: MinIO's versions of the key. Each is verified here, or was replaced by a client.
+        settled: The key's versions as the scan of all drives has listed them. The copy of each is
+            verified here, or was replaced by a client, so MinIO's files are no longer needed.
         are_drives_whole: Whether no drive is missing or healing.
     """
     try:
         versions = list(map(xl_meta.parse_version, records))
     except xl_meta.BadFormat:
         return []
-    dates = {one.version_id: one.modified_ms for one in settled}
+    settled_ms_by_id = {listed.version_id: listed.modified_ms for listed in settled}
 
     def is_accounted_for(version: Version) -> bool:
+        """Return whether a version on this drive is settled, deleted or overwritten.
+
+        A delete or an overwrite is trusted only if all drives could be compared.
+        """
         if version.is_deleted:
             return are_drives_whole
-        if version.version_id not in dates:
+        if version.version_id not in settled_ms_by_id:
             return False
         if version.version_id != NULL_VERSION:
             return True
         # Without versioning, every write of a key has the ID `null`, so the dates must be compared.
         # An older date means that this drive has missed an overwrite at MinIO.
-        modified_ms, settled_ms = version.modified_ns // 1_000_000, dates[NULL_VERSION]
+        modified_ms, settled_ms = version.modified_ns // 1_000_000, settled_ms_by_id[NULL_VERSION]
         return modified_ms == settled_ms or (modified_ms < settled_ms and are_drives_whole)
 
     if not versions or not all(map(is_accounted_for, versions)):
         return []
-    parts = {
+    # `stored` describes a version's data, and is None for a version without any (a delete marker).
+    part_files = {
         f"{xl_meta.id_text(version.stored.data_dir)}/part.{number}"
         for version in versions
         if version.stored is not None
-        for number, _ in version.stored.parts
+        for number, _size_bytes in version.stored.parts
     }
-    return [*sorted(parts), xl_meta.FILE_NAME]
+    return [*sorted(part_files), xl_meta.FILE_NAME]

@@ -12,7 +12,8 @@ from django.conf import settings
 from django.core.management.base import CommandParser, OutputWrapper
 from django.core.management.commands.check import Command as DjangosCheck
 
-from replication.regions.core.region_checks import Verdict, worst_verdict
+from replication.regions.core.region_checks import Verdict as CheckResult
+from replication.regions.core.region_checks import worst_verdict
 from rs3gw.command_line.shared_reports import region_checks
 from rs3gw.common.management_command import ReportCommand, add_json_option
 from rs3gw.server import upgrade
@@ -24,11 +25,14 @@ from rs3gw.start.core.verdict import CLUSTER_INCOMPLETE, NO_KEY, Action, decide
 
 
 class Command(ReportCommand, DjangosCheck):
+    # `ReportCommand` adds `is_json`, and `show(value, lines)`, which prints the value with `--json`
+    # and otherwise the lines.
     help = (
         "Check the settings, and show the node's stores and what a start would do with them. With "
         "--upgrade, show how this release would migrate the node's data. The status is 1 if the "
         "start would be refused, or the node should not be upgraded now. Nothing is changed."
     )
+    # Other commands mark a data directory that turns out to be a copy. This one must not write.
     changes_nothing = True
 
     def add_arguments(self, parser: CommandParser) -> None:
@@ -46,25 +50,26 @@ class Command(ReportCommand, DjangosCheck):
         if options["upgrade"]:
             self._show_upgrade()
             return
-        stdout = self.stdout
+        real_stdout = self.stdout
         if self.is_json:
             # Discard Django's summary, which is not JSON. Its findings still go to standard error.
             self.stdout = OutputWrapper(io.StringIO())
         super().handle(*app_labels, **options)
-        self.stdout = stdout
+        self.stdout = real_stdout
         if settings.RS3GW_TLS_CERT:
             # Loading the certificate raises an error if its files cannot be used.
             Certificate(settings.RS3GW_TLS_CERT, settings.RS3GW_TLS_KEY)
         # Show the start only for a plain `check` from the command line. Test runners call this
         # command too, before there is a database.
-        is_whole = not (app_labels or options["tags"] or options["list_tags"])
-        if is_whole and self.is_from_command_line:
+        is_plain_check = not (app_labels or options["tags"] or options["list_tags"])
+        if is_plain_check and self.is_from_command_line:
             self._show_start()
 
     def _show_start(self) -> None:
         """Print the evidence and the verdict of a start; exit with 1 if it would be refused."""
-        # `rs3gw server DRIVES` puts the data directory on one of the disks for objects. Gather the
-        # evidence for that way of starting if the settings look like it.
+        # `rs3gw server DRIVES` puts the data directory on one of the drives for objects, which are
+        # `RS3GW_BODY_DIRS`. Assume that command if the settings look like it, and otherwise
+        # `rs3gw serve --init`.
         is_on_drives = str(settings.RS3GW_DATA_DIR) in settings.RS3GW_BODY_DIRS
         evidence = gathering.gather(Way.SERVE_DRIVES if is_on_drives else Way.CREATE_AND_SERVE)
         verdict = decide(evidence)
@@ -72,27 +77,36 @@ class Command(ReportCommand, DjangosCheck):
             *report.facts(evidence),
             *(("warning", text) for text in report.warnings(evidence)),
         ]
-        lines = [f"{name}: {text}" for name, text in facts]
-        shown = {"evidence": lines, "verdict": verdict.action, "reason": verdict.reason}
+        evidence_lines = [f"{name}: {text}" for name, text in facts]
+        json_value = {
+            "evidence": evidence_lines,
+            "verdict": verdict.action,
+            "reason": verdict.reason,
+        }
         # The holder is the process that has locked the data directory.
         is_running = bool(evidence.data_dir.holder)
-        note = (
-            ["The node is running, so this is what a second start would do."] if is_running else []
-        )
-        self.show(shown, ["", *lines, "", *note, f"verdict: {verdict.action}. {verdict.reason}"])
+        printed = ["", *evidence_lines, ""]
+        if is_running:
+            printed.append("The node is running, so this is what a second start would do.")
+        printed.append(f"verdict: {verdict.action}. {verdict.reason}")
+        self.show(json_value, printed)
         # A missing secret key or database does not fail the command, because scripts check settings
         # on machines that have neither.
         database = evidence.database
+        # `UNKNOWN` means that the database cannot be used.
         lacks_database = database.contents is Contents.UNKNOWN and bool(database.problem)
+        # These two refusals are the texts for a missing secret key and a missing cluster secret.
         lacks_key = not evidence.settings.has_key and verdict.reason in {NO_KEY, CLUSTER_INCOMPLETE}
-        if verdict.action is Action.REFUSE and not (lacks_database or lacks_key):
+        is_excused = lacks_database or lacks_key
+        if verdict.action is Action.REFUSE and not is_excused:
             raise SystemExit(1)
 
     def _show_upgrade(self) -> None:
         """Print the checks before an upgrade; exit with 1 if the node should not be upgraded."""
         checks = [check.to_json() for check in upgrade.checks()]
-        is_safe = worst_verdict(check["verdict"] for check in checks) is not Verdict.FAILED
+        is_safe = worst_verdict(check["verdict"] for check in checks) is not CheckResult.FAILED
         advice = "can be upgraded now" if is_safe else "should not be upgraded now"
+        # `region_checks` only formats checks as lines, so it serves for those of an upgrade too.
         lines = [*region_checks(checks), f"\nThis node {advice}. Nothing was changed."]
         self.show({"is_safe": is_safe, "checks": checks}, lines)
         if not is_safe:
