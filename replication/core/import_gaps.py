@@ -8,6 +8,7 @@ reports and backups use this module, so that they do not present such a bucket a
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+# The states of an import's job. A job is "open" until it is cancelled or done.
 _OPEN_STATES = ("running", "paused")
 _CANCELLED, _DONE = "cancelled", "done"
 # The phases that follow the copying. In "ready", the import waits for a person to finish it. In
@@ -22,7 +23,8 @@ class ImportProgress:
     Attributes:
         state: The state of the import's job: running, paused, cancelled or done.
         phase: The phase of the job; empty before the job has begun.
-        left: The number of objects that the current or last pass could not copy.
+        left: The number of objects that the current or last pass has failed to copy. Objects that
+            the pass has not reached yet do not count.
         is_from_drives: Whether the source is the drives of a stopped MinIO.
         started_at: When the import was started, in Unix seconds.
     """
@@ -37,7 +39,8 @@ class ImportProgress:
     @property
     def has_copied_all(self) -> bool:
         """Whether the bucket has every object that the source had at the import's last pass."""
-        return self.phase == _PROTECT or (self.phase == _READY and not self.left)
+        has_failures = bool(self.left)
+        return self.phase == _PROTECT or (self.phase == _READY and not has_failures)
 
 
 def buckets_lacking_objects(imports: Iterable[ImportProgress]) -> frozenset[str]:
@@ -49,16 +52,18 @@ def buckets_lacking_objects(imports: Iterable[ImportProgress]) -> frozenset[str]
     store that this node has taken over. They are still missing after their import was cancelled,
     until a later import of the same bucket is done.
     """
-    lacking: set[str] = set()
+    # The buckets with an open import that has not copied everything.
+    being_copied: set[str] = set()
     # The buckets whose import from drives was cancelled, and which no later import has completed.
     abandoned: set[str] = set()
-    for one in sorted(imports, key=lambda one: one.started_at):
-        if one.state == _DONE:
-            abandoned.discard(one.bucket)
-        elif one.has_copied_all:
+    for job in sorted(imports, key=lambda job: job.started_at):
+        if job.state == _DONE:
+            abandoned.discard(job.bucket)
+        elif job.has_copied_all:
+            # This import leaves no gap, even if it was cancelled afterwards.
             continue
-        elif one.state in _OPEN_STATES:
-            lacking.add(one.bucket)
-        elif one.state == _CANCELLED and one.is_from_drives:
-            abandoned.add(one.bucket)
-    return frozenset(lacking | abandoned)
+        elif job.state in _OPEN_STATES:
+            being_copied.add(job.bucket)
+        elif job.state == _CANCELLED and job.is_from_drives:
+            abandoned.add(job.bucket)
+    return frozenset(being_copied | abandoned)

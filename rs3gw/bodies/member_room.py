@@ -2,8 +2,11 @@
 
 Writes and repairs use these figures to choose nodes and disks. The figures for this node come from
 its list of disks, and those for another node from that node's last report. A `Room` has the total
-bytes, and the free bytes without the reserve that each disk keeps free. A *device* is a group of
-disks that fail together.
+bytes, and the free bytes without the reserve that each disk keeps free.
+
+A *disk* is a folder that the node has for bodies. A node without disks keeps its bodies in its
+*data directory*, beside its database. A *drive* is the hardware beneath a disk, and a *device* is a
+group of disks that fail together, because they share a drive or a file system.
 """
 
 from collections.abc import Sequence
@@ -32,18 +35,18 @@ def room_of(node_id: str) -> Room:
     """
     if node_id == identity.load().node_id:
         return own_room()
-    row = cluster_selectors.snapshot().rows.get(node_id)
-    if row is None or row.disk_total_bytes is None:
+    report = cluster_selectors.snapshot().rows.get(node_id)
+    if report is None or report.disk_total_bytes is None:
         return UNLIMITED
-    free_bytes = row.room_bytes
+    free_bytes = report.room_bytes
     if free_bytes is None:
         # The node has reported only its raw free space, so the reserve is deducted here.
-        free_bytes = _above_reserve(row.disk_free_bytes or 0, row.disk_total_bytes)
-    return Room(free_bytes, row.disk_total_bytes)
+        free_bytes = _above_reserve(report.disk_free_bytes or 0, report.disk_total_bytes)
+    return Room(free_bytes, report.disk_total_bytes)
 
 
 def own_room() -> Room:
-    """Return the space of this node: on its working disks, or else in its data directory.
+    """Return the space of this node: on its working disks, or in its data directory if it has none.
 
     A node that stores its bodies at an S3 endpoint has unlimited space.
     """
@@ -52,17 +55,26 @@ def own_room() -> Room:
     disks = disk_list.all_disks()
     if not disks:
         free_bytes, total_bytes = disk_space.measure()
+        # Besides the reserve, the data directory may keep room for the database to grow.
         free_bytes -= disk_reserve.index_room_bytes(total_bytes)
         has_inodes = disk_reserve.has_free_inodes(settings.RS3GW_DATA_DIR)
         return Room(_above_reserve(free_bytes, total_bytes) if has_inodes else 0, total_bytes)
     in_use = [disk for disk in disks if disk.is_working and disk.use == DiskUse.IN_USE]
+    # Of several disks on one file system, `room_on_all` counts the free space of the last. Quotas
+    # can make their figures differ, and the sorting makes the largest count.
     return room_on_all(sorted(in_use, key=lambda disk: disk.free_bytes))
 
 
 def own_disk_sizes() -> list[int]:
-    """Return the size in bytes of each separate drive of this node, or of its data directory."""
+    """Return the size in bytes of each separate drive of this node, or of its data directory.
+
+    The size of a failed drive is negative.
+    """
     disks = disk_list.all_disks()
-    return separate_sizes(disks) if disks else [disk_space.measure_data_directory()[1]]
+    if disks:
+        return separate_sizes(disks)
+    _, total_bytes = disk_space.measure_data_directory()
+    return [total_bytes]
 
 
 def own_devices() -> dict[int, Room]:
@@ -70,24 +82,32 @@ def own_devices() -> dict[int, Room]:
 
     The keys are the devices' numbers. A file cannot span disks, so the space of a device is the
     space of its emptiest disk. Disks are compared first by the bytes that erasure-coded pieces may
-    take (`coding_bytes`).
+    take (`coding_bytes`), which are the free bytes minus a share that is kept for clients' writes.
+    A node without disks has the single device 0.
     """
-    if not (disks := disk_list.all_disks()):
+    disks = disk_list.all_disks()
+    if not disks:
         return {0: own_room()}
-    rooms: dict[int, list[Room]] = {}
-    for disk in (disk for disk in disks if disk.takes_writes):
-        rooms.setdefault(disk_devices.device_of(disk_folder(disk)), []).append(room_on(disk))
+    rooms_by_device: dict[int, list[Room]] = {}
+    for disk in disks:
+        if disk.takes_writes:
+            device = disk_devices.device_of(disk_folder(disk))
+            rooms_by_device.setdefault(device, []).append(room_on(disk))
     return {
-        device: max(own, key=lambda room: (room.coding_bytes, room.free_bytes))
-        for device, own in rooms.items()
+        device: max(rooms, key=lambda room: (room.coding_bytes, room.free_bytes))
+        for device, rooms in rooms_by_device.items()
     }
 
 
 def room_on_all(disks: Sequence[Disk]) -> Room:
-    """Return the space on some disks together, counting each file system once."""
+    """Return the space on some disks together, counting each file system once.
+
+    A disk that takes no writes adds to the total bytes, but not to the free bytes.
+    """
     writable = [disk for disk in disks if disk.takes_writes]
     free_bytes = sum_by_file_system(writable, lambda disk: room_on(disk).free_bytes)
-    return Room(free_bytes, space_of(disks)[1])
+    _, total_bytes = space_of(disks)
+    return Room(free_bytes, total_bytes)
 
 
 def room_on(disk: Disk) -> Room:

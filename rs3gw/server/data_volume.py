@@ -5,9 +5,12 @@ the container image, it gives the node's folders to an ordinary user and runs th
 as that user. This is not done in an entry script, because compose files often replace `entrypoint:`
 with a shell.
 
-On a drive (a volume) that was taken over from MinIO, the node's folder is the hidden `.rs3gw`
-beside MinIO's files. MinIO's files always keep their owner. An `owner` here is a pair of user ID
-and group ID.
+The data directory has the node's database, and its disks are further folders for objects. A node
+can also take over the drives (volumes) of a MinIO, which are recognised by MinIO's folder
+`.minio.sys` (`SYSTEM_FOLDER`). On such a drive, the node uses the hidden folder `.rs3gw`
+(`OWN_FOLDER`) beside MinIO's files. MinIO's files always keep their owner.
+
+An `owner` here is a pair of user ID and group ID, and a `user` is a user ID. Root has the ID 0.
 """
 
 import os
@@ -40,6 +43,7 @@ def prepare(folder: Path, disks: Sequence[Path] = ()) -> None:
     with suppress(OSError):
         folder.mkdir(mode=0o700, parents=True)
     for disk in disks:
+        # This creates the disk's folder only if it is the hidden folder on a drive of MinIO.
         minio_drives.make_own_folder(disk)
     try:
         user = env.envint("RS3GW_VOLUME_USER", 0, minimum=0, maximum=2**31)
@@ -58,6 +62,7 @@ def prepare(folder: Path, disks: Sequence[Path] = ()) -> None:
     # An existing node whose disk has turned read-only may start, and reports the problem itself.
     # The file `identity.json` shows that a node exists here.
     is_node_on_failed_disk = _is_read_only(folder) and os.access(folder / "identity.json", os.R_OK)
+    # With "/." appended, the test also fails for a file, and for a folder that may not be entered.
     if not is_node_on_failed_disk and not os.access(f"{folder}/.", os.R_OK | os.W_OK):
         why = f"The user {os.geteuid()} cannot write to the folder {folder}."
         sys.exit(f"rs3gw: {why} {_advice(folder, os.geteuid())}")
@@ -74,20 +79,20 @@ def _advice(folder: Path, user: int) -> str:
         return "The folder is read-only: mount a volume there that can be written."
     volume = _volume_of(folder)
     if _is_closed(volume, user):
-        owner = volume.stat().st_uid
-        if owner != 0:
+        volume_uid = volume.stat().st_uid
+        if volume_uid != 0:
             return (
-                f"Only its owner may enter {volume}. Run the node as the user {owner}; for a "
-                f"container, set `user: '{owner}'` or leave `user:` out."
+                f"Only its owner may enter {volume}. Run the node as the user {volume_uid}; for a "
+                f"container, set `user: '{volume_uid}'` or leave `user:` out."
             )
-        line = f"chown {user} . && if ! test -e .minio.sys; then chown -R {user} .; fi"
+        command = f"chown {user} . && if ! test -e .minio.sys; then chown -R {user} .; fi"
         return (
             "As root, give the folder to that user. If MinIO's files are in it, they keep their "
-            f"owner: cd {shlex.quote(str(volume))} && {line}\n"
-            f"{_ON_HOST} sh IMAGE -c 'cd /v && {line}'"
+            f"owner: cd {shlex.quote(str(volume))} && {command}\n"
+            f"{_ON_HOST} sh IMAGE -c 'cd /v && {command}'"
         )
-    # The folder is the hidden one beside MinIO's files, or has MinIO's files (`.minio.sys`) itself.
-    if volume != folder or os.access(volume / minio_drives.SYSTEM_FOLDER, os.F_OK):
+    is_hidden_folder = volume != folder
+    if is_hidden_folder or os.access(volume / minio_drives.SYSTEM_FOLDER, os.F_OK):
         own_folder = shlex.quote(str(volume / minio_drives.OWN_FOLDER))
         return (
             "As root, make that folder on each drive, which leaves MinIO's files as they are: "
@@ -116,15 +121,17 @@ def _is_closed(folder: Path, user: int, group: int | None = None) -> bool:
         return False
     primary_group = os.getegid() if group is None else group
     groups = {primary_group, *(gid for gid in os.getgroups() if gid != 0)}
-    bit = stat.S_IXGRP if status.st_gid in groups else stat.S_IXOTH
-    return stat.S_ISDIR(status.st_mode) and status.st_uid != user and not status.st_mode & bit
+    enter_bit = stat.S_IXGRP if status.st_gid in groups else stat.S_IXOTH
+    may_enter = status.st_uid == user or bool(status.st_mode & enter_bit)
+    return stat.S_ISDIR(status.st_mode) and not may_enter
 
 
 def _take_from_root(folder: Path, disks: Sequence[Path], user: int) -> tuple[int, int]:
     """Choose the user that the node will run as, give it root's files in `folder`, and return it.
 
-    That is the folder's owner; or else, beside MinIO, the owner of MinIO's files or of the drives.
-    If root owns all of these, it is `user`.
+    The first of these owners that is not root is chosen: that of `folder`, that of MinIO's files,
+    and that of MinIO's drives. The last two count only if `folder` is on a drive of MinIO. If root
+    owns all of them, `user` is chosen, with the group of the same number.
     """
     candidates = [folder]
     if folder.name == minio_drives.OWN_FOLDER:
@@ -138,7 +145,7 @@ def _take_from_root(folder: Path, disks: Sequence[Path], user: int) -> tuple[int
         if found := _owner_unless_root(path):
             owner = found
             break
-    _give(str(folder), owner, parent=None)
+    _give_tree(str(folder), owner, parent=None)
     return owner
 
 
@@ -151,17 +158,23 @@ def _owner_unless_root(path: Path) -> tuple[int, int] | None:
         status = path.stat()
     except OSError:
         return None
-    return (status.st_uid, status.st_gid or status.st_uid) if status.st_uid else None
+    if status.st_uid == 0:
+        return None
+    group = status.st_uid if status.st_gid == 0 else status.st_gid
+    return status.st_uid, group
 
 
 def _take_back_if_unusable(own_folders: Sequence[Path]) -> None:
     """Give the hidden folders back to root, so that a new owner can be chosen for them.
 
-    This is done only if all folders that root does not own are empty, and the owner of at least one
-    may not enter the drive on which it lies. A start of release 0.5.0 could leave them in that
-    state.
+    A start of release 0.5.0 could give such a folder to a user who may not enter its drive. The
+    folders are taken back only if that has happened to at least one of them, and only if all those
+    that root does not own are still empty.
     """
-    owners = {path: owner for path in own_folders if (owner := _owner_unless_root(path))}
+    owners = {}
+    for path in own_folders:
+        if owner := _owner_unless_root(path):
+            owners[path] = owner
     with suppress(OSError):
         is_unreachable = any(_is_closed(path.parent, *owner) for path, owner in owners.items())
         if is_unreachable and all(map(_is_empty, owners)):
@@ -191,7 +204,7 @@ def _give_new_disks(disks: Iterable[Path], owner: tuple[int, int]) -> None:
                 os.chown(disk, *owner)
 
 
-def _give(name: str, owner: tuple[int, int], parent: int | None) -> None:
+def _give_tree(name: str, owner: tuple[int, int], parent: int | None) -> None:
     """Give a folder and everything in it that belongs to root to `owner`, recursively.
 
     Symbolic links are never followed, and the folder itself is changed last.
@@ -206,7 +219,7 @@ def _give(name: str, owner: tuple[int, int], parent: int | None) -> None:
             with suppress(OSError):
                 status = entry.stat(follow_symlinks=False)
                 if status.st_uid == 0 and entry.is_dir(follow_symlinks=False):
-                    _give(entry.name, owner, folder)
+                    _give_tree(entry.name, owner, folder)
                 elif status.st_uid == 0:
                     os.chown(entry.name, *owner, dir_fd=folder, follow_symlinks=False)
         if os.fstat(folder).st_uid == 0:

@@ -3,6 +3,9 @@
 A start calls this to find out what is in each folder before it decides anything. A data directory
 is recognised by its `identity.json`, and a drive of a node by its disk marker, a small JSON file
 with the node's name. This module needs no Django settings, so it can run before they are read.
+
+The data directory has the node's database (its index). A drive, also called a disk, is a folder for
+the bytes of objects.
 """
 
 import errno
@@ -35,13 +38,18 @@ def look_at_node(
     """Examine the data directory and all drives, and return their `Folder`s.
 
     The drives are examined at the same time, in child processes. A drive that does not answer
-    within `seconds_max` is returned as `Reach.SILENT`.
+    within `seconds_max` is returned as `Reach.SILENT`. With None, a default time applies.
+
+    Returns:
+        The `Folder` of the data directory, and those of the drives in the given order.
     """
     look_at = partial(look, own_folders=[data_dir, *drives])
-    others = [drive for drive in drives if drive != data_dir]
-    answers = [look_at(data_dir), *silent_drives.ask_each(others, look_at, seconds_max)]
-    by_path = {folder.path: folder for folder in answers}
-    return answers[0], tuple(by_path.get(str(drive)) or silent(drive) for drive in drives)
+    data_folder = look_at(data_dir)
+    # The data directory may be one of the drives, and is then not examined again.
+    other_drives = [drive for drive in drives if drive != data_dir]
+    answered = silent_drives.ask_each(other_drives, look_at, seconds_max)
+    by_path = {folder.path: folder for folder in (data_folder, *answered)}
+    return data_folder, tuple(by_path.get(str(drive)) or silent(drive) for drive in drives)
 
 
 def silent(path: Path) -> Folder:
@@ -69,6 +77,7 @@ def look(path: Path, own_folders: Collection[Path] = ()) -> Folder:
         return folder
     if _lacks_mount(path):
         return Folder(path=str(path), reach=Reach.UNMOUNTED)
+    # A trace is a file of an object store. If the search fails, the folder is returned without one.
     with suppress(OSError):
         return replace(folder, trace=store_traces.find(path, own_folders))
     return folder
@@ -86,26 +95,31 @@ def can_map(file: Path) -> bool:
         with file.open("rb") as opened, mmap.mmap(opened.fileno(), 1, prot=mmap.PROT_READ):
             return True
     except (OSError, ValueError) as error:
+        # Only ENODEV blames the file system. An empty file, for example, raises `ValueError`.
         return getattr(error, "errno", 0) != errno.ENODEV
 
 
 def _read(path: Path) -> Folder:
     """Read a folder's identity, marker, lock and free space; raise `OSError` if that fails."""
-    status, is_writable = path.stat(), False
+    status = path.stat()
     identity, marker = _read_json(path / IDENTITY), _read_json(path / MARKER_NAME)
+    is_writable = False
     with suppress(OSError):
         _require_writable(path)
         is_writable = True
     return Folder(
         path=str(path),
+        # `node` and `disk_of` are both a node's name, from the identity and from the marker.
         node=None if identity is None else str(identity.get("node_id", "")),
         index_made_at=0.0 if identity is None else (path / IDENTITY).stat().st_mtime,
         disk_of=None if marker is None else str(marker.get("node_id", "")),
         cluster_id=str((marker or {}).get("cluster_id", "")),
         # `HEADS` is the pattern of the file names by which a backup of the database is recognised.
         has_backup=bool(disk_layout.files_on(str(path), disk_layout.HEADS)),
+        # This is the file with a secret key that a node has generated.
         has_key=os.access(path / generated_key.FILE_NAME, os.F_OK),
         has_minio=os.access(path / minio_drives.SYSTEM_FOLDER, os.F_OK),
+        # This describes the other process that has locked the folder, and is "" if none has.
         holder=folder_locks.holder_of(path),
         is_writable=is_writable,
         can_map=identity is None or can_map(path / IDENTITY),
@@ -134,12 +148,17 @@ def _read_json(file: Path) -> dict[str, Any] | None:
 
 def _lacks_mount(path: Path) -> bool:
     """Return whether /etc/fstab puts this folder on a file system that is not mounted."""
-    real = Path(os.path.realpath(path))
-    wanted = [point for point in _mount_points(FSTAB) if real.is_relative_to(point)]
-    if not wanted or not (mounted := _mount_points(MOUNTS)):
+    real_path = Path(os.path.realpath(path))
+    enclosing_points = [point for point in _mount_points(FSTAB) if real_path.is_relative_to(point)]
+    if not enclosing_points:
         return False
+    mounted = _mount_points(MOUNTS)
+    if not mounted:
+        # The list of mounts cannot be read, so nothing is known.
+        return False
+    innermost_point = max(enclosing_points, key=lambda point: len(point.parts))
     # In a chroot, the root is not listed as a mount.
-    return max(wanted, key=lambda point: len(point.parts)) not in {*mounted, Path("/")}
+    return innermost_point not in {*mounted, Path("/")}
 
 
 def _mount_points(table: Path) -> list[Path]:
@@ -148,8 +167,14 @@ def _mount_points(table: Path) -> list[Path]:
         rows = [line.split() for line in table.read_text("utf-8", errors="replace").splitlines()]
     except OSError:
         return []
-    names = [row[1] for row in rows if len(row) > 1 and not row[0].startswith("#")]
-    # A space in a path is written as its octal code.
+    entries = [row for row in rows if len(row) > 1]
     return [
-        Path(re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), name)) for name in names
+        Path(_unescape(mount_point))
+        for source, mount_point, *_ in entries
+        if not source.startswith("#")
     ]
+
+
+def _unescape(mount_point: str) -> str:
+    """Decode the octal codes by which a table of mounts writes characters such as the space."""
+    return re.sub(r"\\([0-7]{3})", lambda match: chr(int(match.group(1), 8)), mount_point)

@@ -31,45 +31,51 @@ def by_rule_name(rules: Sequence[BucketReplicationConfig]) -> dict[str, RuleProg
     if not rules:
         return {}
     buckets = {rule.bucket for rule in rules}
-    # Besides the queues and rates, `traffic` counts the changes that are `parked` until an operator
-    # acts, and names the nodes whose figures are `unknown`.
-    traffic = region_traffic.read(
-        backlog_of=rules[0].bucket if len(buckets) == 1 else region_traffic.ALL_BUCKETS
-    )
-    sizes = _bucket_bytes(buckets)
+    # The backlog (the changes that wait to be sent) can be asked for one bucket or for all.
+    backlog_scope = rules[0].bucket if len(buckets) == 1 else region_traffic.ALL_BUCKETS
+    traffic = region_traffic.read(backlog_of=backlog_scope)
+    bytes_by_bucket = _bucket_bytes(buckets)
     jobs = CopyJob.objects.filter(
         kind=CopyKind.BACKFILL, state__in=OPEN_STATES, rule__in=[rule.name for rule in rules]
     )
     job_bytes_by_rule = {
-        job.rule: _left_of_job(job, sizes.get(job.bucket, 0), traffic.runs.get(job.rule, ()))
+        job.rule: _bytes_left_of_job(
+            job, bytes_by_bucket.get(job.bucket, 0), traffic.runs.get(job.rule, ())
+        )
         for job in jobs
     }
     # For these rules, some existing objects are not known to be in the other region.
     incomplete = {rule.name for rule, _ in coverage.incomplete_rules()}
-    found = {}
+    progress_by_rule = {}
     for rule in rules:
         backlog = traffic.backlog.get(rule.name, RuleBacklog())
-        found[rule.name] = progress_of(
+        are_old_objects_copied = rule.is_enabled and rule.name not in incomplete
+        progress_by_rule[rule.name] = progress_of(
             changes=backlog.changes,
+            # Parked changes are not sent until an operator acts.
             parked=traffic.parked.get(rule.name, 0),
             waiting_bytes=backlog.size_bytes,
+            # This is None for a rule without an unfinished job.
             job_bytes=job_bytes_by_rule.get(rule.name),
-            bucket_bytes=sizes.get(rule.bucket, 0),
+            bucket_bytes=bytes_by_bucket.get(rule.bucket, 0),
+            # Rates are in bytes per second, and are keyed like bandwidth limits.
             rate=traffic.rates.get(f"rule/{rule.name}", 0.0),
+            # This has one sentence for each node whose figures are missing.
             unknown=traffic.unknown,
-            is_covered=rule.is_enabled and rule.name not in incomplete,
+            is_covered=are_old_objects_copied,
         )
-    return found
+    return progress_by_rule
 
 
 def _bucket_bytes(names: set[str]) -> dict[str, int]:
     """Return the size in bytes of each of these buckets that is being served, by its name."""
     served = Bucket.objects.filter(name__in=names, state__in=SERVED_STATES)
-    by_id = dict(served.values_list("pk", "name"))
-    return {by_id[pk]: contents.size_bytes for pk, contents in usage.of_buckets(by_id).items()}
+    name_by_id = dict(served.values_list("pk", "name"))
+    usage_by_id = usage.of_buckets(name_by_id)
+    return {name_by_id[pk]: contents.size_bytes for pk, contents in usage_by_id.items()}
 
 
-def _left_of_job(job: CopyJob, bucket_bytes: int, runs: Sequence[tuple[float, int]]) -> int:
+def _bytes_left_of_job(job: CopyJob, bucket_bytes: int, runs: Sequence[tuple[float, int]]) -> int:
     """Estimate the bytes that a backfill job still has to send.
 
     The job's own count lags, because the job counts a page of keys only when it has sent all of
@@ -80,10 +86,12 @@ def _left_of_job(job: CopyJob, bucket_bytes: int, runs: Sequence[tuple[float, in
         runs: For each node, the Unix time since which it has been sending for the rule without a
             long pause, and the bytes that it has sent since then.
     """
-    began = job.started_at.timestamp() - START_SKEW_SECONDS
-    sent_bytes = sum(size_bytes for run_began, size_bytes in runs if run_began >= began)
+    job_began = job.started_at.timestamp() - START_SKEW_SECONDS
+    rule_sent_bytes = sum(size_bytes for run_began, size_bytes in runs if run_began >= job_began)
+    # Until the job has worked for the first time, the bucket's size stands in for its total.
     total_bytes = job.total_bytes if job.worked_at else bucket_bytes
+    # `done_bytes` are those that the job has gone through, and `sent_bytes` those that it has sent.
     left_bytes = total_bytes - max(job.done_bytes, job.sent_bytes)
-    if sent_bytes:
-        left_bytes = min(left_bytes, bucket_bytes - sent_bytes)
+    if rule_sent_bytes:
+        left_bytes = min(left_bytes, bucket_bytes - rule_sent_bytes)
     return max(0, left_bytes)

@@ -3,6 +3,9 @@
 The drawing also shows, as an example, how one large object could lie on the disks: as whole copies,
 or as the data and parity pieces of an erasure code. Each node is asked for the paths and drives of
 its disks. A node that does not answer is drawn from the sizes that it has announced by gossip.
+
+A `Disk` of a node is a folder for objects, and a drive is the hardware beneath it. The drawing
+shows all folders that share a drive as one disk.
 """
 
 from collections.abc import Sequence
@@ -79,19 +82,24 @@ def draw(plan: PiecePlan) -> list[DrawnNode]:
     Args:
         plan: How the region stores objects: as how many copies, or with which erasure code.
     """
-    up = {node.node_id for node in (cluster.self_info(), *cluster.routable())}
-    named, problems = _named_by_node(), disk_reports.problems_by_node()
+    up_ids = {node.node_id for node in (cluster.self_info(), *cluster.routable())}
+    disks_by_node = _ask_nodes_for_disks()
+    problems_by_node = disk_reports.problems_by_node()
     nodes = []
+    # These are the members as the placement of objects sees them, including those that are down.
     for node in body_holders.current_inputs().nodes:
-        name = node.node_id
-        disks = named.get(name) if node.disks else None
+        node_id, announced_sizes = node.node_id, node.disks
+        disks = disks_by_node.get(node_id)
+        if not disks or not announced_sizes:
+            disks = _from_gossip(announced_sizes, problems_by_node.get(node_id, ()))
         nodes.append(
             DrawnNode(
-                node_id=name,
+                node_id=node_id,
                 zone=node.zone,
-                is_up=name in up,
-                takes_objects=name in plan.working_disks,
-                disks=disks or _from_gossip(node.disks, problems.get(name, ())),
+                is_up=node_id in up_ids,
+                # `working_disks` has a count of disks for each node that takes objects.
+                takes_objects=node_id in plan.working_disks,
+                disks=disks,
             )
         )
     _deal_example_files(plan, nodes)
@@ -105,9 +113,11 @@ def _deal_example_files(plan: PiecePlan, nodes: Sequence[DrawnNode]) -> None:
     so on. The example does not follow the placement of real objects.
     """
     # A large object has `form.pieces` files, of which any `form.k` restore it. With k = 1, the
-    # files are whole copies.
+    # files are whole copies. One node gets at most `form.per_node` of them.
     form = large_form(plan)
-    files = ["data"] * form.k + ["parity"] * form.parity if plan.scheme else ["copy"] * form.pieces
+    is_erasure_coded = bool(plan.scheme)
+    coded_files = ["data"] * form.k + ["parity"] * form.parity
+    files = coded_files if is_erasure_coded else ["copy"] * form.pieces
     # A disk of unknown size, such as an S3 endpoint, gets only whole copies.
     disks_of_nodes = (
         [disk for disk in node.disks if disk.size_bytes or form.k == 1][: form.per_node]
@@ -119,13 +129,17 @@ def _deal_example_files(plan: PiecePlan, nodes: Sequence[DrawnNode]) -> None:
         disk.holds = file
 
 
-def _named_by_node() -> dict[str, list[DrawnDisk]]:
+def _ask_nodes_for_disks() -> dict[str, list[DrawnDisk]]:
     """Ask all reachable nodes for their disks, and return the answers together with this node's."""
     peers = body_requests.reachable_peers()
-    answers = {**call_many(peers, NAMED_DISKS, None).answers, cluster.self_info().node_id: _own()}
+    answers = dict(call_many(peers, NAMED_DISKS, None).answers)
+    answers[cluster.self_info().node_id] = _describe_own_disks()
     return {
-        node_id: [DrawnDisk(d["size_bytes"], d["is_working"], d["paths"], d["drive"]) for d in own]
-        for node_id, own in answers.items()
+        node_id: [
+            DrawnDisk(disk["size_bytes"], disk["is_working"], disk["paths"], disk["drive"])
+            for disk in disks
+        ]
+        for node_id, disks in answers.items()
     }
 
 
@@ -137,24 +151,29 @@ def _from_gossip(sizes: Sequence[int], problems: Sequence[DiskProblem]) -> list[
         problems: The node's reported problems, which give the paths of the failed disks only.
     """
     # A node that has announced no disks is drawn with one disk of unknown size.
-    working = [DrawnDisk(size, is_working=True) for size in sizes or (0,) if size >= 0]
+    working_sizes = [size for size in sizes if size >= 0] if sizes else [0]
+    working = [DrawnDisk(size, is_working=True) for size in working_sizes]
     failed_sizes = [-size for size in sizes if size < 0]
     # Nothing says which size belongs to which failed disk, so a size is shown only if all agree.
     size_bytes = failed_sizes[0] if len(set(failed_sizes)) == 1 else 0
-    return working + [
-        DrawnDisk(size_bytes, is_working=False, paths=one["path"], drive=one.get("drive", ""))
-        for one in problems
-        if one["has_failed"] and one["kind"] != DiskUse.REPLACED
+    # A disk that the operator has given up has the kind `REPLACED`, and is not drawn.
+    failed = [
+        DrawnDisk(
+            size_bytes, is_working=False, paths=problem["path"], drive=problem.get("drive", "")
+        )
+        for problem in problems
+        if problem["has_failed"] and problem["kind"] != DiskUse.REPLACED
     ]
+    return working + failed
 
 
 @serve(NAMED_DISKS)
 def handle_disks_request(_: Caller, __: None) -> list[NamedDisk]:
     """Answer another node's request for a description of this node's disks."""
-    return _own()
+    return _describe_own_disks()
 
 
-def _own() -> list[NamedDisk]:
+def _describe_own_disks() -> list[NamedDisk]:
     """Describe this node's disks that are in use, sorted by their paths."""
     in_use = [disk for disk in disk_list.all_disks() if disk.use == DiskUse.IN_USE]
     # Sorting by path draws a new disk at the place of the one that it replaces. The length comes
@@ -166,9 +185,11 @@ def _own() -> list[NamedDisk]:
 def _describe(group: Sequence[Disk]) -> NamedDisk:
     """Describe a group of folders that share a drive as one disk."""
     _, total_bytes = space_of(group)
+    drive_texts = [drive.describe() for disk in group for drive in disk.drives]
     return NamedDisk(
         size_bytes=total_bytes,
         is_working=not any(map(disk_reports.has_failed, group)),
         paths=", ".join(disk.path for disk in group),
-        drive=", ".join(dict.fromkeys(one.describe() for disk in group for one in disk.drives)),
+        # `fromkeys` removes the duplicates, and keeps the order.
+        drive=", ".join(dict.fromkeys(drive_texts)),
     )

@@ -1,9 +1,9 @@
 """Finishes the recovery of a node's database from the backup and the journal on its disks.
 
 The journal is the log of the rows that changed after the backup, numbered by positions. If the
-recovery provably has every acknowledged write, it calls `continue_journal` and then `go_on`.
-Otherwise it calls `await_confirmation`, and the node deletes and sends nothing until an operator
-confirms it.
+recovery provably has every acknowledged write, the recovering code calls `continue_journal` and
+then `go_on`. Otherwise it calls `await_confirmation`, and the node deletes and sends nothing until
+an operator confirms it.
 
 In both cases a search is scheduled for object files that the recovered database does not know. A
 blind period is a time span in which such files may have been written to a disk.
@@ -32,33 +32,41 @@ def continue_journal(end: int) -> None:
     the former database has reached, so that database is recognised as older if it is ever put back.
     """
     notes.install_triggers(is_serving=False)
-    notes.set_positions(end, opening.position_after(end))
+    next_position = opening.position_after(end)
+    # This replaces all notes with an empty one at each of the two positions.
+    notes.set_positions(end, next_position)
 
 
 def go_on(state: State, link: JournalLink) -> None:
     """Let a fully recovered node run as confirmed, protected at once by its existing backups.
 
     Args:
-        state: The record of the backups on the disks, which is saved here.
-        link: What the restored backup says about its journal and the disks of its time.
+        state: The record of the backups on the disks, which is saved here. Its `copies` has the
+            entry of each backup, by the ID of its disk.
+        link: What the restored backup has recorded about the time when it was made: which disks
+            were working, and which blind periods the database had.
     """
-    _forget_joining_nodes()
+    _forget_former_members()
     for disk in disk_list.all_disks():
         # A catalog is only a cache of what the backup on a disk contains.
         copy_writing.delete_catalogs(disk.id)
         if disk.id in state.copies:
-            # The backup is trusted only while these two times of the disk's last return agree.
+            # `returned_ms` is when the disk last came back after an absence. A backup is trusted
+            # only if its entry has the same time as its disk, so this makes it trusted again.
             state.copies[disk.id].returned_ms = disk.returned_ms
         elif disk.has_marker and disk.id not in link.working_disks:
-            # The disk has been in use, but did not work when the backup was made. So it may have
-            # files of any age that the database does not know.
+            # The marker shows that the disk has been in use, but the disk did not work when the
+            # backup was made. So it may have files of any age that the database does not know.
             blind_periods.record_used_disk(disk.id)
+    # No write was lost, so the recovery adds no blind period. Only those of the backup carry over.
     blind_periods.record_whole_index(link.blind_periods)
     index_copies.save(state)
+    # Have the next write of the journal compare the database with the disks first.
     opening.resume_at_next_use()
     # Saving None removes the mark of an unconfirmed node.
     node_confirmation.save(None)
     unknown_report.plan_search()
+    # Return only once all this would survive a power cut.
     database.wait_for_sync()
 
 
@@ -71,7 +79,8 @@ def await_confirmation(state: State, doubt: str, last_position: int) -> None:
         last_position: The highest position on the disks. The database takes it over, so that the
             next start does not find the journal newer than the database.
     """
-    # Forget the generation numbers that the restored database expects to find on the disks.
+    # A stamp is a generation number by which a start notices that a disk is older or newer than the
+    # database. Forget the numbers that the restored database expects to find.
     DiskStamp.objects.all().delete()
     notes.set_positions(last_position)
     # Record that the database comes from the best of the backups on the disks.
@@ -79,12 +88,13 @@ def await_confirmation(state: State, doubt: str, last_position: int) -> None:
     index_copies.save(state)
     reason = f"It was recovered from its disks, and may lack its last changes. {doubt}"
     node_confirmation.mark_unconfirmed(reason=reason)
-    _forget_joining_nodes()
+    _forget_former_members()
     unknown_report.plan_search()
 
 
-def _forget_joining_nodes() -> None:
+def _forget_former_members() -> None:
     """Clear the remains of former members, such as their addresses, if no other node is left."""
+    # The cached list of members may be from before the restore.
     cluster.invalidate_cache()
     if not cluster.has_other_members():
         first_node.remove_former_members()

@@ -4,6 +4,9 @@ Some resources, such as disks and the audit log, differ from node to node. For a
 `?node=all`, the node that receives the request forwards it to all nodes of its region (its cluster)
 and returns their answers together. Commands such as `rs3gw disks` use this module to send that
 request, to merge the answers into one table, and to report the nodes that did not answer.
+
+The module `invocation` stands for the running command. It has the API client, prints the output,
+and knows whether the `Reader` of the output is a person at a terminal or a script.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -48,6 +51,7 @@ def ask(path: str, query: Mapping[str, Any] | None = None) -> list[Answer]:
     return answers
 
 
+# The decorator changes nothing. It marks code that is needed only beside nodes of release 0.5.0.
 @fallback_for(Level.V0_5_0)
 def _ask_upgraded_node(path: str, query: Mapping[str, Any]) -> Any:
     """Send a GET with `?node=all`, and retry until a node that supports this parameter responds.
@@ -59,15 +63,17 @@ def _ask_upgraded_node(path: str, query: Mapping[str, Any]) -> Any:
         RemoteError: None of the attempts reached an upgraded node, or the request failed for
             another reason.
     """
-    # The nodes that are not upgraded. Only if there are any, an HTTP error is worth a retry.
-    older = node_choice.region().older
+    nodes_not_upgraded = node_choice.region().older
+    # `PROBES` requests through a load balancer are likely to reach more than one node.
     for _ in range(node_choice.PROBES):
         try:
+            # Unlike the usual client, the "unnamed" one directs the request to no certain node.
             response = invocation.unnamed_api().send("GET", path, query=query)
         except RemoteError as error:
-            if not (older and error.status):
-                raise
-            continue
+            is_http_error = bool(error.status)
+            if nodes_not_upgraded and is_http_error:
+                continue
+            raise
         if isinstance(response, Mapping) and "nodes" in response:
             return response
     raise RemoteError(
@@ -79,10 +85,13 @@ def _ask_upgraded_node(path: str, query: Mapping[str, Any]) -> Any:
 def all_pages(path: str, filters: Mapping[str, Any]) -> list[Answer]:
     """Return each node's complete list, by following the pagination of each node's answer.
 
-    This is `invocation.all_pages` for all nodes instead of one.
+    This is `invocation.all_pages` for all nodes instead of one. In the result, `answer` is the list
+    of a node's rows, or None if the node has not answered.
     """
+    # `ROWS` is the default size of a page. A "limit" among the filters overrides it.
+    query = {"limit": invocation.ROWS, **filters}
     complete = []
-    for reply in ask(path, {"limit": invocation.ROWS, **filters}):
+    for reply in ask(path, query):
         # The link to a further page names its node, so the rest comes from the same node.
         rows = None if reply.unknown else invocation.rest_of_list(reply.answer, path, filters)
         complete.append(replace(reply, answer=rows))
@@ -94,10 +103,10 @@ def rows_of(answers: Sequence[Answer], field: str = "results") -> list[dict[str,
 
     `field` names the field that holds the rows if an answer is an object and not a plain list.
     """
-    known = (reply for reply in answers if not reply.unknown)
+    answered = (reply for reply in answers if not reply.unknown)
     return [
         {**row, "node": reply.node}
-        for reply in known
+        for reply in answered
         for row in printing.rows_in(reply.answer, field)
     ]
 
@@ -109,10 +118,12 @@ def merged(answers: Sequence[Answer], field: str = "results") -> Any:
     objects, the other fields come from the first node that has answered, and the added field
     `unknown_nodes` names the nodes that have not.
     """
-    first = next(reply.answer for reply in answers if not reply.unknown)
+    first_response = next(reply.answer for reply in answers if not reply.unknown)
     rows = rows_of(answers, field)
-    unknown = [reply.node for reply in answers if reply.unknown]
-    return rows if isinstance(first, list) else {**first, field: rows, "unknown_nodes": unknown}
+    if isinstance(first_response, list):
+        return rows
+    silent_nodes = [reply.node for reply in answers if reply.unknown]
+    return {**first_response, field: rows, "unknown_nodes": silent_nodes}
 
 
 def tell_unknown(answers: Sequence[Answer]) -> None:
@@ -132,9 +143,9 @@ def tell_unknown(answers: Sequence[Answer]) -> None:
 def show_each(answers: Sequence[Answer], lines: Lines, for_people: Lines | None = None) -> None:
     """Print each node's response as an indented section under the node's name.
 
-    This is for responses that are not lists, and so cannot be merged into one table. Commands that
-    a section advises get `--node` with that section's node. With `--json`, all answers are printed
-    as one document.
+    This is for responses that are not lists, and so cannot be merged into one table. If a
+    section advises the reader to run a command, `--node` with the section's node is added to that
+    command. With `--json`, all answers are printed as one document.
 
     Args:
         answers: The result of `ask`.
@@ -142,31 +153,36 @@ def show_each(answers: Sequence[Answer], lines: Lines, for_people: Lines | None 
         for_people: Replaces `lines` if a person reads the output at a terminal.
     """
     is_person = invocation.reader() is Reader.PERSON
-    view = for_people if is_person and for_people else lines
+    format_response = for_people if is_person and for_people else lines
 
-    def sections(_: Any) -> Iterator[str]:
+    def sections(_json_document: Any) -> Iterator[str]:
+        """Yield the text that `show_plain` prints if JSON is not asked for."""
         for reply in answers:
             if not reply.unknown:
                 yield f"{reply.node}:"
                 yield from (
-                    f"  {naming_node(line, reply.node)}".rstrip() for line in view(reply.answer)
+                    f"  {naming_node(line, reply.node)}".rstrip()
+                    for line in format_response(reply.answer)
                 )
 
-    fields = [
+    json_answers = [
         {"node": reply.node, "answer": reply.answer, "unknown": reply.unknown} for reply in answers
     ]
-    invocation.show_plain({"nodes": fields}, sections)
+    invocation.show_plain({"nodes": json_answers}, sections)
     tell_unknown(answers)
 
 
 def shows_each() -> bool:
     """Return whether a command whose response is not a list should show all nodes.
 
-    If the result is False, the command's single node has been chosen as a side effect. The output
-    for all nodes has another JSON shape than the output for one node, so a script gets all nodes
-    only if it asks for them with `--node all`.
+    A person at a terminal sees all nodes by default. A script gets them only if it asks for them
+    with `--node all`, because their JSON has another shape than that of one node.
+
+    If the result is False, this call has also directed the command's further requests to one node:
+    the node of `--node`, or else the node that answers at the command's address.
     """
-    if invocation.reader() is Reader.PERSON or node_choice.given_node():
+    has_node_option = bool(node_choice.given_node())
+    if invocation.reader() is Reader.PERSON or has_node_option:
         return node_choice.lists_region()
     node_choice.choose_answering()
     return False

@@ -39,6 +39,10 @@ def fetch_again(
 
     The stored version keeps its metadata and encryption, and loses its additional checksums. This
     raises the errors of `import_version`.
+
+    Args:
+        source: The store from which the version was imported.
+        transfer: Limits the bandwidth and the room that the fetch may use, and can abort it.
     """
 
     def save(_: SourceObject, fetched: Entry, inline: bytes | None) -> None:
@@ -57,11 +61,15 @@ def fetch_again(
             # If a client has made this version by copying a wrong object, its additional checksums
             # were computed from the wrong bytes.
             entry = replace(entry, headers=headers, checksums={}, checksum_type="")
+            # An entry refers to its bytes by their hash, or by the hashes of its parts.
             return replace(entry, sha256=fetched.sha256, parts=fetched.parts)
 
         _rewrite(bucket, stored, with_fetched_bytes, inline)
 
-    import_version(source, bucket, listed, transfer, ExactCopy(save, stored.headers.encryption))
+    # This makes `import_version` encrypt the bytes like the stored version, and hand the result to
+    # `save` instead of writing a new version.
+    exact_copy = ExactCopy(save=save, encryption=stored.headers.encryption)
+    import_version(source, bucket, listed, transfer, exact_copy)
 
 
 def set_mark(bucket: Bucket, stored: Entry, mark: str) -> None:
@@ -96,23 +104,30 @@ def _rewrite(
     """Apply `change` to a stored version, and write it and its newer versions in one transaction.
 
     Nothing is written if the version was deleted or overwritten in the meantime.
+
+    Args:
+        inline: The new bytes of the version, if they are small enough to be kept in the database.
     """
 
-    def make(current: Bucket) -> list[Entry]:
+    def make_entries(current_bucket: Bucket) -> list[Entry]:
         """Return the entries to write. This runs inside the transaction."""
-        versions = _from_version_on(current, stored)
+        versions = _from_version_on(current_bucket, stored)
         if not versions:
             return []
-        corrected, *newer = versions
-        return [_for_rewrite(entry) for entry in [change(corrected), *newer]]
+        to_correct, *newer = versions
+        return [_for_rewrite(entry) for entry in [change(to_correct), *newer]]
 
-    # First fetch the changes of this key that other nodes have and this node lacks.
+    # First fetch the changes of this key that other nodes have and this node lacks. `is_behind`
+    # makes this node ask them even if it believes that it is up to date.
     read_repair.prepare_read(bucket, stored.key, is_behind=True)
-    _fetch_moved_bodies(_from_version_on(bucket, stored)[1:])
+    # The caller has provided the body of `stored` itself.
+    newer_versions = _from_version_on(bucket, stored)[1:]
+    _fetch_moved_bodies(newer_versions)
     # `WriteIndeterminate` means that too few nodes have confirmed the write. It is stored on this
     # node all the same, and the log still delivers it to the others.
     with suppress(WriteIndeterminate):
-        object_writes.write_entries(bucket, stored.key, make, inline, keeps_times=True)
+        # `keeps_times` gives each entry the timestamp directly after its old one.
+        object_writes.write_entries(bucket, stored.key, make_entries, inline, keeps_times=True)
 
 
 def _from_version_on(bucket: Bucket, stored: Entry) -> list[Entry]:
@@ -120,14 +135,20 @@ def _from_version_on(bucket: Bucket, stored: Entry) -> list[Entry]:
 
     The result is empty if the version was deleted or overwritten.
     """
-    entries = sorted(read_key_entries(bucket, stored.key), key=lambda one: (one.is_latest, one.hlc))
+    # Sort by time, but put the key's current version last.
+    entries = sorted(
+        read_key_entries(bucket, stored.key), key=lambda entry: (entry.is_latest, entry.hlc)
+    )
     # A version id can have several entries, of which the last in this order counts. A tombstone is
     # the entry that a deleted version leaves behind.
     winners = {entry.version_id: entry for entry in entries}
-    live = [one for one in entries if one is winners[one.version_id] and not one.is_tombstone]
-    for place, entry in enumerate(live):
+    live = [
+        entry for entry in entries if entry is winners[entry.version_id] and not entry.is_tombstone
+    ]
+    for position, entry in enumerate(live):
+        # `contents` gives the hashes and sizes of the bytes, which change in an overwrite.
         if entry.version_id == stored.version_id and entry.contents() == stored.contents():
-            return live[place:]
+            return live[position:]
     return []
 
 

@@ -3,6 +3,9 @@
 A write uses this to store the copies or pieces of an object on several disks of this node. One slow
 or hanging disk must not delay the write if the other disks have enough files. Each disk has threads
 of its own (`disk_threads`), so a call that hangs blocks no other disk.
+
+A `Folder` is where a job works: on one of the node's disks, or in the node's data directory. For
+the data directory, `Folder.disk` is None.
 """
 
 import queue
@@ -35,8 +38,8 @@ def run(
 ) -> dict[Key, T | OSError]:
     """Run the jobs, and return the result or the `OSError` of each job by its key.
 
-    A job that was abandoned has the error `DiskTimeout`, but may still complete later. The jobs of
-    background work run one after the other.
+    A job that was abandoned has the error `DiskTimeout`, but may still complete later. The jobs run
+    one after the other if they belong to background work, or if one is in the data directory.
 
     Args:
         size_bytes: How many bytes each job writes or syncs, which extends its time.
@@ -45,9 +48,10 @@ def run(
         has_other_disk: Whether the caller can repeat a job on another disk. Jobs that do not run
             in parallel then wait only briefly for a slow disk.
     """
-    are_threaded = len(jobs) > 1 and all(folder.disk for folder, _ in jobs.values())
-    if are_threaded and not disk_priority.is_background.get():
-        return _run_in_threads(jobs, size_bytes / BYTES_PER_SECOND_MIN, may_lose)
+    can_run_in_parallel = len(jobs) > 1 and all(folder.disk for folder, _ in jobs.values())
+    if can_run_in_parallel and not disk_priority.is_background.get():
+        expected_seconds = size_bytes / BYTES_PER_SECOND_MIN
+        return _run_in_threads(jobs, expected_seconds, may_lose)
     results: dict[Key, T | OSError] = {}
     for key, (folder, work) in jobs.items():
         try:
@@ -64,23 +68,28 @@ def _run_in_threads(
 ) -> dict[Key, T | OSError]:
     """Run each job in a thread of its disk, wait for the results, and report the late disks."""
     finished: queue.SimpleQueue[tuple[Key, T | Exception]] = queue.SimpleQueue()
-    folders, began_at = {key: folder for key, (folder, _) in jobs.items()}, clock.monotonic()
+    folders = {key: folder for key, (folder, _) in jobs.items()}
+    began_at = clock.monotonic()
 
     # Start the jobs, except those on disks that are stuck.
-    results: dict[Key, T | OSError] = dict.fromkeys(_far_behind(folders, may_lose), DiskTimeout())
-    for key in [key for key in jobs if key not in results]:
+    stuck_keys = _far_behind(folders, may_lose)
+    results: dict[Key, T | OSError] = dict.fromkeys(stuck_keys, DiskTimeout())
+    jobs_to_start = {key: job for key, job in jobs.items() if key not in stuck_keys}
+    for key, (folder, work) in jobs_to_start.items():
         try:
-            report = partial(_run_and_report, key, jobs[key][1], finished)
-            threads_of(folders[key].id).submit(report, expected_seconds)
+            reporting_work = partial(_run_and_report, key, work, finished)
+            threads_of(folder.id).submit(reporting_work, expected_seconds)
         except DiskTimeout as error:
+            # Too much work is waiting for this disk already.
             results[key] = error
 
     # Collect the results. Wait for the full disk timeout while the late jobs are needed, and only
     # briefly once the caller can do without them all.
     while late := [folders[key] for key in jobs if key not in results]:
-        lost = len(late) + sum(isinstance(one, OSError) for one in results.values())
+        failed_count = sum(isinstance(outcome, OSError) for outcome in results.values())
+        can_do_without_late = len(late) + failed_count <= min(may_lose, len(jobs) // 2)
         seconds = expected_seconds + settings.RS3GW_DISK_TIMEOUT_SECONDS
-        if lost <= min(may_lose, len(jobs) // 2):
+        if can_do_without_late:
             behind_seconds = BEHIND_FACTOR * (clock.monotonic() - began_at)
             seconds = min(seconds, behind_seconds + _grace_seconds(late, expected_seconds))
         try:
@@ -90,13 +99,15 @@ def _run_in_threads(
         if isinstance(result, Exception) and not isinstance(result, OSError):
             raise result
         results[key] = result
-        if (waited_seconds := clock.monotonic() - began_at) >= disk_priority.WAIT_SECONDS_MIN:
+        waited_seconds = clock.monotonic() - began_at
+        if waited_seconds >= disk_priority.WAIT_SECONDS_MIN:
             # A client has had to wait, so make background work step back from this disk.
             disk_priority.note_wait(folders[key].id, waited_seconds)
 
     # Abandon the jobs that still have no result.
     results = {key: results.get(key, DiskTimeout()) for key in jobs}
-    for key in (key for key in jobs if isinstance(results[key], DiskTimeout)):
+    timed_out_keys = [key for key in jobs if isinstance(results[key], DiskTimeout)]
+    for key in timed_out_keys:
         _report_late(folders[key])
     return results
 
@@ -112,20 +123,21 @@ def _run_and_report(
 
 
 def _far_behind(folders: Mapping[Key, Folder], may_lose: int) -> list[Key]:
-    """Return up to `may_lose` jobs that are not worth starting, because their disks are stuck.
+    """Return the keys of up to `may_lose` jobs that are not worth starting on their stuck disks.
 
     A disk is stuck if its earlier work is much further overdue than that of the median disk.
     """
     late_seconds = {key: threads_of(folder.id).late_seconds() for key, folder in folders.items()}
-    usual_seconds = sorted(late_seconds.values())[(len(folders) - 1) // 2]
-    limit_seconds = SLOW_SECONDS + (1 + BEHIND_FACTOR) * usual_seconds
+    median_seconds = sorted(late_seconds.values())[(len(folders) - 1) // 2]
+    # As for a running job, a disk gets the others' time, `BEHIND_FACTOR` times more, and a grace.
+    limit_seconds = SLOW_SECONDS + (1 + BEHIND_FACTOR) * median_seconds
     return [key for key, seconds in late_seconds.items() if seconds > limit_seconds][:may_lose]
 
 
 def _grace_seconds(late: Collection[Folder], expected_seconds: float) -> float:
     """Return the fixed extra time that the late disks get before they are abandoned."""
-    are_known = all(one.disk and one.disk.state == DiskState.SLOW for one in late)
-    return KNOWN_SLOW_SECONDS if are_known else SLOW_SECONDS + expected_seconds
+    are_known_as_slow = all(folder.disk and folder.disk.state == DiskState.SLOW for folder in late)
+    return KNOWN_SLOW_SECONDS if are_known_as_slow else SLOW_SECONDS + expected_seconds
 
 
 def _report_late(folder: Folder) -> None:

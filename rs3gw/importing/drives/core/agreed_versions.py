@@ -66,11 +66,10 @@ def agree(copies: Sequence[Copy], healing: Collection[int] = ()) -> Agreement:
         BadFormat: A version cannot be decoded.
     """
     by_write = _group_by_write(copies)
-    found = Agreement()
+    agreement = Agreement()
     unreadable = sum(copy is None for copy in copies)
     decided_ids = set()
-    # Sort the writes by their time.
-    writes = sorted(by_write, key=lambda write: write[1])
+    writes = sorted(by_write, key=_time_of)
     # Take the newest write first. In a bucket without versioning every write has the version id
     # `null`, and only the newest write that counts is kept.
     for version_id, modified_ns in reversed(writes):
@@ -85,20 +84,28 @@ def agree(copies: Sequence[Copy], healing: Collection[int] = ()) -> Agreement:
         if version.is_deleted:
             # This is no delete marker, but a record that MinIO hides from clients.
             continue
-        # The healing drives that lack this version. The drives that they replace may have had it.
+        # The number of readable healing drives that lack this version. The drives that they replace
+        # may have had it.
         unhealed = sum(place not in holders and copies[place] is not None for place in healing)
+        might_be_readable = len(holders) + unreadable >= read_quorum
+        might_have_been_acknowledged = len(holders) + unreadable + unhealed >= write_quorum
         if len(holders) >= read_quorum:
-            found.versions.append(Held(version, holders))
-        elif len(holders) + unreadable >= min(read_quorum, write_quorum - unhealed):
-            # With the unreadable drives the version might be readable. Or, with the healing drives
-            # as well, it might have reached the write quorum, and so have been acknowledged.
-            found.doubtful.append(version)
+            agreement.versions.append(Held(version, holders))
+        elif might_be_readable or might_have_been_acknowledged:
+            agreement.doubtful.append(version)
         else:
-            found.has_leftovers = True
+            # This write does not count, so an older write with the same id may still count.
+            agreement.has_leftovers = True
             continue
         decided_ids.add(version_id)
-    found.versions.reverse()
-    return found
+    agreement.versions.reverse()
+    return agreement
+
+
+def _time_of(write: tuple[str, int]) -> int:
+    """Return the time in nanoseconds of a write, which is a pair of version id and time."""
+    _, modified_ns = write
+    return modified_ns
 
 
 def _group_by_write(copies: Sequence[Copy]) -> dict[tuple[str, int], list[dict[int, Record]]]:
@@ -110,11 +117,13 @@ def _group_by_write(copies: Sequence[Copy]) -> dict[tuple[str, int], list[dict[i
     """
     by_header: dict[bytes, dict[int, Record]] = defaultdict(dict)
     for place, records in enumerate(copies):
+        # A drive lists its newest version first. Writes with equal times keep the order found here.
         for record in reversed(records or ()):
             by_header[record.header][place] = record
     by_write: dict[tuple[str, int], list[dict[int, Record]]] = defaultdict(list)
-    for header, same in by_header.items():
-        by_write[xl_meta.identify(header)].append(same)
+    for header, group in by_header.items():
+        version_id, modified_ns = xl_meta.identify(header)
+        by_write[version_id, modified_ns].append(group)
     return by_write
 
 
@@ -123,7 +132,8 @@ def is_unknown(copies: Sequence[Copy], healing: Collection[int] = ()) -> bool:
 
     Those drives may then have a key of which the other drives know nothing.
     """
-    return 2 * sum(copy is None or at in healing for at, copy in enumerate(copies)) > len(copies)
+    unreliable = sum(copy is None or place in healing for place, copy in enumerate(copies))
+    return 2 * unreliable > len(copies)
 
 
 def is_bucket(holders: int, lacking: int, drives: int) -> bool:
@@ -132,8 +142,10 @@ def is_bucket(holders: int, lacking: int, drives: int) -> bool:
     Args:
         holders: How many drives of the set have the folder.
         lacking: How many drives lack the folder, not counting missing or healing drives.
+        drives: The number of drives in the erasure set.
     """
-    return holders >= lacking or 2 * lacking < drives
+    is_lacking_on_minority = 2 * lacking < drives
+    return holders >= lacking or is_lacking_on_minority
 
 
 def _quorums(version: Version, drives: int) -> tuple[int, int]:
@@ -142,9 +154,11 @@ def _quorums(version: Version, drives: int) -> tuple[int, int]:
     The read quorum is needed to read the version. The write quorum had the version when MinIO
     acknowledged the write, and is always more than half of the drives.
     """
-    if (stored := version.stored) is None:
+    stored = version.stored
+    if stored is None:
         # A delete marker has no shards.
         return (drives + 1) // 2, drives // 2 + 1
     if stored.data_shards == stored.parity_shards:
+        # The data shards are exactly half of the drives, so a write needs one more.
         return stored.data_shards, stored.data_shards + 1
     return stored.data_shards, stored.data_shards

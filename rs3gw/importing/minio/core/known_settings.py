@@ -7,7 +7,8 @@ restricts access, and imports the affected access keys turned off.
 
 The names come from MinIO's exports, or from the folder `.minio.sys` on its drives. IAM records are
 its users, groups, policies and keys. The tables cover MinIO's releases of 2023-08-23 and
-2025-01-20, and the additions of its fork Silo.
+2025-01-20, and the additions of its fork Silo. A takeover is an import that reads the drives of a
+stopped MinIO directly.
 """
 
 import re
@@ -27,7 +28,9 @@ class Treatment(Enum):
     UNKNOWN = auto()
 
 
-# For each treatment, the regular expressions that match its names, separated by white space.
+# For each treatment, the regular expressions that match its names, separated by white space. Line
+# breaks and blank lines only serve the reader. The order of the treatments matters, because the
+# first match wins: `cache_drives` decides access, although `cache_.+` is harmless.
 Table = Mapping[Treatment, str]
 
 # The settings of `config.json`, as `section_key`. MinIO also reads each from the variable
@@ -79,8 +82,9 @@ VARIABLES: Table = {
 
 # Kubernetes sets these variables for each service of the namespace whose name begins with `minio`.
 _OF_KUBERNETES = re.compile(r"(.+_)?(SERVICE_(HOST|PORT(_.+)?)|PORT(_\d+_(TCP|UDP|SCTP)(_.+)?)?)")
-# Compose files share their variables with applications and set-up jobs. A variable that has only
-# these words tells such a client how to reach MinIO, or tells a script where MinIO's files are.
+# In a Docker Compose file, MinIO often gets variables that are meant for applications and set-up
+# scripts, such as `MINIO_ENDPOINT_URL`. A variable whose name consists only of these words is taken
+# for one of those, and is harmless.
 _WORDS_OF_CLIENTS = re.compile(
     r"BUCKETS?|HOST(NAME)?|PORTS?|UR[LI]|END|POINT|ENDPOINT|ADDR(ESS)?|SERVER|DOMAIN|REGION|LOCATION"
     r"|SSL|TLS|SECURE|INSECURE|HTTPS?|PROTOCOL|SCHEME|ALIAS|NAME|PREFIX|FOLDER|CLIENT|EXPIR[A-Z]+"
@@ -118,6 +122,7 @@ BUCKET_FILES = {
     "ReplicationConfigXML": "replication.xml",
     "CorsConfigXML": "cors.xml",
 }
+# This table serves for both sources, so it has the fields' names and the exported files' names.
 BUCKET_FIELDS: Table = {
     Treatment.CARRIED_OVER: " ".join([*BUCKET_FILES, *BUCKET_FILES.values(), "LockEnabled"]),
     Treatment.HARMLESS: """
@@ -172,10 +177,12 @@ MAPPING_FIELDS: Table = {
     Treatment.CARRIED_OVER: "policy  deleted  updatedAt",
     Treatment.HARMLESS: "version",
 }
+# The record in which MinIO wraps a policy.
 POLICY_FILE_FIELDS: Table = {
     Treatment.CARRIED_OVER: "Policy  [Dd]eleted",
     Treatment.HARMLESS: "Version  CreateDate  UpdateDate",
 }
+# The keys of a policy document, and those of each of its statements.
 POLICY_ELEMENTS: Table = {Treatment.CARRIED_OVER: "Statement", Treatment.HARMLESS: "Version  I[Dd]"}
 STATEMENT_ELEMENTS: Table = {
     Treatment.CARRIED_OVER: "Sid  Effect  Principal  Condition  (Not)?(Action|Resource)"
@@ -211,26 +218,31 @@ def look_up_variable(variable: str) -> Treatment:
     for treatment in (look_up(VARIABLES, name), look_up(SETTINGS, name.lower())):
         if treatment is not Treatment.UNKNOWN:
             return treatment
-    # No table lists the variable, so judge it by the words in its name.
+    # No table lists the variable, so judge it by the words in its name. "ACCESS" is among the
+    # clients' words only as a part of "ACCESS_KEY".
     words = name.replace("ACCESS_KEY", "KEY").split("_")
-    if any(map(_WORDS_OF_ACCESS.fullmatch, words)) or may_change_objects(name):
+    suggests_access_control = any(map(_WORDS_OF_ACCESS.fullmatch, words))
+    if suggests_access_control or may_change_objects(name):
         return Treatment.UNKNOWN
-    if all(map(_WORDS_OF_CLIENTS.fullmatch, words)) or _NAMES_A_BUCKET.fullmatch(name):
+    is_meant_for_clients = all(map(_WORDS_OF_CLIENTS.fullmatch, words))
+    if is_meant_for_clients or _NAMES_A_BUCKET.fullmatch(name):
         return Treatment.HARMLESS
     return Treatment.UNKNOWN
 
 
 def is_read_by_takeover(variable: str) -> bool:
     """Return whether a variable of MinIO can change what a takeover of its drives does."""
+    # Silo's variables are harmless, but they tell the takeover that the drives are Silo's.
     return variable in NAMES_OF_SILO or look_up_variable(variable) is not Treatment.HARMLESS
 
 
 def unknown_fields(table: Table, record: Mapping[str, object]) -> list[str]:
     """Return the names of the fields of a JSON record that are unknown and have a value."""
+    empty_values: tuple[object, ...] = (None, "", [], {}, ZERO_TIME)
     return sorted(
         name
         for name, value in record.items()
-        if value not in (None, "", [], {}, ZERO_TIME) and look_up(table, name) is Treatment.UNKNOWN
+        if value not in empty_values and look_up(table, name) is Treatment.UNKNOWN
     )
 
 
@@ -238,6 +250,6 @@ def may_change_objects(unknown_name: str) -> bool:
     """Return whether an unknown setting's name suggests a change to objects' names or bytes.
 
     Examples are names that mention compression or encryption. A takeover refuses drives with a
-    setting of this kind, because turning keys off would not prevent wrong objects.
+    setting of this kind, because turning access keys off would not prevent wrong objects.
     """
     return _CHANGES_OBJECTS.search(unknown_name) is not None
