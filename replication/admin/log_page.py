@@ -2,7 +2,8 @@
 
 Every node records each write, delete and change of a setting as an event in its own log, from which
 the event is replicated. This page merges one page of each node's log. `with_node_values` fetches
-the other nodes' pages, by running `_own_log` on each of them.
+the other nodes' pages, by running `_own_log` on each of them. `KINDS` has the words that the page
+shows for each kind of event.
 """
 
 from collections.abc import Mapping
@@ -36,7 +37,11 @@ STATES = {
 
 
 class LogForm(forms.Form):
-    """The query parameters of the page: its filters, and the position `before` for paging."""
+    """The query parameters of the page: its filters, and the position `before` for paging.
+
+    `node` filters by the node on which a change was first made. With `before`, only events with a
+    smaller primary key are shown.
+    """
 
     bucket = forms.CharField(max_length=63, required=False)
     key = forms.CharField(max_length=1024, strip=False, required=False)
@@ -82,7 +87,7 @@ class NodeLog:
     origin_nodes: list[str]
 
 
-def _asked(request: HttpRequest) -> dict[str, Any]:
+def _valid_parameters(request: HttpRequest) -> dict[str, Any]:
     """Return the non-empty query parameters of a request, or {} if any of them is invalid."""
     form = LogForm(request.GET)
     values = form.cleaned_data if form.is_valid() else {}
@@ -91,10 +96,11 @@ def _asked(request: HttpRequest) -> dict[str, Any]:
 
 def _own_log(request: HttpRequest) -> NodeLog:
     """Read the page of this node's log that a request asks for."""
-    found = recent_events.read_page(LogFilter(**_asked(request)))
+    log_rows = recent_events.read_page(LogFilter(**_valid_parameters(request)))
     return NodeLog(
-        lines=list(map(_line, found.changes)),
-        has_older=bool(found.before),
+        lines=list(map(_line, log_rows.changes)),
+        # `before` is the position at which the next page begins, or 0 if this is the last page.
+        has_older=bool(log_rows.before),
         origin_nodes=recent_events.recent_origin_nodes(),
     )
 
@@ -119,57 +125,60 @@ def _line(change: Change) -> LogLine:
 def log_page(request: HttpRequest, nodes: NodeValues[NodeLog]) -> HttpResponse:
     """Render the merged logs of the nodes, with the filters and the links to older events.
 
-    The decorator supplies `nodes`. Its field `known` has the `NodeLog` of each node that has
-    answered.
+    The decorator supplies `nodes`. Its field `known` maps the ID of each node that has answered to
+    that node's `NodeLog`.
     """
-    asked = _asked(request)
-    wanted = LogFilter(**asked)
-    given = {name: value for name, value in asked.items() if name != "before"}
+    parameters = _valid_parameters(request)
+    log_filter = LogFilter(**parameters)
+    # The links keep the filters, but not the position, so a changed filter begins at the newest.
+    filters = {name: value for name, value in parameters.items() if name != "before"}
     lines = [(node_id, line) for node_id, log in nodes.known.items() for line in log.lines]
     if len(nodes.known) > 1:
+        # The lines of a single node keep the order of its log, which is the newest first.
         lines.sort(key=lambda node_and_line: node_and_line[1].created_at, reverse=True)
     origins = sorted({origin for log in nodes.known.values() for origin in log.origin_nodes})
     context = {
         "title": "Events",
         "view": "log",
-        "wanted": wanted,
+        "wanted": log_filter,
         "filters": [
-            _dropdown_filter("Bucket", "bucket", bucket_names(limit=BUCKETS_MAX), given),
-            _dropdown_filter("Kind", "kind", [kind.value for kind in EventKind], given),
-            _dropdown_filter("Written on", "node", origins, given),
+            _dropdown_filter("Bucket", "bucket", bucket_names(limit=BUCKETS_MAX), filters),
+            _dropdown_filter("Kind", "kind", [kind.value for kind in EventKind], filters),
+            _dropdown_filter("Written on", "node", origins, filters),
         ],
         "nodes": nodes,
         "lines": lines,
         # A position is a row of one node's log, so each node has a link of its own.
         "older": {
-            node_id: _query_string(given | {"before": log.lines[-1].pk})
+            node_id: _query_string(filters | {"before": log.lines[-1].pk})
             for node_id, log in nodes.known.items()
             if log.has_older
         },
         # Some filters search only the newest rows of a log. This is their number, or 0 for all.
-        "looked_through": recent_events.SCAN_ROWS_MAX if wanted.is_bounded else 0,
+        "looked_through": recent_events.SCAN_ROWS_MAX if log_filter.is_bounded else 0,
     }
     return respond(request, "replication/log.html", context)
 
 
 def _dropdown_filter(
-    title: str, name: str, choices: list[str], given: Mapping[str, Any]
+    title: str, name: str, choices: list[str], filters: Mapping[str, Any]
 ) -> dict[str, object]:
     """Return the template context of the drop-down filter for the query parameter `name`.
 
     Each choice is a tuple of its label, its link, and whether it is selected. The links keep the
-    other filters in `given`.
+    other `filters` that are set.
     """
-    others = {key: value for key, value in given.items() if key != name}
-    chosen = given.get(name, "")
-    shown = [("All", _query_string(others), not chosen)]
+    other_filters = {key: value for key, value in filters.items() if key != name}
+    chosen = filters.get(name, "")
+    options = [("All", _query_string(other_filters), not chosen)]
     for choice in choices:
         label = KINDS[choice] if name == "kind" else choice
-        shown.append((label, _query_string(others | {name: choice}), choice == chosen))
-    label = KINDS.get(chosen, chosen) if name == "kind" else chosen
-    return {"title": title, "choices": shown, "chosen": label}
+        link = _query_string(other_filters | {name: choice})
+        options.append((label, link, choice == chosen))
+    chosen_label = KINDS.get(chosen, chosen) if name == "kind" else chosen
+    return {"title": title, "choices": options, "chosen": chosen_label}
 
 
 def _query_string(values: Mapping[str, Any]) -> str:
-    """Return a link to this tab with the given query parameters."""
+    """Return a link to this tab with the given query parameters; `log=1` selects the tab."""
     return f"?{urlencode({'log': 1, **values})}"

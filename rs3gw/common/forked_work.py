@@ -23,7 +23,8 @@ Result = TypeVar("Result")
 def map_in_forks(work: Callable[[Item], Result], items: Sequence[Item]) -> list[Result]:
     """Return `work(item)` for each item, in order, each computed in a process of its own.
 
-    `work` must use neither the database nor a lock that another thread may hold at the fork.
+    `work` must use neither the database nor a lock that another thread may hold at the fork. All
+    processes start at once. If `work` raises an exception, the child prints its traceback.
 
     Raises:
         ChildProcessError: A process has failed, or was killed.
@@ -36,31 +37,41 @@ def map_in_forks(work: Callable[[Item], Result], items: Sequence[Item]) -> list[
     finally:
         for _, pipe in children:
             pipe.close()
-        for child, _ in reversed(children):
-            _wait_briefly(child)
+        # A child inherits the reading ends of the children before it. One that is still sending
+        # thus sees its pipe break only after the later ones have ended, so begin with the last.
+        for pid, _ in reversed(children):
+            _wait_briefly(pid)
 
 
-def _wait_briefly(child: int) -> None:
-    """Reap a child, but give up after a moment: a thread that hangs on a drive keeps it alive."""
+def _wait_briefly(pid: int) -> None:
+    """Reap a child process, but give up after `EXIT_SECONDS_MAX`.
+
+    A child cannot exit while one of its threads is stuck in a read from a drive that hangs.
+    """
     deadline = clock.monotonic() + EXIT_SECONDS_MAX
-    while not os.waitpid(child, os.WNOHANG)[0] and clock.monotonic() < deadline:
+    while True:
+        reaped_pid, _status = os.waitpid(pid, os.WNOHANG)  # The ID is 0 while the child runs.
+        if reaped_pid != 0 or clock.monotonic() >= deadline:
+            return
         clock.sleep(POLL_SECONDS)
 
 
 def _start(work: Callable[[Item], Result], item: Item) -> tuple[int, Connection]:
     """Fork a child that sends back `work(item)`; return its process ID and the pipe to read."""
-    ours, theirs = Pipe(duplex=False)
-    child = os.fork()
-    if child == 0:
+    reader, writer = Pipe(duplex=False)
+    pid = os.fork()
+    if pid == 0:
         # This is the child. It exits without running the parent's cleanup code.
         try:
-            ours.close()
-            theirs.send(work(item))
+            reader.close()
+            writer.send(work(item))
         except BrokenPipeError:
+            # The parent has given up, and has closed its end of the pipe.
             pass
         except Exception:  # noqa: BLE001  (the parent raises)
             traceback.print_exc(file=sys.stderr)
         finally:
+            # The status is always 0. The parent notices a failure by the missing result.
             os._exit(0)
-    theirs.close()
-    return child, ours
+    writer.close()
+    return pid, reader

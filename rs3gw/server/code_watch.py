@@ -20,17 +20,30 @@ CHECK_SECONDS = 1.0
 
 def run() -> None:
     """Wait until a loaded module of this project changes, and then ask for a restart."""
-    # The supervisor forks its children with signals blocked.
+    # The supervisor forks its children with signals blocked, and this child must be stoppable.
     supervisor.unblock_signals()
-    names = (getattr(module, "__file__", None) or "" for module in list(sys.modules.values()))
-    homes = [HOME / package for package in ("rs3gw", "cluster", "replication")]
-    files = [file for file in map(Path, names) if any(map(file.is_relative_to, homes))]
-    before = _change_times(files)
-    while (now := _change_times(files)) == before:
+    files = _loaded_project_files()
+    first_times = _change_times(files)
+    latest_times = _change_times(files)
+    while latest_times == first_times:
         clock.sleep(CHECK_SECONDS)
-    changed = next(file for file in files if now.get(file) != before.get(file))
+        latest_times = _change_times(files)
+    changed = next(file for file in files if latest_times.get(file) != first_times.get(file))
     logger.info("%s has changed, so the node restarts", changed)
     supervisor.ask_for_restart()
+
+
+def _loaded_project_files() -> list[Path]:
+    """Return the source files of those modules of this project that are imported by now."""
+    # `HOME` is the root folder of the checkout.
+    packages = [HOME / package for package in ("rs3gw", "cluster", "replication")]
+    files = []
+    for module in list(sys.modules.values()):
+        # A built-in module has no file, and its empty path lies in none of the packages.
+        file = Path(getattr(module, "__file__", None) or "")
+        if any(file.is_relative_to(package) for package in packages):
+            files.append(file)
+    return files
 
 
 def _change_times(files: list[Path]) -> dict[Path, int]:

@@ -1,8 +1,9 @@
 """Locks a node's data directory and drives, so that no second node can start on them.
 
 Each folder has a lock file, which is locked with `flock`. The kernel frees the locks when the
-node's main process ends, however it ends. The file contains a description of the process that
-holds its lock, so that a second start can name the owner.
+node's main process ends, however it ends. The file contains a description of the process that holds
+its lock, so that a second start can name the owner. A "drive" is a folder in which the node stores
+objects. The main process is also called the supervisor.
 
 A process that has a file open on a drive that hangs may be unable to end or to restart, and would
 then keep the locks of the healthy drives too. So the main process keeps none of these files open.
@@ -68,13 +69,15 @@ class _Locks:
     def take_later(self, paths: Sequence[str]) -> None:
         """Lock these folders too, without waiting for their drives."""
         with _new_sockets(paths) as senders:
+            # This locks each folder in a child process, and does not wait for the children.
             silent_drives.start_each(list(senders), partial(_lock_and_report, senders))
 
     def release(self, paths: Sequence[str]) -> None:
         """Free the locks of these folders."""
         for path in paths:
-            if kept := self.sockets.pop(path, None):
-                kept.close()
+            # Closing the socket closes the lock file that is in transit in it.
+            if receiver := self.sockets.pop(path, None):
+                receiver.close()
 
 
 _locks = _Locks()
@@ -99,12 +102,13 @@ def take(data_dir: str, drives: Sequence[str], purpose: str, seconds_max: float)
     }
     paths = [data_dir, *drives] if data_dir else list(drives)
     with _new_sockets(paths) as senders:
+        # `senders` has only the folders for which this process has no socket yet.
         lock = partial(_lock_and_report, senders)
         outcomes = [lock(data_dir)] if data_dir in senders else []
         if Outcome.IN_USE not in outcomes:
             # `ask_each` calls `lock` for each drive in a child process.
-            others = [path for path in senders if path != data_dir]
-            outcomes += silent_drives.ask_each(others, lock, seconds_max)
+            new_drives = [path for path in senders if path != data_dir]
+            outcomes += silent_drives.ask_each(new_drives, lock, seconds_max)
     if Outcome.IN_USE in outcomes:
         release_all()
     return Outcome.IN_USE not in outcomes
@@ -116,6 +120,8 @@ def release_all() -> None:
     _locks.release(list(_locks.sockets))
 
 
+# A forked child closes its copies of the sockets, so that the locks end with the main process. The
+# locks stay, because the main process still has the sockets open.
 os.register_at_fork(after_in_child=release_all)
 
 
@@ -133,6 +139,8 @@ def holder_of(folder: Path) -> str:
     except BlockingIOError:
         return _other_holder(folder)
     except FileNotFoundError:
+        # A node of release 0.5.0 may run here. If the anchor can be locked, none does. Closing the
+        # file frees that lock again.
         with suppress(OSError), (folder / ANCHOR_NAME).open("rb") as file:
             return "" if _try_lock(file.fileno()) else "a running process"
     except OSError:
@@ -142,11 +150,16 @@ def holder_of(folder: Path) -> str:
 
 @contextmanager
 def _new_sockets(paths: Sequence[str]) -> Iterator[dict[str, socket.socket]]:
-    """Make a socket pair for each folder that has none, and yield the sending ends by path."""
+    """Make a socket pair for each folder that has none, and yield the sending ends by path.
+
+    The sending ends are closed afterwards. The receiving ends stay in `_locks.sockets`.
+    """
     senders = {}
     for path in paths:
         if path not in _locks.sockets:
-            _locks.sockets[path], senders[path] = socket.socketpair()
+            receiver, sender = socket.socketpair()
+            _locks.sockets[path] = receiver
+            senders[path] = sender
     try:
         yield senders
     finally:
@@ -175,32 +188,37 @@ def _lock(folder: Path, sender: socket.socket) -> Outcome:
     # writing, and fails with EBADF otherwise.
     for access in (os.O_RDONLY, os.O_RDWR):
         try:
-            file = os.open(folder / FILE_NAME, access | os.O_CREAT, 0o644)
+            descriptor = os.open(folder / FILE_NAME, access | os.O_CREAT, 0o644)
         except OSError:
             return Outcome.NO_FILE
         try:
-            if not _try_lock(file):
+            if not _try_lock(descriptor):
                 # This node may hold the lock itself, if two of its paths lead to one folder.
                 return Outcome.IN_USE if _other_holder(folder) else Outcome.LOCKED
-            socket.send_fds(sender, [b"lock"], [file])
+            socket.send_fds(sender, [b"lock"], [descriptor])
             break
         except OSError as error:
-            if error.errno != errno.EBADF or access == os.O_RDWR:
+            needs_write_access = error.errno == errno.EBADF and access == os.O_RDONLY
+            if not needs_write_access:
                 return Outcome.NO_LOCKS
         finally:
-            os.close(file)
+            os.close(descriptor)
     # Overwrite the file in place, which also works on a full drive.
     with suppress(OSError), (folder / FILE_NAME).open("r+", encoding="ascii") as record:
         record.write(json.dumps(_locks.record).ljust(RECORD_BYTES))
     return Outcome.LOCKED
 
 
-def _try_lock(file: int) -> bool:
-    """Lock an open file and return True, or False if it is busy; raise `OSError` without locks."""
+def _try_lock(descriptor: int) -> bool:
+    """Lock an open file exclusively and return True; return False if it stays busy.
+
+    Raises:
+        OSError: The file system does not grant the lock at all.
+    """
     for attempt in range(TRIES):
         clock.sleep(PAUSE_SECONDS if attempt else 0)
         with suppress(BlockingIOError):
-            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
             return True
     return False
 

@@ -3,6 +3,10 @@
 A region's protection goal says how many disks may fail without a loss of objects. The advice is the
 command that sets such a goal. Each goal is tried in a preview first, so the advice never names a
 command that would be refused.
+
+The region is the cluster of nodes. A *disk* is a folder in which a node stores objects, and a
+*drive* is the physical device beneath it. Disks on one drive fail together, and so count as one.
+A *plan* is the layout of copies that a goal leads to; its `machines` are the nodes.
 """
 
 from typing import NamedTuple
@@ -36,21 +40,26 @@ def for_unprotected_disks() -> Advice:
     """
     # A node that lists no disks counts as one disk.
     disk_count = sum(len(machine.disks) or 1 for machine in goal_status.current_plan().machines)
-    # A plan is the layout of copies that a goal leads to. Its margin is the number of disks that
-    # could then really fail, which can be lower than the goal.
+    # `goal_for` builds a goal that lets this many disks fail. It does not set the goal.
     weakest_plan = goal_status.plan_for(goal_changes.goal_for(disks=1))
+    # A plan's margin says how many disks could really fail, which can be fewer than the goal says.
     if disk_count < 2 or not region_answers.expected_margin(weakest_plan).disks:
-        # Even the weakest goal would not help. Name the disks that share a drive, and the nodes
-        # that share hardware, because each such group fails together.
-        reasons = [
-            *drive_words.shared(disk_list.all_disks()),
-            *drive_sharing.remarks(member_drives.current()),
-        ]
-        return Advice(" ".join([*reasons, "Add a working disk on another drive first."]), ADD_DISK)
+        # Even the weakest goal would not help.
+        sentences = [*_describe_shared_hardware(), "Add a working disk on another drive first."]
+        return Advice(obstacle=" ".join(sentences), command=ADD_DISK)
     obstacle = ""
     failures_to_try = (2, 1) if disk_count >= DISKS_FOR_TWO_FAILURES else (1,)
-    for disks in failures_to_try:
-        obstacle = goal_changes.preview(goal_changes.goal_for(disks=disks)).obstacle
+    for disk_failures in failures_to_try:
+        goal = goal_changes.goal_for(disks=disk_failures)
+        obstacle = goal_changes.preview(goal).obstacle
         if not obstacle:
-            return Advice("", f"rs3gw protection set --disks {disks}")
-    return Advice(obstacle, "")
+            return Advice(obstacle="", command=f"rs3gw protection set --disks {disk_failures}")
+    # This is the obstacle of the weakest goal, which was tried last.
+    return Advice(obstacle=obstacle, command="")
+
+
+def _describe_shared_hardware() -> list[str]:
+    """Return a sentence for each group of this node's disks, or of nodes, that fails together."""
+    about_own_disks = list(drive_words.shared(disk_list.all_disks()))
+    about_nodes = list(drive_sharing.remarks(member_drives.current()))
+    return about_own_disks + about_nodes

@@ -1,9 +1,10 @@
 """Recovers the database of a node that still has its settings and its secret key.
 
-A node without enough peers keeps a backup of its index (the database with the metadata of all
-objects) on its object disks. This module finds those disks by the node's settings, moves the old
-database aside, and lets `Recovery` restore the backup. It serves `rs3gw backup restore
---from-disks` without further arguments, and the automatic recovery of `rs3gw server`.
+A node without enough peers (other nodes of its cluster) keeps a backup of its index (the database
+with the metadata of all objects) on its object disks. This module finds those disks by the node's
+settings, moves the old database aside, and lets `Recovery` restore the backup. It serves
+`rs3gw backup restore --from-disks` without further arguments, and the automatic recovery of
+`rs3gw server`.
 
 Each disk has a *marker*, a file with the disk's ID and the name of the node that owns the disk.
 """
@@ -35,7 +36,7 @@ def recover(
     allows_damage: bool = False,
     must_be_whole: bool = False,
 ) -> services.Summary:
-    """Replace the database by the newer index on the disks.
+    """Replace the database by the newer index on the disks, and return a summary of the restore.
 
     Args:
         key: The key of the backups; None to try the node's own secret keys.
@@ -47,32 +48,40 @@ def recover(
         BackupError: The node runs, or the disks have no usable index that is newer.
     """
     services.require_stopped()
-    database, newer = newer_index.database_state(), newer_index.find()
-    # `OWN` means that the database belongs to this data directory. `newer` lists the backups on the
-    # disks that are newer than the database.
-    if database is Database.OWN and not newer and not node_confirmation.was_recovery_interrupted():
+    database = newer_index.database_state()
+    # The backups on the disks that are newer than the database; `path` is the path of the disk.
+    newer_backups = newer_index.find()
+    # `OWN` means that the database belongs to this data directory.
+    is_up_to_date = database is Database.OWN and not newer_backups
+    if is_up_to_date and not node_confirmation.was_recovery_interrupted():
         raise BackupError(
             "The disks have no newer index than the database, so nothing was changed. Start the "
             "node. If its database is damaged, move it away or empty it, and run this again."
         )
     if database in {Database.FOREIGN, Database.FORMER}:
-        # The database is another node's, or from an earlier life of this node. A PostgreSQL
-        # database outlives the data directory, and may be newer than the backup.
+        # The database is another node's, or one that this data directory has used before. Refuse to
+        # overwrite a PostgreSQL database that has a node's data, which may be newer than the
+        # backup. SQLite's files are moved aside below instead.
         first_node.require_unused_database()
-    present = _present_disks()
-    if not present:
+    present_paths = _present_disks()
+    if not present_paths:
         raise BackupError("No disk of this node was found. Mount them, and set RS3GW_BODY_DIRS.")
-    keys = (
-        [key]
-        if key
-        else [BackupKey(secret, is_passphrase=False) for secret in secretbox.node_secrets()]
-    )
-    recovery = Recovery(list(present.values()), *keys, preferred={backup.path for backup in newer})
+    if key:
+        keys = [key]
+    else:
+        keys = [BackupKey(secret, is_passphrase=False) for secret in secretbox.node_secrets()]
+    disks_with_newer = {backup.path for backup in newer_backups}
+    # This only reads the disks. Nothing is changed before `_complete_disk_list`.
+    recovery = Recovery(list(present_paths.values()), *keys, preferred=disks_with_newer)
     say(recovery.describe()["description"])
-    if must_be_whole and (doubt := recovery.doubt()):
-        raise MayBeBehind(doubt)
+    if must_be_whole:
+        # A sentence that says why the disks may lack acknowledged writes; "" if they have all.
+        doubt = recovery.doubt()
+        if doubt:
+            raise MayBeBehind(doubt)
     # The first backup is the one that leads to the newest state.
-    _complete_disk_list(recovery.backups[0].head.manifest["disk_paths"], present)
+    best_backup = recovery.backups[0]
+    _complete_disk_list(best_backup.head.manifest["disk_paths"], present_paths)
     if folder := _move_database_aside():
         say(f"The former database is in {folder}. Delete it once you have checked the node.")
     return recovery.restore(
@@ -94,39 +103,41 @@ def _present_disks() -> dict[str, str]:
     }
     # The node's name is in its identity file, or else in the marker of its data directory.
     data_dir_marker = markers.get(str(settings.RS3GW_DATA_DIR))
-    name = data_dir_marker.node_id if data_dir_marker else None
+    own_name = data_dir_marker.node_id if data_dir_marker else None
     if identity.path().exists():
-        name = identity.load().node_id
-    own = {path: marker for path, marker in markers.items() if marker.node_id == name}
-    return {marker.disk_id: path for path, marker in (own or markers).items()}
+        own_name = identity.load().node_id
+    own_markers = {path: marker for path, marker in markers.items() if marker.node_id == own_name}
+    return {marker.disk_id: path for path, marker in (own_markers or markers).items()}
 
 
-def _complete_disk_list(paths: Mapping[str, str], present: Mapping[str, str]) -> None:
+def _complete_disk_list(backup_paths: Mapping[str, str], present_paths: Mapping[str, str]) -> None:
     """Complete the node's list of disks, which may be old or lost, with the disks of the backup.
 
     A dead disk is listed too, or its empty mount point would be taken for a new disk.
 
     Args:
-        paths: The path of each disk, by its ID, when the backup was made.
-        present: The path of each disk, by its ID, that is readable now.
+        backup_paths: The path of each disk, by its ID, when the backup was made.
+        present_paths: The path of each disk, by its ID, that is readable now.
     """
 
-    def complete(disks: tuple[Disk, ...]) -> list[Disk]:
-        """Merge the backup's disks with the listed `disks`, so that each path has one disk.
+    def complete(listed_disks: tuple[Disk, ...]) -> list[Disk]:
+        """Merge the backup's disks with the listed disks, so that each path has one disk.
 
         A disk that is readable now gets its present path. Any other disk keeps its recorded path,
         and is left out if another disk is there.
         """
         by_id = {
             disk_id: Disk(id=disk_id, path=path, use=DiskUse.IN_USE)
-            for disk_id, path in paths.items()
+            for disk_id, path in backup_paths.items()
         }
-        by_id |= {disk.id: disk for disk in disks if disk.has_marker and disk.path}
+        # For a disk that both know, the node's list takes precedence over the backup.
+        by_id |= {disk.id: disk for disk in listed_disks if disk.has_marker and disk.path}
         by_path: dict[str, Disk] = {}
         for disk in by_id.values():
-            if disk.id in present:
-                by_path[present[disk.id]] = replace(disk, path=present[disk.id])
-            elif disk.path not in present.values():
+            if disk.id in present_paths:
+                present_path = present_paths[disk.id]
+                by_path[present_path] = replace(disk, path=present_path)
+            elif disk.path not in present_paths.values():
                 by_path.setdefault(disk.path, disk)
         return list(by_path.values())
 
@@ -142,11 +153,12 @@ def _move_database_aside() -> Path | None:
     if connection.vendor != "sqlite":
         return None
     connection.close()
-    name, ends = connection.settings_dict["NAME"], ("", "-wal", "-shm", "-journal")
-    files = [file for end in ends if (file := Path(f"{name}{end}")).exists()]
+    database_path = connection.settings_dict["NAME"]
+    candidates = [Path(f"{database_path}{suffix}") for suffix in ("", "-wal", "-shm", "-journal")]
+    files = [file for file in candidates if file.exists()]
     if not any(file.stat().st_size for file in files):
         return None
-    folder = Path(name).with_name(f"before-recovery-{clock.utcnow():%Y%m%dT%H%M%SZ}")
+    folder = Path(database_path).with_name(f"before-recovery-{clock.utcnow():%Y%m%dT%H%M%SZ}")
     folder.mkdir(mode=0o700)
     for file in files:
         file.rename(folder / file.name)

@@ -72,7 +72,10 @@ class Obstacles:
 
 
 class NoRoom(Exception):
-    """The region has room for only `fitting` of the `needed` copies or pieces of a body."""
+    """The region has room for only `fitting` of the `needed` copies or pieces of a body.
+
+    `files` is the word for the message: "copies" or "pieces".
+    """
 
     def __init__(self, *, fitting: int, needed: int, files: str = "copies") -> None:
         self.fitting, self.needed, self.files = fitting, needed, files
@@ -95,6 +98,7 @@ class WritePlanner:
             substitute of the same format while the hash is not known.
         k: The `k` of the body's final form, or 1 if the body has to be stored as copies for now.
         factor: How many nodes get a whole copy; 0 for all nodes.
+        rule: What the write must achieve before it is acknowledged.
         is_accepted: Whether an object already refers to the body. Such a body is never refused for
             lack of room, and takes whatever room there is.
     """
@@ -118,6 +122,7 @@ class WritePlanner:
             NoRoom: The final form would not fit, even if all failed nodes and disks worked again.
         """
         if self.k > 1:
+            # None means that not all pieces find a place.
             pieces = self._pieces(stored)
             if pieces and file_sets.missing_from(pieces, stored):
                 return pieces
@@ -127,7 +132,8 @@ class WritePlanner:
                 return {}
         # The body is not to be encoded, or its pieces are not enough: plan whole copies.
         copies = self.copies(stored)
-        if not file_sets.are_held(copies, stored) or not self._has_all_copies(copies):
+        is_complete = file_sets.are_held(copies, stored) and self._has_all_copies(copies)
+        if not is_complete:
             self._require_room_for_copies(stored)
         return copies if file_sets.missing_from(copies, stored) else {}
 
@@ -137,21 +143,25 @@ class WritePlanner:
 
     def can_do_without(self, nodes: Collection[str], stored: Holdings) -> bool:
         """Return whether the write can become safe if these nodes take no further files."""
-        without = replace(self.obstacles, down=self.obstacles.down.union(nodes))
+        with_nodes_down = replace(self.obstacles, down=self.obstacles.down.union(nodes))
         try:
-            files = replace(self, obstacles=without).next_files(stored)
+            files = replace(self, obstacles=with_nodes_down).next_files(stored)
         except NoRoom:
             return False
-        return self.is_safe({**stored, **file_sets.as_held(files)})
+        # Suppose that the plan succeeds. A node in the plan then counts with its planned files, and
+        # any other node with the files that it has now.
+        stored_afterwards = {**stored, **file_sets.as_held(files)}
+        return self.is_safe(stored_afterwards)
 
     def is_kept_out_by_room(self) -> bool:
         """Return whether the write would fail for lack of room even if all nodes were up."""
         repaired = replace(self.obstacles, down=set(), files_max={})
-        return not replace(self, obstacles=repaired).can_do_without(nodes=(), stored={})
+        can_become_safe = replace(self, obstacles=repaired).can_do_without(nodes=(), stored={})
+        return not can_become_safe
 
     def takes_copy(self, node: str) -> bool:
         """Return whether a node is up and has room for a whole copy."""
-        return self._usable(node, 1) > 0
+        return self._usable(node, k=1) > 0
 
     @property
     def is_alone(self) -> bool:
@@ -163,19 +173,21 @@ class WritePlanner:
 
         If it does not, the write can send the files before the hash is known.
         """
-        node_count, pieces = len(self._order), self.plan.pieces
-        if pieces and pieces.scheme and self.k > 1:
+        node_count, piece_plan = len(self._order), self.plan.pieces
+        if node_count <= 1:
+            return False
+        if piece_plan and piece_plan.scheme and self.k > 1:
             # With more seats than pieces, the hash chooses among the seats.
-            return node_count > 1 and len(pieces.seats) > pieces.scheme.pieces
-        # The hash chooses the nodes if only some get a copy, or if some get more than others.
-        return node_count > 1 and (
-            0 < self.factor < node_count or self._copy_count % node_count != 0
-        )
+            return len(piece_plan.seats) > piece_plan.scheme.pieces
+        only_some_get_copy = 0 < self.factor < node_count
+        # If the copies do not divide evenly, the hash chooses the nodes that get more than others.
+        return only_some_get_copy or self._copy_count % node_count != 0
 
     def may_lose(self, files: Files) -> int:
         """Return how many of these files the write may abandon because their disks are slow."""
         # All files of a plan have the same `k`, so any file tells it.
-        k = next(iter(files.values()))[0].k
+        files_of_any_node = next(iter(files.values()))
+        k = files_of_any_node[0].k
         needed = k if k > 1 else self._disks_min
         return sum(map(len, files.values())) - needed
 
@@ -193,11 +205,11 @@ class WritePlanner:
         if "" in by_map or not by_map:
             return None
         stand_ins = StandIns(self._order, self._zones, self.plan.pieces.node_copies)
-        count = self._with_room if if_repaired else self._usable
+        room_for_files = self._with_room if if_repaired else self._usable
 
         def fitting(node: str) -> int:
             """Return how many pieces a node can keep, which is at least as many as it has."""
-            return max(count(node, self.k), disks_with_code(stored.get(node, ()), self.k))
+            return max(room_for_files(node, self.k), disks_with_code(stored.get(node, ()), self.k))
 
         # Keep the stand-ins that have their pieces already, and then find new ones for the rest.
         with_present_stand_ins = stand_ins.present(by_map, stored)
@@ -211,10 +223,10 @@ class WritePlanner:
             return max(self._usable(node, 1), disks_with_code(stored.get(node, ()), 1))
 
         order = self._order
-        nodes = file_sets.spread_over_zones(
-            list(filter(fitting, order)), self._zones, self.factor or len(order)
-        )
-        if len(nodes) < self.rule.copies and self.own not in order and fitting(self.own):
+        candidates = [node for node in order if fitting(node) > 0]
+        nodes = file_sets.spread_over_zones(candidates, self._zones, self.factor or len(order))
+        lacks_nodes = len(nodes) < self.rule.copies
+        if lacks_nodes and self.own not in order and fitting(self.own) > 0:
             # A node that takes no bodies still keeps its own write, if no other can.
             nodes.append(self.own)
         return file_sets.copies_on(nodes, self._copy_count, fitting, stored)
@@ -231,37 +243,49 @@ class WritePlanner:
             return
         # Space is the reason only if the pieces would fit on empty nodes. If they would not, the
         # nodes or disks are too few for the erasure code, and the write stores whole copies.
-        if replace(self, obstacles=Obstacles())._pieces({}, if_repaired=True):
+        on_empty_nodes = replace(self, obstacles=Obstacles())
+        if on_empty_nodes._pieces({}, if_repaired=True):
             assert self.plan.pieces is not None and self.plan.pieces.scheme is not None
             scheme = self.plan.pieces.scheme
-            fitting = sum(min(scheme.per_node, self._with_room(n, self.k)) for n in self._order)
+            fitting = sum(
+                min(scheme.per_node, self._with_room(node, self.k)) for node in self._order
+            )
+            # The pieces did not fit, so never report room for all of them.
             raise NoRoom(
                 fitting=min(fitting, scheme.pieces - 1), needed=scheme.pieces, files="pieces"
             )
 
     def _require_room_for_copies(self, stored: Holdings) -> None:
         """Raise `NoRoom` if too few nodes, or too few disks, have space for a whole copy."""
-        order, pieces = self._order, self.plan.pieces
-        rooms = [max(self._with_room(n, 1), disks_with_code(stored.get(n, ()), 1)) for n in order]
-        if pieces:
-            nodes_needed = min(len(order), pieces.node_copies)
-            copies_needed = min(pieces.copies, sum(self._disks(node, 1) for node in order))
+        order, piece_plan = self._order, self.plan.pieces
+        # How many copies each node can keep, which is at least as many as it has.
+        rooms = [
+            max(self._with_room(node, k=1), disks_with_code(stored.get(node, ()), k=1))
+            for node in order
+        ]
+        if piece_plan:
+            nodes_needed = min(len(order), piece_plan.node_copies)
+            copies_needed = min(piece_plan.copies, sum(self._disks(node, 1) for node in order))
         else:
             # If every node is to have a copy (factor 0), room on a majority of them will do.
             majority = len(order) // 2 + 1
             nodes_needed = copies_needed = min(len(order), self.factor or majority)
         nodes_with_room = sum(1 for room in rooms if room)
-        for fitting, needed in ((nodes_with_room, nodes_needed), (sum(rooms), copies_needed)):
-            if fitting < needed and not self.is_accepted:
-                raise NoRoom(fitting=fitting, needed=needed)
+        if self.is_accepted:
+            return
+        if nodes_with_room < nodes_needed:
+            raise NoRoom(fitting=nodes_with_room, needed=nodes_needed)
+        if sum(rooms) < copies_needed:
+            raise NoRoom(fitting=sum(rooms), needed=copies_needed)
 
     def _disks(self, node: str, k: int) -> int:
         """Return how many disks of a node could take a file with this `k`, failed disks included.
 
         A node without disks of its own can keep one whole copy, and no pieces.
         """
-        if self.plan.pieces and (count := self.plan.pieces.disk_counts.get(node)):
-            return count
+        disk_count = self.plan.pieces.disk_counts.get(node) if self.plan.pieces else None
+        if disk_count:
+            return disk_count
         return 1 if k == 1 else 0
 
     def _with_room(self, node: str, k: int) -> int:
@@ -275,10 +299,11 @@ class WritePlanner:
         """Return how many files with this `k` a node can take now, given all obstacles."""
         if node in self.obstacles.down:
             return 0
-        usable, pieces = self._with_room(node, k), self.plan.pieces
-        if pieces and pieces.disk_counts.get(node):
+        usable, piece_plan = self._with_room(node, k), self.plan.pieces
+        if piece_plan and piece_plan.disk_counts.get(node):
+            # `_with_room` counts failed disks too, so limit its result to the working disks.
             full = self.obstacles.full_disks.get((node, k), 0)
-            usable = min(usable, pieces.working_disks.get(node, 0) - full)
+            usable = min(usable, piece_plan.working_disks.get(node, 0) - full)
         return max(0, min(usable, self.obstacles.files_max.get((node, k), usable)))
 
     # Deciding whether the write may be acknowledged
@@ -296,23 +321,33 @@ class WritePlanner:
         They are if they give the region's full protection, or if they survive as many failures as
         the whole copies that the rule asks for.
         """
-        if (plan := self.plan.pieces) is None:
+        piece_plan = self.plan.pieces
+        if piece_plan is None:
             return False
-        # `group_of` gives one word for each file that counts. Keep the words that stand for pieces.
+        # `group_of` sums up the stored files as short strings ("words"), and counts only different
+        # files on different disks. Keep the words that stand for pieces, and not for whole copies.
         coded = frozenset(word for word in holdings.group_of(stored) if holdings.is_coded(word))
-        # How many disks, nodes or zones must fail before the body is lost. If the rule does not ask
-        # for zones, the value 2 passes the test below.
-        disks, nodes = holdings.failures_to_lose(coded, stored.keys())
-        zones = self._zones_to_lose(stored) if self.rule.needs_two_zones else 2
-        if disks >= plan.copies and nodes >= plan.node_copies:
+        # How many disks, or nodes, must fail before the body is lost. For n whole copies that
+        # number is n, so it can be compared with a number of copies.
+        disks_to_lose, nodes_to_lose = holdings.failures_to_lose(coded, stored.keys())
+        if disks_to_lose >= piece_plan.copies and nodes_to_lose >= piece_plan.node_copies:
             return True
-        nodes_min = min(self.rule.copies, plan.node_copies)
-        disks_min = min(max(self.rule.copies, self._disks_min), plan.copies)
-        return disks >= disks_min and nodes >= nodes_min and zones >= min(2, nodes_min)
+        # Ask for what the rule asks for, but never for more than the full protection.
+        nodes_min = min(self.rule.copies, piece_plan.node_copies)
+        disks_min = min(max(self.rule.copies, self._disks_min), piece_plan.copies)
+        if disks_to_lose < disks_min or nodes_to_lose < nodes_min:
+            return False
+        if self.rule.needs_two_zones:
+            return self._zones_to_lose(stored) >= min(2, nodes_min)
+        return True
 
     def _zones_to_lose(self, stored: Holdings) -> int:
         """Return the smallest number of zones whose loss leaves too few of the stored pieces."""
-        pieces = {n: [p for p in holdings.pieces_in(own) if p.k > 1] for n, own in stored.items()}
+        pieces = {
+            node: [piece for piece in holdings.pieces_in(holding) if piece.k > 1]
+            for node, holding in stored.items()
+        }
+        # A node without a known zone counts as a zone of its own.
         return file_sets.domains_to_lose(pieces, lambda node: self._zones.get(node, node))
 
     @property
@@ -326,6 +361,7 @@ class WritePlanner:
             return 1
         copies, disks = self.plan.pieces.copies, self._disks(self.own, 1)
         if disks > copies:
+            # Even after `copies - 1` failures, two disks are left.
             return min(2, copies)
         usable_disks = max(1, self._usable(self.own, 1))
         return min(2, copies, usable_disks)

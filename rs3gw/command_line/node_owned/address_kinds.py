@@ -10,8 +10,8 @@ from enum import Enum, auto
 from typing import Any
 from urllib.parse import urlsplit
 
-# A node from that list. `s3_url` is the URL that it announces for S3 and REST, `address` is the
-# address at which the other nodes reach it, and `is_self` marks the node that sent the list.
+# A node from that list. `s3_url` is the URL that it announces for S3 and REST. `address` is the
+# "host:port" at which the other nodes reach it, and `is_self` marks the node that sent the list.
 Node = Mapping[str, Any]
 _DEFAULT_PORTS = {"http": 80, "https": 443}
 _LOOPBACK = "localhost"
@@ -39,21 +39,35 @@ def kind_of(url: str, nodes: Sequence[Node], *, is_proxied: bool) -> Address:
         is_proxied: Whether the request for the list of nodes has passed an HTTP proxy.
     """
     host, port = _host_and_port(url)
-    by_url = [node for node in nodes if _host_and_port(node["s3_url"]) == (host, port)]
-    by_host = [node for node in nodes if _host_and_port(f"//{node['address']}")[0] == host]
-    if len(by_url) == 1 and by_url[0]["is_self"]:
+    announcing_url = [node for node in nodes if _host_and_port(node["s3_url"]) == (host, port)]
+    # An address has no scheme, so it needs "//" to be parsed as a host and a port.
+    running_on_host = [node for node in nodes if _host(f"//{node['address']}") == host]
+    if _is_only_answering_node(announcing_url):
         return Address.OWN
-    if len(by_host) == 1 and by_host[0]["is_self"] and not by_url:
-        # A node's machine may also run the balancer, on another port.
+    if _is_only_answering_node(running_on_host) and not announcing_url:
+        # The URL names the answering node's machine, but is not announced. It may lead to the node,
+        # or to a balancer that runs on the same machine.
         return Address.UNKNOWN
     # A URL that several nodes announce is a balancer's. The exception is a loopback URL, because
-    # nodes on different machines may each listen on their own machine's loopback address.
-    is_public_url = len(by_url) > 1 and (host != _LOOPBACK or len(by_host) > 1)
-    # Several nodes listen on this host, but none of them on this port.
-    is_other_port = (
-        not by_url and sum(_host_and_port(node["s3_url"])[0] == host for node in nodes) > 1
-    )
-    return Address.SHARED if is_proxied or is_public_url or is_other_port else Address.UNKNOWN
+    # nodes on different machines may each listen on their own machine's loopback address. That
+    # exception does not apply if the `address` of several nodes is a loopback address too.
+    may_be_separate_loopbacks = host == _LOOPBACK and len(running_on_host) <= 1
+    is_common_url = len(announcing_url) > 1 and not may_be_separate_loopbacks
+    # If several nodes announce this host, but none this port, the port is taken for a balancer's.
+    announcing_host = [node for node in nodes if _host(node["s3_url"]) == host]
+    is_other_port = len(announcing_host) > 1 and not announcing_url
+    return Address.SHARED if is_proxied or is_common_url or is_other_port else Address.UNKNOWN
+
+
+def _is_only_answering_node(nodes: Sequence[Node]) -> bool:
+    """Return whether these nodes are just the one node that has sent the list."""
+    return len(nodes) == 1 and bool(nodes[0]["is_self"])
+
+
+def _host(url: str) -> str:
+    """Return the host of a URL, as `_host_and_port` gives it."""
+    host, _port = _host_and_port(url)
+    return host
 
 
 def _host_and_port(url: str) -> tuple[str, int | None]:
@@ -66,4 +80,6 @@ def _host_and_port(url: str) -> tuple[str, int | None]:
         host, port = parts.hostname or "", parts.port or _DEFAULT_PORTS.get(parts.scheme)
     except ValueError:
         return "", None
-    return _LOOPBACK if host in ("127.0.0.1", "::1") else host, port
+    if host in ("127.0.0.1", "::1"):
+        host = _LOOPBACK
+    return host, port

@@ -1,14 +1,17 @@
 """Checks the copies of a batch of MinIO's keys, repairs wrong copies, and records the results.
 
-A takeover copies the object versions on the drives of a stopped MinIO into this region ("here").
-The catalog lists MinIO's versions, each as a `ListedVersion`. An `Entry` is a version stored here,
-or the tombstone of a deleted one. The audit gives each of MinIO's versions a `TakenVersion` record
-with a state. A state is "settled" (verified, repaired, or replaced by a client) if MinIO's files of
-the version are no longer needed.
+A takeover copies the object versions on the drives of a stopped MinIO into this region (the
+cluster, "here"). The catalog lists MinIO's versions, each as a `ListedVersion`. An `Entry` is a
+version stored here, or the tombstone of a deleted one. The audit gives each of MinIO's versions a
+`TakenVersion` record with a state. A state is "settled" (verified, repaired, or replaced by a
+client) if MinIO's files of the version are no longer needed.
 
-An import runs the audit after it has copied a batch of keys. The check of an earlier takeover runs
-the audit for all keys. The audit reads a stored copy only if the copy was not just fetched and has
-no record in a settled state.
+An import runs the audit after it has copied a batch of keys. A later check of the whole takeover
+runs the audit for all keys. The audit reads a stored copy only if the copy was not just fetched and
+has no record in a settled state.
+
+An imported entry has a dictionary `headers.imported` with the version's ID, date and entity tag at
+MinIO. In a bucket without versioning, every object has the version ID `null`.
 """
 
 from collections import defaultdict
@@ -35,7 +38,7 @@ from rs3gw.storage import rows
 from rs3gw.storage.core.objects import MODIFIED_MS, NULL_VERSION, UNVERIFIED, Entry
 from rs3gw.storage.models import Bucket
 
-# Maps each version id of one key to its winning entry or tombstone in this region.
+# Maps each version id of one key to the entry or tombstone that is in force for it in this region.
 Versions = Mapping[str, Entry]
 _STATE_OF_ABSENT = {
     Absence.NEVER_ARRIVED: TakenState.MISSING,
@@ -47,6 +50,7 @@ _STATE_OF_ABSENT = {
 def versions_here(bucket: Bucket | None, keys: Sequence[str]) -> dict[str, Versions]:
     """Return the entries and tombstones of each key; a deleted bucket has none."""
     entries = defaultdict(list)
+    # `key_problem` says why a key cannot be stored here; such a key has no entries.
     storable = [key for key in keys if not key_problem(key)]
     if bucket is not None:
         for entry in rows.read_entries_of_keys(bucket.pk, storable):
@@ -99,15 +103,16 @@ class CopyAudit:
         # Explains why a version has no entry here: it never arrived, or a client has deleted it.
         absent = AbsentVersions(self.name)
         # First decide every state that needs no reading, and collect the other copies by key.
-        found, to_read = [], defaultdict(list)
+        new_records = []
+        to_read = defaultdict(list)
         for version, entry in _pairs(keys, versions_here(self.bucket, list(keys))):
             record = taken_versions.record_of(records, version)
             if record is not None and record.state in SETTLED_STATES:
                 continue
             if entry is None:
                 state = _STATE_OF_ABSENT[absent.explain(version, record)]
-            elif known := _state_without_reading(version, entry):
-                state = known
+            elif state_by_metadata := _state_without_reading(version, entry):
+                state = state_by_metadata
             elif version in fetched:
                 state = _state_of_fetched(version, entry, absent.earlier_import)
             else:
@@ -116,29 +121,34 @@ class CopyAudit:
             # If a client has deleted the whole bucket, its versions must not be reported as
             # missing. Only the state `REPLACED` is recorded then.
             if self.bucket is not None or state is TakenState.REPLACED:
-                found.append(taken_versions.new_record(self.name, version, state))
+                new_records.append(taken_versions.new_record(self.name, version, state))
         # Then read the other copies. A repair writes all newer versions of its key again, so one
         # thread takes a whole key.
-        for some in self.threads.run(self._read_copies, list(to_read.values()), _size_of):
-            found += some
-        taken_versions.save(found)
-        return found
+        copies_per_key = list(to_read.values())
+        for records_of_key in self.threads.run(self._read_copies, copies_per_key, size_of=_size_of):
+            new_records += records_of_key
+        taken_versions.save(new_records)
+        return new_records
 
     def _read_copies(self, copies: Sequence[tuple[ListedVersion, Entry]]) -> list[TakenVersion]:
         """Read, verify and if necessary repair the copies of one key; return their new records."""
+        # A deleted bucket has no entries, and so no copies to read.
         assert self.bucket is not None
-        found = []
+        new_records = []
         for version, entry in copies:
-            copy = StoredCopy(self.bucket, entry, [(self.name, version)])
+            copy = StoredCopy(self.bucket, entry, originals=[(self.name, version)])
             state = stored_copies.check_and_repair(copy, self.transfer)
-            found.append(taken_versions.new_record(self.name, version, state))
-        return found
+            new_records.append(taken_versions.new_record(self.name, version, state))
+        return new_records
 
 
 def _pairs(
     keys: Mapping[str, Sequence[ListedVersion]], here: Mapping[str, Versions]
 ) -> Iterator[tuple[ListedVersion, Entry | None]]:
-    """Yield each of MinIO's versions with the entry or tombstone that has its id here."""
+    """Yield each of MinIO's versions with the entry or tombstone that has its id here, or None.
+
+    The versions include those that were imported, but are no longer in the catalog.
+    """
     for key, listed in keys.items():
         for version in [*listed, *_unlisted_copies(listed, here[key])]:
             yield version, here[key].get(version.version_id)
@@ -149,11 +159,11 @@ def _unlisted_copies(listed: Sequence[ListedVersion], here: Versions) -> Iterato
 
     Once MinIO's files are gone, no version is in the catalog.
     """
-    listed_ids = {one.version_id for one in listed}
+    listed_ids = {version.version_id for version in listed}
     for version_id, entry in here.items():
-        # An import records the version's id and date at the source in `headers.imported`.
-        marks = entry.headers.imported
-        is_exact_copy = marks.get("version") == version_id and MODIFIED_MS in marks
+        # An exact copy has kept the id that the version had at MinIO, and has its date recorded.
+        at_minio = entry.headers.imported
+        is_exact_copy = at_minio.get("version") == version_id and MODIFIED_MS in at_minio
         if is_exact_copy and version_id not in listed_ids and not entry.is_delete_marker:
             yield as_listed(entry)
 
@@ -169,13 +179,15 @@ def _state_without_reading(version: ListedVersion, entry: Entry) -> TakenState |
         is_hidden = has_newer_unversioned([version], [entry])
         return TakenState.MISSING if is_hidden else TakenState.REPLACED
     if is_missing(version, {version.version_id: entry}):
+        # The entry is the tombstone of an imported copy, or a copy of an outdated `null` version.
         return TakenState.MISSING
     if version.is_delete and entry.is_delete_marker:
         return TakenState.VERIFIED
     # The version with the id `null` is the only one that can be overwritten. If its entity tags
     # differ, the entry here may be a later write at MinIO than the one that the drives show now.
-    is_other = entry.headers.imported["etag"] != version.mark["etag"]
-    return TakenState.REPLACED if is_other and version.version_id == NULL_VERSION else None
+    # `version.mark` is what an import of this version would put into `headers.imported`.
+    has_other_etag = entry.headers.imported["etag"] != version.mark["etag"]
+    return TakenState.REPLACED if has_other_etag and version.version_id == NULL_VERSION else None
 
 
 def _state_of_fetched(
@@ -187,6 +199,7 @@ def _state_of_fetched(
     because the version already existed when that import scanned the drives.
     """
     if UNVERIFIED in entry.headers.imported:
+        # MinIO had recorded nothing that could verify the bytes.
         return TakenState.UNVERIFIED
     if earlier and earlier.is_finished and version.modified_ms <= earlier.scanned_ms:
         return TakenState.REPAIRED

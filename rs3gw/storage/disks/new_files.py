@@ -12,7 +12,8 @@ transaction. So the body's files never end up on fewer devices than before.
 A `Piece` names one file of a body, and a `Folder` is the place for such files on one disk. The
 `Terms` say how the sender wants the files stored, and whether for a client's write or for a repair.
 A *mark* (`file_marks`) is an empty file that exists while a file may be on a disk without its row,
-so that the file is found after a crash. A *lone node* is the only node of its region.
+so that the file is found after a crash. A *lone node* is the only node of its region (cluster).
+`commit.run` calls a function in a write transaction.
 """
 
 from collections.abc import Collection, Iterator, Mapping
@@ -48,7 +49,8 @@ _Arrivals = Mapping[Piece, tuple[Folder, Path]]
 class NewFiles:
     """The new files of one body on this node, which all have the same size.
 
-    Call `install`, and then `record`. Between the two, `record_in_transaction` can save a commit.
+    Call `install`, and then `record`. A caller that has a transaction of its own between the two
+    may call `record_in_transaction` in it, so that `record` needs no further commit.
 
     Attributes:
         folders: The folder of each file that is in place. A whole copy may have got another number
@@ -74,6 +76,8 @@ class NewFiles:
     def install(self, files: Mapping[Piece, TemporaryFile]) -> None:
         """Move the temporary files into place, and delete those that are not moved.
 
+        A file that cannot be moved raises nothing. It is left out of `folders`, and sets `error`.
+
         Raises:
             OSError: Another process is busy with this body.
             BodyStoreDown: The node stores bodies at an S3 endpoint, which has not confirmed it.
@@ -88,20 +92,20 @@ class NewFiles:
         """Add the files' rows to the caller's transaction. Call `record` afterwards in any case."""
         rows = self._rows() if self._lacks_rows else []
         # `record_first` adds a row unless the file has one, and returns whether it did.
-        added = [body_locations.record_first(disk, name, size) for name, disk, size in rows]
-        if added and all(added):
+        were_added = [body_locations.record_first(disk, name, size) for name, disk, size in rows]
+        if were_added and all(were_added):
             database.thread_connection().on_commit(self._mark_recorded)
 
     def record(self) -> None:
         """Commit the files' rows, unless a transaction of the caller has already added them."""
         if self._lacks_rows:
+            # If this adds all rows, its commit clears `_lacks_rows`, through `_mark_recorded`.
             commit.run(self.record_without_object)
         if self._lacks_rows:
             # A row existed already, because another request has stored the same body at the same
             # time. If all files of this request are still there, their rows replace the others.
             with self._exclusively(self.folders):
-                names = {p.file_name(self.sha256): folder for p, folder in self.folders.items()}
-                if all(folder.stat(folder.file_name(name)) for name, folder in names.items()):
+                if self._are_all_on_disk():
                     self._replace_rows()
             self._lacks_rows = False
 
@@ -113,7 +117,16 @@ class NewFiles:
         """
         if self._lacks_rows:
             self.record_in_transaction()
-            disk_totals.note_change(next(iter(self.folders.values())).id)
+            first_folder = next(iter(self.folders.values()))
+            disk_totals.note_change(first_folder.id)
+
+    def _are_all_on_disk(self) -> bool:
+        """Return whether every installed file still exists."""
+        for piece, folder in self.folders.items():
+            path = folder.file_name(piece.file_name(self.sha256))
+            if folder.stat(path) is None:
+                return False
+        return True
 
     def _mark_recorded(self) -> None:
         """Remove the `file_marks` of the installed files, now that the database has their rows.
@@ -127,12 +140,14 @@ class NewFiles:
     def _rows(self) -> list[tuple[str, str, int]]:
         """Return the name, the disk's ID and the size of each file that is in place."""
         files = sorted(self.folders.items())
-        return [(p.file_name(self.sha256), folder.id, self._file_bytes) for p, folder in files]
+        return [
+            (piece.file_name(self.sha256), folder.id, self._file_bytes) for piece, folder in files
+        ]
 
     def _on_working_disks(self, files: Mapping[Piece, TemporaryFile]) -> _Arrivals:
         """Return those of the temporary files whose disks still take files.
 
-        A disk may have been drained, or have failed, while the body arrived.
+        A disk may have been drained (emptied), or have failed, while the body arrived.
         """
         arrivals = {}
         for piece, file in files.items():
@@ -147,10 +162,11 @@ class NewFiles:
 
     def _install(self, arrivals: _Arrivals) -> None:
         """Move files into place. If the body has older files, also replace its rows, under lock."""
-        # This node keeps its bodies at an S3 endpoint, and `blobs` handles such a body's one copy.
         if settings.RS3GW_BODY_ENDPOINT is not None and list(arrivals) == [WHOLE]:
-            blobs.install_file(*arrivals[WHOLE], self.sha256)
-            self.folders = {WHOLE: arrivals[WHOLE][0]}
+            # This node keeps its bodies at an S3 endpoint. `blobs` handles such a body's one copy.
+            folder, path = arrivals[WHOLE]
+            blobs.install_file(folder, path, self.sha256)
+            self.folders = {WHOLE: folder}
             return
         older = self._recorded()
         self.has_older_files = bool(older)
@@ -174,6 +190,7 @@ class NewFiles:
         would replace an older piece on another disk while other older pieces stay. A repair has
         chosen its disks with the older files in mind, so all its files are installed.
         """
+        # All arriving files have the same `k`, so any of them tells it.
         k = min(arrivals, default=WHOLE).k
         working = body_locations.working_ids() if older else ()
         # Only older files of the same code, and on working disks, matter.
@@ -184,8 +201,9 @@ class NewFiles:
             # The table may list a first copy whose file is lost.
             if WHOLE in older and not blobs.is_on_disk(self.sha256):
                 del older[WHOLE]
-            return _number_copies(list(arrivals.values()), older, self._terms.apart_from)
-        if older.keys() <= arrivals.keys():
+            return _number_copies(list(arrivals.values()), older, staying=self._terms.apart_from)
+        replaces_all_older = older.keys() <= arrivals.keys()
+        if replaces_all_older:
             return arrivals
         # Some older pieces stay. A piece that changed its disk could end up on the disk of one of
         # them, so install only the pieces that are new or that keep their disk.
@@ -209,19 +227,25 @@ class NewFiles:
             piece: (folder, partial(blobs.move_here, folder, path, piece.file_name(self.sha256)))
             for piece, (folder, path) in arrivals.items()
         }
-        for piece, result in parallel_disks.run(jobs, may_lose=self._terms.may_lose).items():
+        # `may_lose` is the number of files that may be given up because their disks are slow.
+        results = parallel_disks.run(jobs, may_lose=self._terms.may_lose)
+        for piece, result in results.items():
+            folder, _ = arrivals[piece]
             if not isinstance(result, OSError):
-                self.folders[piece] = jobs[piece][0]
+                self.folders[piece] = folder
                 continue
             self.error = result
             # A slow disk may still rename the file after the write has gone on without it.
-            self._create_mark(piece, jobs[piece][0])
+            self._create_mark(piece, folder)
             if not isinstance(result, FileNotFoundError):
-                jobs[piece][0].report_write_error(result)
+                folder.report_write_error(result)
 
     @contextmanager
     def _exclusively(self, folders: Mapping[Piece, Folder]) -> Iterator[None]:
-        """Hold the locks of the body and of these files; at the end, delete replaced files."""
+        """Hold the locks of the body and of these files; at the end, delete replaced files.
+
+        A file is replaced if the table had it on another disk. Such a file is marked beforehand.
+        """
         lock = NamedLock(body_locations.LOCK_NAME, f"files {self.sha256}")
         # Do not hold a connection of the pool while waiting for the locks.
         database.release_connections()
@@ -229,16 +253,18 @@ class NewFiles:
             if not lock.acquire(body_locations.LOCK_SECONDS_MAX):
                 raise body_locations.BodyLocked
             locks.callback(lock.release)
-            before = self._recorded()
+            former_disks = self._recorded()
             for piece, folder in folders.items():
                 name = piece.file_name(self.sha256)
                 locks.enter_context(body_locations.BodyLock(folder, name))
-                body_locations.mark_former_copy(name, before.get(piece, ""), folder.id)
+                body_locations.mark_former_copy(name, former_disks.get(piece, ""), folder.id)
             yield
             for piece in self.folders:
-                has_changed_disk = before.get(piece, folders[piece].id) != folders[piece].id
-                if has_changed_disk and (former := body_locations.folder_of(before[piece])):
-                    body_locations.delete_spare_copy(former, piece.file_name(self.sha256))
+                if piece not in former_disks or former_disks[piece] == folders[piece].id:
+                    continue
+                former_folder = body_locations.folder_of(former_disks[piece])
+                if former_folder:
+                    body_locations.delete_spare_copy(former_folder, piece.file_name(self.sha256))
 
     def _replace_rows(self) -> None:
         """Commit the rows of the new files, in place of any older rows with the same names."""
@@ -275,18 +301,22 @@ def _number_copies(
         older: The disk of each copy that the node has already.
         staying: Older copies that must not be replaced from another device.
     """
-    device_of = disk_devices.by_disk() if older else {}
+    device_by_disk = disk_devices.by_disk() if older else {}
     numbered: dict[Piece, tuple[Folder, Path]] = {}
-    others = []
-    for arrival in arrivals:
-        device = disk_devices.device_of(arrival[0]) if older else None
-        if same := [piece for piece, disk in older.items() if device_of.get(disk) == device]:
-            numbered[min(same)] = arrival
+    unnumbered = []
+    for folder, path in arrivals:
+        device = disk_devices.device_of(folder) if older else None
+        on_same_device = [
+            piece for piece, disk in older.items() if device_by_disk.get(disk) == device
+        ]
+        if on_same_device:
+            numbered[min(on_same_device)] = folder, path
         else:
-            others.append(arrival)
+            unnumbered.append((folder, path))
+    # The whole copies number 0, 1, 2 and so on, without an end.
     all_copies = (Piece(1, number) for number in count())
     free = (piece for piece in all_copies if piece not in numbered and piece not in staying)
-    numbered |= dict(zip(free, others, strict=False))
+    numbered |= dict(zip(free, unnumbered, strict=False))
     if numbered and WHOLE not in older and WHOLE not in numbered:
         # Reads and other nodes ask for the first copy, so one of the copies must be `WHOLE`.
         numbered[WHOLE] = numbered.pop(min(numbered))

@@ -1,9 +1,9 @@
 """Computes and describes the progress of a replication rule, and estimates the remaining time.
 
-A rule copies one bucket to another region. New changes wait in each node's log until they are sent.
-The objects that existed before the rule are sent by a background job, the copy job. A change that
-the other region has refused is parked until an operator retries it or gives it up.
-`progress_lookup` collects the figures, and this module only calculates.
+A region is a cluster of nodes, and a rule copies one bucket to another region. New changes wait in
+each node's log until they are sent. The objects that existed before the rule are sent by a
+background job, the copy job. A change that the other region has refused is parked until an operator
+retries it or gives it up. `progress_lookup` collects the figures, and this module only calculates.
 """
 
 from collections.abc import Sequence
@@ -19,7 +19,8 @@ class RuleProgress:
 
     Attributes:
         is_copying: Whether changes are waiting or a copy job is unfinished.
-        percent: The share of the bucket's bytes that needs no more sending; None if it is unknown.
+        percent: The share of the bucket's bytes that needs no more sending; None if the figures
+            of a node are missing, or if the copy `has_gaps`.
         has_gaps: Whether the other region may lack objects that nothing is sending, as after a
             cancelled copy job.
         changes_waiting: The number of unsent changes in the logs of the nodes.
@@ -64,24 +65,26 @@ def progress_of(  # noqa: PLR0913  (its figures come from as many places)
         unknown: A sentence for each node whose figures are missing.
         is_covered: Whether the objects from before the rule are known to be in the other region.
     """
-    has_gaps = not is_covered and job_bytes is None
+    has_unfinished_job = job_bytes is not None
+    has_gaps = not is_covered and not has_unfinished_job
+    lacks_figures = bool(unknown)
     # For a new rule, the logs and the copy job both contain the recent objects. A sum would count
     # those objects twice, so the larger figure is used.
-    size_bytes = max(waiting_bytes, job_bytes or 0)
-    is_copying = bool(changes) or job_bytes is not None
-    total_bytes = max(bucket_bytes, size_bytes)
-    percent = percent_done(
-        total_bytes - size_bytes, total_bytes, is_over=not (is_copying or parked)
-    )
+    bytes_left = max(waiting_bytes, job_bytes or 0)
+    is_copying = bool(changes) or has_unfinished_job
+    is_finished = not is_copying and not parked
+    total_bytes = max(bucket_bytes, bytes_left)
+    # This is 100 if the work is finished, and otherwise at most 99.
+    percent = percent_done(total_bytes - bytes_left, total_bytes, is_over=is_finished)
     return RuleProgress(
         is_copying=is_copying,
-        percent=None if unknown or has_gaps else percent,
+        percent=None if lacks_figures or has_gaps else percent,
         has_gaps=has_gaps,
         changes_waiting=changes,
         changes_parked=parked,
-        bytes_left=size_bytes,
+        bytes_left=bytes_left,
         rate_bytes_per_second=round(rate),
-        seconds_left=round(size_bytes / rate, 1) if size_bytes and rate >= 1 else None,
+        seconds_left=round(bytes_left / rate, 1) if bytes_left and rate >= 1 else None,
         unknown=tuple(unknown),
     )
 
@@ -94,10 +97,11 @@ def describe_progress(progress: RuleProgress) -> str:
     if not progress.is_copying and progress.has_gaps:
         return "Nothing is being sent, and the copy is not known to be complete"
     if not progress.is_copying:
-        idle = "Nothing waits on the nodes that answer" if progress.unknown else "Nothing waits"
+        lacks_figures = bool(progress.unknown)
+        idle = "Nothing waits on the nodes that answer" if lacks_figures else "Nothing waits"
         return f"{idle}; sending {rate}" if progress.rate_bytes_per_second else idle
-    start = "At least" if progress.percent is None else f"{progress.percent} % done;"
-    text = f"{start} {format_bytes(progress.bytes_left)} to send"
+    prefix = "At least" if progress.percent is None else f"{progress.percent} % done;"
+    text = f"{prefix} {format_bytes(progress.bytes_left)} to send"
     if not progress.rate_bytes_per_second:
         return f"{text}, and nothing is being sent"
     if progress.seconds_left is None:

@@ -17,9 +17,10 @@ from dataclasses import dataclass
 from rs3gw.bodies.core import schemes
 from rs3gw.bodies.core.schemes import Machine
 
-# The estimated bytes for each version: in the database with its log, and in a backup of the
-# database.
-ROW_BYTES, BACKUP_ROW_BYTES = 2048, 512
+# The estimated bytes that one object version takes in the database, including the database's log.
+ROW_BYTES = 2048
+# The estimated bytes that it takes in a backup of the database.
+BACKUP_ROW_BYTES = 512
 # Two backups of the database need room, because a new backup is written beside the last one.
 BACKUPS_ON_DISK = 2
 # The number of nodes that may fail. This node is the only one.
@@ -31,9 +32,10 @@ class Drives:
     """The sizes of the drives, with one item for each drive.
 
     Attributes:
-        usable_bytes: The free room, without the reserve and the share that is kept for clients'
-            new writes.
-        index_drive: The position of the drive that has the database; None if it is elsewhere.
+        usable_bytes: The free room, without the drive's reserve and without the room that is kept
+            for clients' new writes.
+        index_drive: The position, in both sequences, of the drive that has the database; None if
+            the database is on none of these drives.
     """
 
     total_bytes: Sequence[int]
@@ -58,35 +60,37 @@ class Objects:
 
 def needed_bytes(objects: Objects, drives: Drives, parity: int) -> int:
     """Return the room that the copy needs on all drives together, including its redundancy."""
-    large = _large_form(drives, parity)
-    index_bytes = 0 if drives.index_drive is None else objects.database_bytes
-    copied_bytes = _copied_bytes(objects, parity) * (parity + 1)
-    return index_bytes + copied_bytes + math.ceil(objects.large_bytes * large.cost)
+    large_scheme = _scheme_for_large_objects(drives, parity)
+    database_bytes = 0 if drives.index_drive is None else objects.database_bytes
+    all_copies_bytes = _bytes_of_one_copy(objects, parity) * (parity + 1)
+    return database_bytes + all_copies_bytes + math.ceil(objects.large_bytes * large_scheme.cost)
 
 
 def fits(objects: Objects, drives: Drives, parity: int) -> bool:
     """Return whether the copy fits on the drives if `parity` of them may fail.
 
     Whole copies and coded objects each use a fraction of the capacity that the drives have for that
-    form of storage. The copy fits if the two fractions add up to at most 1.
+    scheme. The copy fits if the two fractions add up to at most 1.
     """
     free = list(drives.usable_bytes)
     if drives.index_drive is not None:
         free[drives.index_drive] -= objects.database_bytes
         if free[drives.index_drive] < 0:
             return False
-    machines = [Machine("", tuple(free))]
+    machines = [Machine(node_id="", disks=tuple(free))]
 
-    def share_used(size_bytes: int, form: schemes.Scheme) -> float:
-        return size_bytes / max(1, schemes.capacity_bytes(form, _NODE_FAILURES, machines))
+    def fraction_used(size_bytes: int, scheme: schemes.Scheme) -> float:
+        # The capacity is in bytes of objects, so the scheme's redundancy is already deducted.
+        capacity_bytes = schemes.capacity_bytes(scheme, _NODE_FAILURES, machines)
+        return size_bytes / max(1, capacity_bytes)
 
-    copies_form = schemes.copies_scheme(parity, machines)
-    copies_share = share_used(_copied_bytes(objects, parity), copies_form)
-    large_share = share_used(objects.large_bytes, _large_form(drives, parity))
-    return copies_share + large_share <= 1
+    copies_scheme = schemes.copies_scheme(parity, machines)
+    copies_fraction = fraction_used(_bytes_of_one_copy(objects, parity), copies_scheme)
+    large_fraction = fraction_used(objects.large_bytes, _scheme_for_large_objects(drives, parity))
+    return copies_fraction + large_fraction <= 1
 
 
-def _copied_bytes(objects: Objects, parity: int) -> int:
+def _bytes_of_one_copy(objects: Objects, parity: int) -> int:
     """Return the size of one copy of everything that is stored as whole copies.
 
     That is the small objects, and also the backups of the database if any drive may fail.
@@ -97,8 +101,9 @@ def _copied_bytes(objects: Objects, parity: int) -> int:
     return objects.small_bytes + BACKUPS_ON_DISK * backup_bytes
 
 
-def _large_form(drives: Drives, parity: int) -> schemes.Scheme:
+def _scheme_for_large_objects(drives: Drives, parity: int) -> schemes.Scheme:
     """Return the storage scheme for large objects: an erasure code if possible, or else copies."""
-    machines = (Machine("", tuple(drives.total_bytes)),)
-    code = schemes.choose(parity, _NODE_FAILURES, machines) if parity else None
-    return code or schemes.copies_scheme(parity, machines)
+    machines = (Machine(node_id="", disks=tuple(drives.total_bytes)),)
+    # `choose` returns the cheapest erasure code, or None if whole copies are as good.
+    erasure_code = schemes.choose(parity, _NODE_FAILURES, machines) if parity else None
+    return erasure_code or schemes.copies_scheme(parity, machines)
