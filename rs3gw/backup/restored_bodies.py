@@ -2,7 +2,8 @@
 
 A body is the content of an object, named by its SHA-256. A small body is stored in the database. A
 large body is stored as whole files or as erasure-coded pieces, of which any `k` give the body. The
-region's protection goal determines a `Plan`, which says which files each body should have.
+region's protection goal determines a `Plan`, which says which files each body should have. A
+`Piece` names one such file, and `WHOLE` is the `Piece` that stands for a whole copy.
 
 A running node has other code for this, the placer, which cannot be used while the database is being
 replaced. This module plans and writes the files in the same way, but does not record their
@@ -37,10 +38,15 @@ from rs3gw.storage.models import ObjectVersion
 
 
 class RestoredBodies:
-    """Stores the bodies of one restore. They must come after all rows, sorted by their hashes."""
+    """Stores the bodies of one restore.
+
+    The caller must restore all database rows first, and then pass the bodies sorted by hash.
+    """
 
     def __init__(self, node_id: str) -> None:
-        self._node_id, self._surviving = node_id, SurvivingFiles()
+        self._node_id = node_id
+        # The files that the disks still have from before the restore.
+        self._surviving = SurvivingFiles()
 
     def is_on_disks(self, sha256: str) -> bool:
         """Return whether the disks still have this body intact, so that it need not be stored."""
@@ -52,7 +58,7 @@ class RestoredBodies:
         Raises:
             StorageFull: The disks cannot take the body.
         """
-        files = _Files(self._plan, self._node_id, sha256, self._surviving.disks_of(sha256))
+        files = _Files(self._plan, self._node_id, sha256, damaged=self._surviving.disks_of(sha256))
         try:
             # This reads all chunks. A small body comes back in `body.inline`, and the chunks of a
             # large body are passed to `files.receive`.
@@ -78,22 +84,27 @@ class RestoredBodies:
         goal = protection_goal.read_uncached()
         if goal is None or settings.RS3GW_BODY_STORE == "s3" or cluster.has_other_members():
             return None
+        # The stored placement map for pieces, from the restored database.
         piece_map = map_versions.MAPS.read(map_versions.PIECES)
         plan = body_holders.plan_if_alone(self._node_id, goal, piece_map)
-        return plan if plan.pieces and _has_room_for_all(plan.pieces) else None
+        piece_plan = plan.pieces
+        return plan if piece_plan and _has_room_for_all(piece_plan) else None
 
 
 def _has_room_for_all(plan: PiecePlan) -> bool:
     """Return whether this node's disks can take all restored objects, coded by this plan."""
     is_large = Q(size_bytes__gte=CODED_BYTES_MIN)
     is_in_file = Q(size_bytes__gt=settings.RS3GW_INLINE_BODY_MAX_BYTES)
-    # `all` defaults to 1 to avoid a division by zero below.
+    # `all` defaults to 1 to avoid a division by zero below. `_base_manager` filters out no rows.
     sizes = ObjectVersion._base_manager.aggregate(
         all=Sum("size_bytes", filter=is_in_file, default=1),
         large=Sum("size_bytes", filter=is_large & is_in_file, default=0),
     )
+    # The plan's only machine is this node. Its disks are taken to be as large as the free space of
+    # its file systems ("devices").
+    own_node_id = plan.machines[0].node_id
     free_bytes = [room.free_bytes for room in member_room.own_devices().values()]
-    machines = piece_room.with_disks(plan.machines, plan.machines[0].node_id, free_bytes)
+    machines = piece_room.with_disks(plan.machines, own_node_id, disks=free_bytes)
     large_share = float(sizes["large"] / sizes["all"])
     return bool(sizes["all"] <= piece_room.storable_bytes(plan, machines, large_share))
 
@@ -138,7 +149,8 @@ class _Files:
         self._write(self._gatherer.rest, sha256)
         try:
             for piece, file in self._temporary.items():
-                if (folder := body_locations.folder_of(file.disk)) is None:
+                folder = body_locations.folder_of(file.disk)
+                if folder is None:
                     raise no_disk_error()
                 blobs.move_into_place(folder, Path(file.path_in(folder)), piece.file_name(sha256))
         except OSError as error:
@@ -176,16 +188,20 @@ class _Files:
         if self._plan is None:
             return [WHOLE]
         size_bytes = self._gatherer.size_bytes
-        # Plan for this node alone. With `is_accepted`, the body is not refused for lack of room.
+        # A `k` of 1 means whole copies, which is all that a node without erasure coding can write.
+        k = write_plans.code_for(self._plan, size_bytes) if erasure_code.works() else 1
+        # Plan for this node alone: one node gets the files (`factor`), one node is enough (`rule`),
+        # and none is down or full. With `is_accepted`, the body is not refused for lack of room.
         planner = WritePlanner(
             plan=self._plan,
             own=self._node_id,
             name=self._terms.name,
             size_bytes=size_bytes,
-            k=write_plans.code_for(self._plan, size_bytes) if erasure_code.works() else 1,
+            k=k,
             factor=1,
-            rule=CopyRule(1),
+            rule=CopyRule(copies=1),
             obstacles=Obstacles(),
             is_accepted=True,
         )
-        return planner.next_files(stored={}).get(self._node_id, [WHOLE])
+        files_by_node = planner.next_files(stored={})
+        return files_by_node.get(self._node_id, [WHOLE])

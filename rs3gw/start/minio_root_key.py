@@ -1,8 +1,11 @@
 """Reads MinIO's root user and password, which become the first access key of a new node.
 
 This lets clients keep their credentials when rs3gw replaces MinIO. The values come from
-MINIO_ROOT_USER and MINIO_ROOT_PASSWORD, or from the files that the same variables with the ending
-`_FILE` name.
+MINIO_ROOT_USER and MINIO_ROOT_PASSWORD. Either value may instead be in a file, whose path is in
+MINIO_ROOT_USER_FILE or MINIO_ROOT_PASSWORD_FILE.
+
+`ROOT_KEY` has the names of the two variables, and `MASTER_KEY` is the name of the variable with
+MinIO's encryption key. `variable` returns a variable's value, from its file if it has one.
 """
 
 import os
@@ -12,7 +15,8 @@ from rs3gw.common.environment.minio_drives import MASTER_KEY, ROOT_KEY, variable
 from rs3gw.common.errors import SettingError
 
 # The name of a file in the data directory of a node that `rs3gw server` has created without a root
-# user. While the file exists, a later start may still take the root user as an access key.
+# user. While the file exists, a later start may still take the root user as an access key. Other
+# modules write and read the file.
 AWAITED_MARK = ".awaits-root-user"
 
 
@@ -26,21 +30,24 @@ def read() -> tuple[str, str]:
     # that `checks` loads.
     from rs3gw.s3.accounts.core import checks
 
-    user, password = map(variable, ROOT_KEY)
+    user_variable, password_variable = ROOT_KEY
+    user, password = variable(user_variable), variable(password_variable)
     if user or password:
         if problem := checks.access_key_id_problem(user):
-            raise SettingError(ROOT_KEY[0], user, f"it becomes the first access key. {problem}")
+            raise SettingError(user_variable, user, f"it becomes the first access key. {problem}")
         if problem := checks.secret_key_problem(password):
             why = f"it becomes the secret of the first access key. {problem.rstrip('.')}"
-            raise SettingError(ROOT_KEY[1], "(hidden)" if password else "", why)
+            shown_value = "(hidden)" if password else ""
+            raise SettingError(password_variable, shown_value, why)
     return user, password
 
 
 def move_files_to_variables() -> None:
     """Replace MinIO's `NAME_FILE` variables by `NAME` variables with the contents of the files.
 
-    Call this before the process drops the privileges that it needs to read those files. A file that
-    cannot be read is skipped here, and is reported when its value is needed.
+    This covers the root user, its password and the master key. Call this before the process drops
+    the privileges that it needs to read those files. A file that cannot be read is skipped here,
+    and is reported when its value is needed.
     """
     for name in (*ROOT_KEY, MASTER_KEY):
         with suppress(SettingError):

@@ -33,13 +33,18 @@ def may_fit(plain_bytes: int, large_bodies: int) -> bool:
 
 
 def to_text(frames: bytes) -> str:
-    """Encode a serialized batch as URL-safe base64. Return "" if the result is too long."""
+    """Encode a batch as URL-safe base64 without padding. Return "" if the result is too long.
+
+    Args:
+        frames: The batch, which the caller has serialized and compressed.
+    """
     text = base64.urlsafe_b64encode(frames).decode().rstrip("=")
     return text if len(text) <= TEXT_BYTES_MAX else ""
 
 
 def from_text(text: str) -> bytes:
     """Decode the result of `to_text`. Return empty bytes if the text cannot be decoded."""
+    # `to_text` has stripped the padding. Two "=" are always enough, and a surplus is ignored.
     try:
         return base64.urlsafe_b64decode(text.encode("ascii", "replace") + b"==")
     except binascii.Error:

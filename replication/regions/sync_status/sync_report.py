@@ -6,6 +6,9 @@ the region's findings: the problems that any node has detected, as the admin's o
 
 A node of release 0.5.0 cannot be asked through another node. Its status is derived from its link
 report, a summary of its links that each node spreads to the others by gossip.
+
+A `LinkSyncStatus` has the verdict on a link in `truth`, and the ids of the findings about the
+link's destination in `conditions`. A finding's `condition` is the kind of problem that it is.
 """
 
 from collections.abc import Sequence
@@ -26,7 +29,7 @@ from rs3gw.conditions.core.condition import Finding
 # The greatest age, in seconds, of a link report that is still used. Gossip repeats an unchanged
 # report every 10 seconds, so this allows for two lost ones.
 REPORT_SECONDS_MAX = 30.0
-# Returns the current findings of all nodes. `rs3gw.wiring` connects this callback.
+# Returns the current findings of all nodes. A `Slot` is a callback that `rs3gw.wiring` connects.
 region_findings: Slot[[], Sequence[Finding]] = Slot()
 
 
@@ -40,6 +43,7 @@ class OlderNode:
 
 def links() -> list[LinkSyncStatus]:
     """Return the status of each of this node's links, including the region's findings."""
+    # This waits briefly for changes in transit, so that they do not count against a link.
     statuses = canaries.link_statuses_after_grace()
     findings = region_findings() if statuses else ()
     return [_with_findings(link, findings) for link in statuses]
@@ -49,18 +53,20 @@ def _with_findings(link: LinkSyncStatus, findings: Sequence[Finding]) -> LinkSyn
     """Return a link's status with the findings about its destination added.
 
     A link to another region that looks in sync from this node is reported as not in sync if a
-    finding stops replication, for example because another node cannot reach that region. The
-    verdict is the field `truth`.
+    finding stops replication, for example because another node cannot reach that region.
     """
+    # The keys of a finding's `values` are the names of what it is about.
     relevant = [
-        one for one in findings if one.condition.is_about_peer and link.destination in one.values
+        finding
+        for finding in findings
+        if finding.condition.is_about_peer and link.destination in finding.values
     ]
-    reasons = tuple(f"{one.headline}." for one in relevant if one.condition.stops_sync)
-    truth = link.truth
-    if reasons and truth.is_in_sync and link.kind == canaries.REGION:
-        truth = replace(truth, is_in_sync=False, reasons=reasons)
-    distinct_ids = tuple(dict.fromkeys(one.id for one in relevant))
-    return replace(link, truth=truth, conditions=distinct_ids)
+    reasons = tuple(f"{finding.headline}." for finding in relevant if finding.condition.stops_sync)
+    verdict = link.truth
+    if reasons and verdict.is_in_sync and link.kind == canaries.REGION:
+        verdict = replace(verdict, is_in_sync=False, reasons=reasons)
+    distinct_ids = tuple(dict.fromkeys(finding.id for finding in relevant))
+    return replace(link, truth=verdict, conditions=distinct_ids)
 
 
 @fallback_for(Level.V0_5_0)
@@ -69,29 +75,36 @@ def older_nodes() -> list[OlderNode]:
 
     Requests cannot be relayed to these nodes, so the command cannot ask them for their own report.
     """
-    peers = cluster_selectors.peers()
-    up = {n.node_id for n in peers if n.level < Level.V0_6_0 and n.liveness == Liveness.ALIVE}
-    if not up:
+    # A node's `level` stands for its release.
+    alive_older_ids = {
+        node.node_id
+        for node in cluster_selectors.peers()
+        if node.level < Level.V0_6_0 and node.liveness == Liveness.ALIVE
+    }
+    if not alive_older_ids:
         return []
     return [
         OlderNode(report.name, [_reported_status(link) for link in report.links])
         for report in link_reports.member_reports()
-        if report.name in up and report.age_seconds <= REPORT_SECONDS_MAX
+        if report.name in alive_older_ids and report.age_seconds <= REPORT_SECONDS_MAX
     ]
 
 
 def _reported_status(link: ReportedLink) -> LinkSyncStatus:
-    """Derive a link's status from the summary that an older node has gossiped about it.
+    """Derive a link's status from the summary that a node of 0.5.0 has gossiped about it.
 
     The link is in sync unless it fails, is stopped, has parked (refused) changes, or lags too long.
     """
     reasons = []
-    if link.way is LinkStatus.FAILS:
+    state = link.way
+    if state is LinkStatus.FAILS:
         reasons.append(f"The link fails: {link.problem}")
-    elif link.way is not LinkStatus.GOES:
+    elif state is not LinkStatus.GOES:
+        # GOES means that the link works. The remaining states are "paused" and "held back".
         reasons.append(canaries.LINK_STOPPED)
     if link.parked:
         reasons.append(f"Changes that are parked and need an operator: {link.parked:,}.")
+    # `waiting` counts the changes that have not arrived, and `lag_seconds` is the oldest one's age.
     if link.waiting and link.lag_seconds > canaries.GRACE_SECONDS:
         reasons.append(f"The oldest waiting change is {format_duration(link.lag_seconds)} old.")
     return LinkSyncStatus(
@@ -100,5 +113,5 @@ def _reported_status(link: ReportedLink) -> LinkSyncStatus:
         evidence=Evidence(
             waiting=link.waiting, waiting_seconds=link.lag_seconds, parked=link.parked
         ),
-        truth=SyncVerdict(not reasons, tuple(reasons)),
+        truth=SyncVerdict(is_in_sync=not reasons, reasons=tuple(reasons)),
     )

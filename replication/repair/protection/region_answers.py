@@ -3,6 +3,10 @@
 The admin, the REST API and the command line all get these answers here, so that they agree. This
 module collects the facts from the counts of copies, the disks' reports and the membership. The pure
 modules `core.may_fail_answer` and `core.failure_margins` compute the figures and the sentences.
+
+A region is a cluster of nodes. A *disk* is a storage folder of a node, and a *drive* is the
+hardware beneath it. A `PiecePlan` is the wanted protection with the nodes (`machines`) that provide
+it. An object is *degraded* if it has fewer copies than the plan wants.
 """
 
 from typing import TypedDict
@@ -47,27 +51,36 @@ def may_fail(protection: CountedProtection | None = None) -> MayFail:
         protection: The present counts of degraded and unreadable objects, if the caller has them.
     """
     protection = protection or protection_status.current()
-    problems = [
-        (node_id, disk) for node_id, own in disk_reports.problems_by_node().items() for disk in own
+    disk_problems = [
+        (node_id, problem)
+        for node_id, problems in disk_reports.problems_by_node().items()
+        for problem in problems
     ]
-    has_failed_disks = any(disk["has_failed"] for _, disk in problems)
+    has_failed_disks = any(problem["has_failed"] for _, problem in disk_problems)
+    # The nodes that count towards majorities, but cannot be sent requests now.
+    silent_nodes = frozenset(
+        node.node_id for node in cluster.peers() if node.is_counted and not node.is_routable
+    )
+    # A disk is silent if it hangs, or if its node is still finding out which files it has.
+    nodes_with_silent_disks = frozenset(
+        node_id
+        for node_id, problem in disk_problems
+        if problem["kind"] == DiskState.HANGING or problem.get("is_being_read")
+    )
     facts = FailureFacts(
+        # The counted copies and pieces of all objects.
         tally=protection.tally,
         plan=goal_status.current_plan(),
+        # Which nodes share a machine or a drive, and so fail together.
         sharing=member_drives.current(),
+        # What the write modes in use promise, and how many nodes are down.
         durability=durability_report.current(),
         has_failures=has_failed_disks or bool(protection.degraded_objects),
         unreadable_objects=protection.unreadable_objects or 0,
+        # Whether `unreadable_objects` is a count, and not an estimate.
         is_exact=protection.is_exact,
-        # The nodes that count towards majorities, but cannot be sent requests now.
-        silent_nodes=frozenset(
-            node.node_id for node in cluster.peers() if node.is_counted and not node.is_routable
-        ),
-        with_silent_disks=frozenset(
-            node_id
-            for node_id, disk in problems
-            if disk["kind"] == DiskState.HANGING or disk.get("is_being_read")
-        ),
+        silent_nodes=silent_nodes,
+        with_silent_disks=nodes_with_silent_disks,
     )
     return may_fail_answer.answer(facts)
 
@@ -77,7 +90,9 @@ def expected_margin(plan: PiecePlan | None = None) -> Margin:
 
     By default the plan is the region's present plan.
     """
-    return failure_margins.expected(plan or goal_status.current_plan(), member_drives.current())
+    plan = plan or goal_status.current_plan()
+    shared_hardware = member_drives.current()
+    return failure_margins.expected(plan, shared_hardware)
 
 
 def expected_text(plan: PiecePlan | None = None) -> str:

@@ -13,6 +13,9 @@ comes first; this module calls that *spreading* a body.
 An *event* is the record of a change, such as a new version of an object. The *placement map* says
 which nodes should have each body. A `Placer` stores the files of one body, as a `Need` requires.
 The *repair queue* makes up later for any file that is not stored here.
+
+`Holdings` are the files of one body that each node has, by node ID. `WHOLE` stands for the file
+that is a node's first whole copy. Files are written in *segments* of up to `SEGMENT_BYTES`.
 """
 
 import logging
@@ -73,11 +76,11 @@ def place_at_member(
     Returns:
         The number of bytes that were sent, and whether the member has all its copies now.
     """
-    sizes: list[int] = []
+    sent_chunk_sizes: list[int] = []
 
     def paced(chunks: Iterable[bytes]) -> Iterator[bytes]:
         for chunk in pacing.paced(chunks, stopping.is_stopping):
-            sizes.append(len(chunk))
+            sent_chunk_sizes.append(len(chunk))
             yield chunk
 
     are_placed = store_before_events(
@@ -90,7 +93,7 @@ def place_at_member(
         on_wait=pacing.must_end,
         placed_on_arrival=placed_on_arrival,
     )
-    return sum(sizes), are_placed
+    return sum(sent_chunk_sizes), are_placed
 
 
 def store_before_events(
@@ -114,22 +117,33 @@ def store_before_events(
         PeerUnreachable: The member does not answer.
         TransferInterrupted: The lane was paused, or the process stops.
     """
+    # Objects already refer to these bodies (`is_accepted`), so none is refused for lack of room. A
+    # placer fails unless two nodes have the body. The member is tried even if it has failed lately.
     need = planners.need_without_client(is_accepted=True, copies=2)
     need = replace(need, reachable={*need.reachable, node_id})
     is_complete = True
-    for some in stored_bodies.batches(list(dict(bodies).items())):
+    distinct_bodies = list(dict(bodies).items())
+    for batch in stored_bodies.batches(distinct_bodies):
         # Bodies that are to be erasure-coded are spread in the background.
-        coded = [body for body in some if planners.code_for(body[1]) > 1]
+        coded = [body for body in batch if _is_to_be_coded(body)]
         spreading = [start_spreading(body, need, paced) for body in coded if _is_here(body)]
         # The others go to the member as whole copies: first those that can be sent without asking
         # the member, and then the rest.
-        due = _copies_due_at(node_id, [body for body in some if body not in coded])
-        sent = _send_fresh_copies(node_id, [b for b in due if b not in placed_on_arrival], paced)
+        due = _copies_due_at(node_id, [body for body in batch if body not in coded])
+        probably_lacking = [body for body in due if body not in placed_on_arrival]
+        sent = _send_fresh_copies(node_id, probably_lacking, paced)
         copying = _start_copies(node_id, [body for body in due if body not in sent], need, paced)
         are_sent = _results_of(copying, on_wait)
         is_complete = is_complete and all(are_sent)
         _results_of(spreading, on_wait)
     return is_complete
+
+
+def _is_to_be_coded(body: Body) -> bool:
+    """Return whether a body of this size is stored as erasure-coded pieces, and not as copies."""
+    _, size_bytes = body
+    pieces_needed_to_read = planners.code_for(size_bytes)
+    return pieces_needed_to_read > 1
 
 
 def _results_of(started: Sequence[Future[T]], on_wait: Callable[[], object]) -> list[T]:
@@ -142,7 +156,7 @@ def _results_of(started: Sequence[Future[T]], on_wait: Callable[[], object]) -> 
             on_wait()
     if running:
         raise TransferInterrupted
-    return [one.result() for one in started]
+    return [future.result() for future in started]
 
 
 def _copies_due_at(node_id: str, bodies: Sequence[Body]) -> list[Body]:
@@ -152,8 +166,11 @@ def _copies_due_at(node_id: str, bodies: Sequence[Body]) -> list[Body]:
     fetches the body.
     """
     room_bytes = write_room.free_bytes(node_id)
-    fitting = (body for body in bodies if body[1] <= room_bytes)
-    return [body for body in fitting if node_id in body_holders.holder_ids(body[0])]
+    return [
+        (sha256, size_bytes)
+        for sha256, size_bytes in bodies
+        if size_bytes <= room_bytes and node_id in body_holders.holder_ids(sha256)
+    ]
 
 
 def _send_fresh_copies(node_id: str, bodies: Sequence[Body], paced: Paced) -> set[Body]:
@@ -163,18 +180,27 @@ def _send_fresh_copies(node_id: str, bodies: Sequence[Body], paced: Paced) -> se
     their whole batch. This shortcut is not taken if nodes keep several copies each, or if bodies
     are stored at an S3 endpoint.
     """
-    medium = [body for body in bodies if body[1] <= MEDIUM_BYTES_MAX]
+    medium = [(sha256, size) for sha256, size in bodies if size <= MEDIUM_BYTES_MAX]
     plan = body_holders.current_plan()
+    # `factor` is the number of nodes that get a copy, so with more `copies` a node keeps several.
     has_further_copies = plan.pieces is not None and plan.pieces.copies > plan.pieces.factor
     if not medium or has_further_copies or settings.RS3GW_BODY_ENDPOINT:
         return set()
     # A body is fresh if the last count of its files has found none on the member.
-    counted = copy_counts.nodes_with([name for name, _ in medium])
-    fresh = [b for b in medium if node_id not in holdings.nodes_in(counted.get(b[0], frozenset()))]
+    counted_files = copy_counts.nodes_with([sha256 for sha256, _ in medium])
+    fresh = [
+        (sha256, size)
+        for sha256, size in medium
+        if node_id not in holdings.nodes_in(counted_files.get(sha256, frozenset()))
+    ]
     sent = set[Body]()
-    for some in _fitting_one_request(fresh):
-        writes = {body: write for body in some if (write := _whole_copy(body, paced))}
+    for group in _fitting_one_request(fresh):
+        writes: dict[Body, SegmentWrite] = {}
+        for body in group:
+            if write := _whole_copy(body, paced):
+                writes[body] = write
         results = member_files.write_together(node_id, list(writes.values())) if writes else []
+        # A result's `holding` lists the files of the body that the member has after the write.
         sent.update(body for body, result in zip(writes, results, strict=True) if result.holding)
     return sent
 
@@ -196,8 +222,10 @@ def _whole_copy(body: Body, paced: Paced) -> SegmentWrite | None:
         chunks = list(paced(_read_own_copy(body)))
     except StorageError:
         return None
-    segment = Cutter([WHOLE], *body).cut(chunks, body[0])
-    return SegmentWrite(segment, None, Terms(name=body[0], file_bytes=body[1]))
+    sha256, size_bytes = body
+    # Passing the hash to `cut` makes this the last segment, and `files=None` makes it the first.
+    segment = Cutter([WHOLE], sha256, size_bytes).cut(chunks, sha256)
+    return SegmentWrite(segment, files=None, terms=Terms(name=sha256, file_bytes=size_bytes))
 
 
 def _start_copies(
@@ -211,37 +239,48 @@ def _start_copies(
         return []
     # This returns the files that this node and the member have, and protects those files from
     # garbage collection.
-    found = member_files.keep_at(node_id, [name for name, _ in due])
-    lacking = [b for b in due if missing_from(_share_of(node_id, b, found[b[0]]), found[b[0]])]
+    held_by_hash = member_files.keep_at(node_id, [sha256 for sha256, _ in due])
+    lacking = []
+    for body in due:
+        sha256, _ = body
+        held = held_by_hash[sha256]
+        if missing_from(_copies_of_lane(node_id, body, held), held):
+            lacking.append(body)
 
-    def send_each(share: Sequence[Body]) -> bool:
-        placers = {body: Placer(replace(need, is_patient=True), found[body[0]]) for body in share}
+    def send_each(bodies: Sequence[Body]) -> bool:
+        # No client waits for these copies, so a placer may wait for a slow connection.
+        patient_need = replace(need, is_patient=True)
+        placers = {
+            (sha256, size): Placer(patient_need, held_by_hash[sha256]) for sha256, size in bodies
+        }
         are_sent = [_send_copies(node_id, body, placer, paced) for body, placer in placers.items()]
         return all(are_sent)
 
-    medium = [body for body in lacking if body[1] <= MEDIUM_BYTES_MAX]
-    large = [body for body in lacking if body[1] > MEDIUM_BYTES_MAX]
+    medium = [(sha256, size) for sha256, size in lacking if size <= MEDIUM_BYTES_MAX]
+    large = [(sha256, size) for sha256, size in lacking if size > MEDIUM_BYTES_MAX]
     started = []
-    for kind, some, at_once in (
+    for kind, bodies_of_kind, at_once in (
         ("medium", medium, MEDIUM_COPIES_AT_ONCE),
         ("large", large, LARGE_COPIES_AT_ONCE),
     ):
         # Deal the bodies out in turn to at most `at_once` threads.
-        for first in range(min(at_once, len(some))):
-            work = partial(send_each, some[first::at_once])
+        for first in range(min(at_once, len(bodies_of_kind))):
+            work = partial(send_each, bodies_of_kind[first::at_once])
+            # The tuple names the pool of threads that does the work.
             started.append(peer_threads.start((node_id, "COPY", kind), work))
     return started
 
 
-def _share_of(node_id: str, body: Body, held: holdings.Holdings) -> Files:
+def _copies_of_lane(node_id: str, body: Body, held: holdings.Holdings) -> Files:
     """Return the whole copies of a body that a member's lane is responsible for.
 
     Those are the member's copies. If this node has a copy, they include this node's copies too,
     because the map may want further copies on its other disks.
     """
-    own, copies = identity.load().node_id, planners.copies_of(body, held)
-    nodes = [node_id, own] if _has_whole_copy(own, held) else [node_id]
-    return {node: copies[node] for node in nodes if node in copies}
+    own_id = identity.load().node_id
+    wanted_by_node = planners.copies_of(body, held)
+    nodes = [node_id, own_id] if _has_whole_copy(own_id, held) else [node_id]
+    return {node: wanted_by_node[node] for node in nodes if node in wanted_by_node}
 
 
 def _has_whole_copy(node_id: str, held: holdings.Holdings) -> bool:
@@ -251,12 +290,15 @@ def _has_whole_copy(node_id: str, held: holdings.Holdings) -> bool:
 
 def _send_copies(node_id: str, body: Body, placer: Placer, paced: Paced) -> bool:
     """Send the missing whole copies of one body; return whether the member has a copy now."""
+    sha256, _ = body
+    # `placer.own` is this node's ID, and `placer.stored` has the holdings, which it keeps current.
     is_on_disk = _has_whole_copy(placer.own, placer.stored) and not settings.RS3GW_BODY_ENDPOINT
+    # `read_checked` takes the body from wherever it is, and verifies its hash.
     read = _read_own_copy if is_on_disk else read_checked
     try:
-        placer.store_exactly(_share_of(node_id, body, placer.stored), body, paced(read(body)))
+        placer.store_exactly(_copies_of_lane(node_id, body, placer.stored), body, paced(read(body)))
     except (OSError, StorageError) as error:
-        logger.info("%s has not got the body %s: %s", node_id, body[0], error)
+        logger.info("%s has not got the body %s: %s", node_id, sha256, error)
     finally:
         placer.record_own_files()
     return _has_whole_copy(node_id, placer.stored)
@@ -272,17 +314,22 @@ def start_spreading(body: Body, need: Need, paced: Paced = iter) -> Future[None]
 
 def _is_here(body: Body) -> bool:
     """Return whether this node's table of files lists a whole copy of the body."""
-    return body_locations.recorded_size(body[0]) == body[1]
+    sha256, size_bytes = body
+    return body_locations.recorded_size(sha256) == size_bytes
 
 
 def _spread_once(body: Body, need: Need, paced: Paced) -> None:
-    """Spread a body under its lock, unless another lane has done so. Failures are only logged."""
-    sha256, lock = body[0], NamedLock(LOCK_NAME, stored_bodies.lock_name(body[0]))
+    """Spread a body under its lock, unless another lane has done so.
+
+    Failures are only logged, except for `TransferInterrupted`, which is raised.
+    """
+    sha256, size_bytes = body
+    lock = NamedLock(LOCK_NAME, stored_bodies.lock_name(sha256))
     database.release_connections()
     try:
-        is_ours = lock.acquire(LOCK_SECONDS + body[1] / BYTES_PER_SECOND_MIN)
-        # If the body's pieces were verified lately, they exist already.
-        if is_ours and _is_here(body) and not checked_codes.among([sha256]):
+        has_lock = lock.acquire(LOCK_SECONDS + size_bytes / BYTES_PER_SECOND_MIN)
+        # `checked_codes` lists the bodies whose pieces were verified lately, and so exist already.
+        if has_lock and _is_here(body) and not checked_codes.among([sha256]):
             _spread(body, need, paced)
     except TransferInterrupted:
         raise
@@ -300,19 +347,23 @@ def _spread(body: Body, need: Need, paced: Paced) -> None:
     New pieces are verified while they are made. That is recorded, so that this node can drop its
     whole copy without reading the pieces back.
     """
-    before = member_files.keep([body[0]], need.reachable)[body[0]]
-    placer = Placer(need, before)
+    sha256, size_bytes = body
+    # `keep` returns the nodes' files, and protects them from garbage collection.
+    held_before = member_files.keep([sha256], need.reachable)[sha256]
+    placer = Placer(need, held_before)
     try:
         placer.complete(body, lambda: paced(_read_own_copy(body)))
     finally:
         placer.record_own_files()
-    if _has_pieces(placer.stored) and not _has_pieces(before):
-        checked_codes.record({body[0]: planners.code_for(body[1])})
+    if _has_pieces(placer.stored) and not _has_pieces(held_before):
+        pieces_needed_to_read = planners.code_for(size_bytes)
+        checked_codes.record({sha256: pieces_needed_to_read})
 
 
 def _has_pieces(held: holdings.Holdings) -> bool:
     """Return whether any node has an erasure-coded piece, according to `held`."""
-    return any(map(holdings.is_coded, holdings.group_of(held)))
+    files_of_all_nodes = holdings.group_of(held)
+    return any(map(holdings.is_coded, files_of_all_nodes))
 
 
 def _read_own_copy(body: Body) -> Iterator[bytes]:
@@ -321,9 +372,12 @@ def _read_own_copy(body: Body) -> Iterator[bytes]:
     The bytes are not hashed again, because each block is compared with a checksum from the time
     when the body was hashed.
     """
-    size_bytes = 0
-    for chunk in own_copies.read_file(Span(*body, 0, body[1]), Wait.FULLY):
-        size_bytes += len(chunk)
+    sha256, size_bytes = body
+    whole_body = Span(sha256, size_bytes, start=0, length=size_bytes)
+    read_bytes = 0
+    # `Wait.FULLY` waits for a slow disk, instead of giving up early.
+    for chunk in own_copies.read_file(whole_body, Wait.FULLY):
+        read_bytes += len(chunk)
         yield chunk
-    if size_bytes != body[1]:
+    if read_bytes != size_bytes:
         raise BodyMissing

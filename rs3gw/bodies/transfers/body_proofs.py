@@ -125,10 +125,8 @@ def compute(region: str, body: Body, on_chunk: Callable[[], None] = lambda: None
     sha256, size_bytes = body
     proof = hmac.new(f"rs3gw body proof {region}".encode(), digestmod="sha256")
     with suppress(BodyMissing, BodyStoreDown):
-        # `asks_regions=False` keeps the read from fetching the bytes from another region.
-        chunks = body_reads.read_body_range(
-            sha256, size_bytes, start=0, length=size_bytes, asks_regions=False
-        )
+        # Read the whole body. `asks_regions=False` rules out fetching it from another region.
+        chunks = body_reads.read_body_range(sha256, size_bytes, 0, size_bytes, asks_regions=False)
         # Verify the hash too. Otherwise a sender could state too small a size, and prove a body of
         # which it knows only the first bytes.
         content_hash = hashlib.sha256()

@@ -6,7 +6,8 @@ destination, from `GET /api/cluster/sync`. This module collects the links of all
 them into one link for each destination.
 
 An `Answer` has one node's response in `answer`, or else a sentence in `unknown` that says why the
-node gave none.
+node gave none. The *answering* node is the one that the command has reached. It relays (forwards)
+the requests for the other nodes.
 """
 
 from collections import defaultdict
@@ -36,25 +37,30 @@ def read() -> Any:
     """
     region = node_choice.region()
     is_one_node = node_choice.given_node() not in ("", node_choice.ALL)
-    # `region.older` has the nodes of releases before 0.6.0, which cannot forward requests. Behind a
-    # load balancer, the command can reach a newer node even if the one that has answered is old.
+    # `region.older` has the nodes of releases before 0.6.0, which cannot forward requests.
+    # `has_relay` says that the answering node can. Behind a load balancer (`is_balanced`), the
+    # command can reach a newer node even if the one that has answered is old.
     has_newer_node = len(region.older) < len(region.nodes)
     can_forward = region.has_relay or (has_newer_node and region.is_balanced)
-    if is_one_node or not (can_forward and region.has_peers):
-        if is_one_node:
-            # Direct the following request to the node that `--node` names.
-            node_choice.choose_answering()
+    if is_one_node:
+        # Direct the following request to the node that `--node` names.
+        node_choice.choose_answering()
         return invocation.api().send("GET", PATH)
-    answers = [_ask_again(one, region.older) for one in node_answers.ask(PATH)]
+    can_ask_other_nodes = can_forward and region.has_peers
+    if not can_ask_other_nodes:
+        return invocation.api().send("GET", PATH)
+    answers = [_ask_again(reply, region.older) for reply in node_answers.ask(PATH)]
     links = judge(answers, first=region.answering)
     if invocation.reader() is not Reader.PERSON:
         # Scripts expect no link to the node that answers, so they get that link only if it is not
         # in sync.
-        own = ("member", region.answering, True)
-        links = [
-            one for one in links if (one["kind"], one["destination"], one["is_in_sync"]) != own
-        ]
+        links = [link for link in links if not _is_in_sync_link_to(region.answering, link)]
     return {"links": links}
+
+
+def _is_in_sync_link_to(node: str, link: Link) -> bool:
+    """Return whether a link leads to this node of the region, and is in sync."""
+    return bool(link["kind"] == "member" and link["destination"] == node and link["is_in_sync"])
 
 
 def _ask_again(reply: Answer, older: Sequence[str]) -> Answer:
@@ -65,11 +71,13 @@ def _ask_again(reply: Answer, older: Sequence[str]) -> Answer:
     answered, if the retry fails too, or if the region has `older` nodes (of releases before
     0.6.0), which would ignore `?node=`.
     """
-    if not reply.unknown or older:
+    has_answered = not reply.unknown
+    if has_answered or older:
         return reply
     try:
         api = invocation.api(seconds=SLOW_NODE_SECONDS)
-        return Answer(reply.node, api.send("GET", PATH, query={"node": reply.node}), "")
+        response = api.send("GET", PATH, query={"node": reply.node})
+        return Answer(reply.node, answer=response, unknown="")
     except RemoteError:
         return reply
 
@@ -85,30 +93,37 @@ def judge(answers: Sequence[Answer], *, first: str) -> list[Link]:
         answers: Each node's response to `GET /api/cluster/sync`.
         first: The node whose `evidence` is preferred for the merged links.
     """
-    seen: dict[tuple[str, str], dict[str, Link]] = defaultdict(dict)
-    reported = _links_of_older_nodes(answers)
+    # For each kind and destination, the links to that destination by the node that reports them.
+    by_destination: dict[tuple[str, str], dict[str, Link]] = defaultdict(dict)
+    last_reports = _links_of_older_nodes(answers)
+    # The answer of `first` is sorted to the front, and the others keep their order.
     for reply in sorted(answers, key=lambda reply: reply.node != first):
-        if not reply.unknown:
+        why_no_answer = reply.unknown
+        if not why_no_answer:
             links = reply.answer["links"]
-        elif reply.node in reported:
-            note = f"{reply.unknown} Its links are judged by its last report."
-            links = [*reported[reply.node], _about(reply.node, notes=[note])]
+        elif reply.node in last_reports:
+            note = f"{why_no_answer} Its links are judged by its last report."
+            links = [*last_reports[reply.node], _placeholder_link(reply.node, notes=[note])]
         else:
-            links = [_about(reply.node, reasons=[f"{reply.unknown} Its own links are unknown."])]
+            reason = f"{why_no_answer} Its own links are unknown."
+            links = [_placeholder_link(reply.node, reasons=[reason])]
         for link in links:
-            seen[link["kind"], link["destination"]][reply.node] = link
-    return [_joined(by_node) for _, by_node in sorted(seen.items())]
+            by_destination[link["kind"], link["destination"]][reply.node] = link
+    return [_joined(by_node) for _, by_node in sorted(by_destination.items())]
 
 
 @fallback_for(Level.V0_5_0)
 def _links_of_older_nodes(answers: Sequence[Answer]) -> dict[str, Sequence[Link]]:
     """Return the links of each node of release 0.5.0 by name, as upgraded nodes report them."""
-    known = (reply.answer for reply in answers if not reply.unknown)
-    return {old["node"]: old["links"] for answer in known for old in answer["older_nodes"]}
+    responses = (reply.answer for reply in answers if not reply.unknown)
+    return {old["node"]: old["links"] for response in responses for old in response["older_nodes"]}
 
 
-def _about(node: str, *, reasons: Sequence[str] = (), notes: Sequence[str] = ()) -> Link:
-    """Return a link for a node that gave no answer. It is in sync unless it has reasons."""
+def _placeholder_link(node: str, *, reasons: Sequence[str] = (), notes: Sequence[str] = ()) -> Link:
+    """Return a link whose destination is a node that gave no answer.
+
+    The link is in sync unless it has reasons.
+    """
     link = {"kind": "member", "destination": node, "is_in_sync": not reasons}
     return {**link, "reasons": reasons, "notes": notes, "conditions": (), "evidence": None}
 
@@ -119,8 +134,9 @@ def _joined(by_node: Mapping[str, Link]) -> Link:
     The fields that are not merged come from the first link that has evidence.
     """
     links = sorted(by_node.values(), key=lambda link: link["evidence"] is None)
+    preferred_link = links[0]
     return {
-        **links[0],
+        **preferred_link,
         "is_in_sync": all(link["is_in_sync"] for link in links),
         "reasons": list(_texts(by_node, "reasons")),
         "notes": list(_texts(by_node, "notes")),
@@ -135,7 +151,7 @@ def _texts(by_node: Mapping[str, Link], field: str) -> Iterator[str]:
 
     A sentence gets the prefix "From NODE, NODE:" with the nodes that reported it. The prefix is
     left out if there are several senders and all of them reported the sentence, or if the sentence
-    comes from the destination's own entry.
+    comes from the destination's `_placeholder_link`.
     """
     senders = {node for node, link in by_node.items() if node != link["destination"]}
     nodes_by_text: dict[str, list[str]] = defaultdict(list)
@@ -143,6 +159,9 @@ def _texts(by_node: Mapping[str, Link], field: str) -> Iterator[str]:
         for text in link[field]:
             nodes_by_text[text].append(node)
     for text, nodes in nodes_by_text.items():
-        named = senders.intersection(nodes)
-        is_general = not named or (named == senders and len(senders) > 1)
-        yield text if is_general else f"From {', '.join(sorted(named))}: {text}"
+        reporters = senders.intersection(nodes)
+        is_from_all_senders = len(senders) > 1 and reporters == senders
+        if is_from_all_senders or not reporters:
+            yield text
+        else:
+            yield f"From {', '.join(sorted(reporters))}: {text}"

@@ -3,6 +3,9 @@
 Each node of a region has its own database with its own primary keys, and behind a load balancer a
 form may be submitted to another node than the one that rendered it. So the options carry the ids
 from `row_ids`, which are made of fields that are equal on all nodes.
+
+That applies to *shared* rows, whose models the nodes replicate. Their ids never consist only of
+digits, so digits are always a primary key. The id of any other row is just its primary key.
 """
 
 from typing import TYPE_CHECKING, Any
@@ -23,13 +26,21 @@ class RowChoiceField(_ModelChoiceField):
     """A `ModelChoiceField` that names its rows by their row ids instead of primary keys."""
 
     def prepare_value(self, value: Any) -> Any:
-        """Return the row id to render for a row, or for the primary key of an initial value."""
-        if str(value).isdigit() and not isinstance(value, Model):
+        """Return the row id to render for a row, or for the primary key of an initial value.
+
+        Any other value, such as a row id or the primary key of no choice, is returned unchanged.
+        """
+        is_primary_key = str(value).isdigit() and not isinstance(value, Model)
+        if is_primary_key:
             value = self._find(value, is_change=False) or value
         return row_ids.id_of(value) if isinstance(value, Model) else value
 
     def to_python(self, value: Any) -> Model | None:
-        """Return the row that a submitted id names; raise `ValidationError` if there is none."""
+        """Return the row that a submitted id names, or None if nothing was chosen.
+
+        Raises:
+            ValidationError: The id names none of the field's choices.
+        """
         if value in self.empty_values:
             return None
         row = value if isinstance(value, Model) else self._find(value, is_change=True)
@@ -39,6 +50,8 @@ class RowChoiceField(_ModelChoiceField):
 
     def has_changed(self, initial: Any, data: Any) -> bool:
         """Return whether the submitted value names another row than the initial value."""
+        # Django applies `prepare_value` only to `initial`. Apply it to `data` too, so that two row
+        # ids are compared.
         return super().has_changed(initial, self.prepare_value(data))
 
     def _find(self, value: object, *, is_change: bool) -> Model | None:

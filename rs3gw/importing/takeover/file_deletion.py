@@ -23,7 +23,8 @@ from rs3gw.common import process_state
 from rs3gw.common.environment.minio_drives import SYSTEM_FOLDER
 
 _OPEN_FOLDER = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
-# The connection to the process that has kept root's rights, if this command has started one.
+# The connection to the process that has kept root's rights, if this command has started one. It is
+# the list's only element. `resettable` only registers the list, so that it can be emptied.
 _root_helper: list[Connection] = process_state.resettable([])
 # Lets only one thread at a time send a request to the helper and await its answer.
 _asking = threading.Lock()
@@ -44,31 +45,38 @@ def start_root_helper() -> None:
     """
     if os.geteuid() != 0:
         return
-    ours, theirs = Pipe()
-    if not os.fork():
+    command_end, helper_end = Pipe()
+    is_helper = os.fork() == 0
+    if is_helper:
         try:
-            ours.close()
-            _serve(theirs)
+            command_end.close()
+            _serve(helper_end)
         finally:
+            # The helper must never return into the command's code.
             os._exit(0)
-    theirs.close()
-    _root_helper.append(ours)
+    helper_end.close()
+    _root_helper.append(command_end)
 
 
-def _serve(command: Connection) -> None:
+def _serve(connection: Connection) -> None:
     """Run the root helper: answer requests to delete files until the connection is closed."""
     # Ctrl-C stops the command, which then closes the connection.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     with suppress(EOFError):
         while True:
-            # Requests are JSON, because root must not unpickle what the node's user sends.
-            drive, paths = msgspec.json.decode(command.recv_bytes(), type=tuple[str, list[bytes]])
+            # Requests are JSON, because root must not unpickle what the node's user sends. The
+            # paths travel as bytes, because a file name need not be valid UTF-8.
+            request = connection.recv_bytes()
+            drive, paths = msgspec.json.decode(request, type=tuple[str, list[bytes]])
             deletion = _delete_here(drive, list(map(os.fsdecode, paths)))
-            command.send_bytes(msgspec.json.encode(deletion))
+            connection.send_bytes(msgspec.json.encode(deletion))
 
 
 def may_delete(drive: str, buckets: Sequence[str]) -> bool:
-    """Return whether this process can delete in the folders of these buckets."""
+    """Return whether this process can delete in the folders of these buckets.
+
+    With the root helper it always can. Buckets that the drive does not have are ignored.
+    """
     folders = (f"{drive}/{bucket}" for bucket in buckets)
     present = (folder for folder in folders if os.access(folder, os.F_OK))
     return bool(_root_helper) or all(os.access(folder, os.W_OK) for folder in present)
@@ -79,13 +87,14 @@ def delete(drive: str, paths: Sequence[str]) -> Deletion:
 
     The paths are relative to the drive. A path that ends in `/` names a folder, which is deleted
     only if it is empty. The first file that cannot be deleted ends the call, and the later files
-    stay.
+    stay. A file that is absent counts as deleted.
     """
     if not _root_helper:
         return _delete_here(drive, paths)
+    helper = _root_helper[0]
     with _asking:
-        _root_helper[0].send_bytes(msgspec.json.encode([drive, list(map(os.fsencode, paths))]))
-        return msgspec.json.decode(_root_helper[0].recv_bytes(), type=Deletion)
+        helper.send_bytes(msgspec.json.encode([drive, list(map(os.fsencode, paths))]))
+        return msgspec.json.decode(helper.recv_bytes(), type=Deletion)
 
 
 def _delete_here(drive: str, paths: Sequence[str]) -> Deletion:
@@ -110,24 +119,30 @@ def _delete_path(drive: str, path: str) -> int:
         OSError: The path is in no bucket, the drive is not MinIO's, or the deletion failed.
     """
     names = PurePosixPath(path).parts
+    # The first name must be a bucket's: not a hidden folder such as MinIO's own, and not the root.
     is_in_bucket = bool(names) and not names[0].startswith((".", "/")) and ".." not in names
     if not is_in_bucket:
         raise PermissionError(f"{path} is in no bucket")
-    folder_names = names if path.endswith("/") else names[:-1]
+    is_folder = path.endswith("/")
+    folder_names = names if is_folder else names[:-1]
     size_bytes = 0
     with ExitStack() as opened:
-        folders = [os.open(drive, os.O_RDONLY | os.O_DIRECTORY)]
-        opened.callback(os.close, folders[0])
-        if not os.access(f"{SYSTEM_FOLDER}/format.json", os.F_OK, dir_fd=folders[0]):
+        # `folder_fd` is the descriptor of the innermost open folder, at first that of the drive.
+        folder_fd = os.open(drive, os.O_RDONLY | os.O_DIRECTORY)
+        opened.callback(os.close, folder_fd)
+        if not os.access(f"{SYSTEM_FOLDER}/format.json", os.F_OK, dir_fd=folder_fd):
             raise PermissionError(f"{drive} is no drive of MinIO")
+        names_with_parents = []
         for name in folder_names:
-            folders.append(os.open(name, _OPEN_FOLDER, dir_fd=folders[-1]))
-            opened.callback(os.close, folders[-1])
-        if not path.endswith("/"):
-            size_bytes = os.stat(names[-1], dir_fd=folders[-1], follow_symlinks=False).st_size
-            os.unlink(names[-1], dir_fd=folders[-1])
+            names_with_parents.append((name, folder_fd))
+            folder_fd = os.open(name, _OPEN_FOLDER, dir_fd=folder_fd)
+            opened.callback(os.close, folder_fd)
+        if not is_folder:
+            file_name = names[-1]
+            size_bytes = os.stat(file_name, dir_fd=folder_fd, follow_symlinks=False).st_size
+            os.unlink(file_name, dir_fd=folder_fd)
         # Remove the folders from the innermost outwards, until a folder is not empty.
         with suppress(OSError):
-            for name, parent in reversed(list(zip(folder_names, folders, strict=False))):
-                os.rmdir(name, dir_fd=parent)
+            for name, parent_fd in reversed(names_with_parents):
+                os.rmdir(name, dir_fd=parent_fd)
     return size_bytes

@@ -40,8 +40,9 @@ class _Check:
     Attributes:
         asked_at: When the last query began, by `clock.monotonic`.
         call: The query that is running, or whose result was not stored yet.
-        request_counts: The drive's counts of reads and writes at the last look since the next
-            query became due. A change shows that the drive is awake.
+        request_counts: The drive's counts of reads and writes when `_is_due` last read them. It
+            reads them only once the interval has passed, and until then this is None. A change of
+            the counts shows that the drive is awake.
     """
 
     asked_at: float = -math.inf
@@ -49,6 +50,8 @@ class _Check:
     request_counts: tuple[str, ...] | None = None
 
 
+# The state of each drive, by `Drive.key`. A forked process lacks the threads that run the queries,
+# so it starts without any state.
 _checks: dict[str, _Check] = process_state.resettable({})
 os.register_at_fork(after_in_child=_checks.clear)
 
@@ -59,16 +62,19 @@ def check_due(disks: Iterable[Disk]) -> None:
     If the queries are turned off, all stored warnings are removed.
     """
     if settings.RS3GW_SMARTCTL == OFF:
-        for drive in (one for disk in disks for one in disk.drives):
-            _store(drive, "")
+        for disk in disks:
+            for drive in disk.drives:
+                _store(drive, warning="")
         return
     # Skip failed disks: the device name of such a disk may belong to another drive by now.
-    drives = {one.key: one for disk in disks if disk.is_working for one in disk.drives}
+    # Several disks may be on the same drive, which is queried only once.
+    drives = {drive.key: drive for disk in disks if disk.is_working for drive in disk.drives}
     for key, drive in drives.items():
         check = _checks.setdefault(key, _Check())
         if check.call is None and _is_due(check, drive):
+            # Each drive has its own pool of threads, so a query that hangs delays no other drive.
             call = threads_of(f"smart {key}").submit(partial(_ask, drive))
-            _checks[key] = _Check(clock.monotonic(), call)
+            _checks[key] = _Check(asked_at=clock.monotonic(), call=call)
         elif check.call is not None and check.call.is_done:
             call, check.call = check.call, None
             _store(drive, call.result())
@@ -95,10 +101,12 @@ def _ask(drive: Drive) -> str | None:
     or has no SMART.
     """
     name = settings.RS3GW_SMARTCTL
-    if not (program := shutil.which(name) or shutil.which(name, path="/usr/sbin")):
+    # An ordinary user's PATH often lacks /usr/sbin, where smartctl is installed.
+    program = shutil.which(name) or shutil.which(name, path="/usr/sbin")
+    if not program:
         return None
     try:
-        # Its exit status is also set for a drive that fails, so only the output counts.
+        # smartctl also exits with an error if it reports a failing drive, so only read its output.
         answer = subprocess.run(  # noqa: S603
             [program, "--json", "--nocheck=standby", "--health", "--attributes", drive.device],
             stdin=subprocess.DEVNULL,
@@ -118,7 +126,10 @@ def _store(drive: Drive, warning: str | None) -> None:
         return
 
     def with_warning(disk: Disk) -> Disk:
-        drives = (replace(d, warning=warning) if d.key == drive.key else d for d in disk.drives)
+        drives = (
+            replace(listed, warning=warning) if listed.key == drive.key else listed
+            for listed in disk.drives
+        )
         return replace(disk, drives=tuple(drives))
 
     disk_list.update(lambda disks: map(with_warning, disks))

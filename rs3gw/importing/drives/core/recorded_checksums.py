@@ -15,9 +15,11 @@ from rs3gw.storage.core.checksums import DIGEST_BYTES
 
 # The bit of the leading number that stands for each algorithm.
 _ALGORITHMS = {2: "sha256", 4: "sha1", 8: "crc32", 16: "crc32c", 256: "crc64nvme"}
-# Further bits: the object was a multipart upload; its digest covers the bytes of the whole object,
-# and not the checksums of the parts.
-_HAS_PARTS, _COVERS_WHOLE_OBJECT = 64, 512
+# The bit that says that the object was a multipart upload.
+_HAS_PARTS = 64
+# The bit that says that the digest of a multipart upload was computed from the object's bytes.
+# Without it the checksum is "composite": the digest was computed from the checksums of the parts.
+_COVERS_WHOLE_OBJECT = 512
 # Five bytes of a varint hold any 32-bit number.
 _NUMBER_BYTES_MAX = 5
 
@@ -38,21 +40,28 @@ class RecordedChecksum(NamedTuple):
 def parse(packed: bytes) -> RecordedChecksum | None:
     """Decode the additional checksum that MinIO has stored with an object.
 
-    The result is None if there is no checksum, or if its format is not known.
+    `packed` is the value of the attribute `crc`. The result is None if there is no checksum, or if
+    its format is not known.
     """
     bits, rest = _split_number(packed)
     algorithm = next((name for bit, name in _ALGORITHMS.items() if bits & bit), None)
-    if algorithm is None or len(rest) < DIGEST_BYTES[algorithm]:
+    if algorithm is None:
         return None
-    digest, rest = rest[: DIGEST_BYTES[algorithm]], rest[DIGEST_BYTES[algorithm] :]
-    if not bits & _HAS_PARTS or bits & _COVERS_WHOLE_OBJECT:
-        return RecordedChecksum(algorithm, digest, 0)
-    part_count, _ = _split_number(rest)
+    digest_bytes = DIGEST_BYTES[algorithm]
+    if len(rest) < digest_bytes:
+        return None
+    digest, after_digest = rest[:digest_bytes], rest[digest_bytes:]
+    has_parts = bool(bits & _HAS_PARTS)
+    covers_whole_object = bool(bits & _COVERS_WHOLE_OBJECT)
+    if covers_whole_object or not has_parts:
+        return RecordedChecksum(algorithm, digest, part_count=0)
+    part_count, _ = _split_number(after_digest)
     return RecordedChecksum(algorithm, digest, part_count) if part_count else None
 
 
 def _split_number(packed: bytes) -> tuple[int, bytes]:
     """Decode a leading varint, and return it with the remaining bytes; (0, b"") if invalid."""
+    # The lowest seven bits come first. The top bit of a byte says that another byte follows.
     number = 0
     for place, byte in enumerate(packed[:_NUMBER_BYTES_MAX]):
         number |= (byte & 0x7F) << (7 * place)

@@ -6,7 +6,10 @@ Silo had revoked.
 
 Silo keeps a file with the field `deleted` for each deleted user, key, group, policy and mapping. If
 the name of a user or a group is used again, its field `revokedBefore` has the time of the deletion,
-and the memberships, policy mappings and service accounts from before that time are void.
+and the memberships, policy mappings and service accounts from before that time are void. Such a
+deletion is a "revocation". A service account is an access key that belongs to a user.
+
+`ZERO_TIME` is the timestamp of the year 1 that Go writes for a time that is not set.
 """
 
 import re
@@ -31,8 +34,12 @@ def is_granted_after_revocation(granted_at: str | None, *principals: Record) -> 
 
     A grant is valid if it is newer than the last deletion of each user or group in `principals`.
     MinIO records no deletions, so all its grants are valid.
+
+    Args:
+        granted_at: When the membership or the mapping was made; None if that is not recorded.
+        principals: The records of the users and groups that the grant concerns.
     """
-    revocations = (one.get("revokedBefore") or ZERO_TIME for one in principals)
+    revocations = (principal.get("revokedBefore") or ZERO_TIME for principal in principals)
     return all(
         revoked_at == ZERO_TIME or _exact_time(granted_at) > _exact_time(revoked_at)
         for revoked_at in revocations
@@ -40,9 +47,16 @@ def is_granted_after_revocation(granted_at: str | None, *principals: Record) -> 
 
 
 def is_key_revoked(claims: Record, user: Record) -> bool:
-    """Return whether a service account belongs to an earlier, deleted user of the same name."""
-    seen_revocation = claims.get("siloParentRevocation")
-    return _exact_time(seen_revocation) < _exact_time(user.get("revokedBefore"))
+    """Return whether a service account belongs to an earlier, deleted user of the same name.
+
+    Args:
+        claims: The fields of the service account's token. Silo notes in them the user's last
+            revocation at the time when the account was made.
+        user: The present record of the user to whom the account belongs.
+    """
+    revocation_known_to_key = _exact_time(claims.get("siloParentRevocation"))
+    last_revocation = _exact_time(user.get("revokedBefore"))
+    return revocation_known_to_key < last_revocation
 
 
 def _exact_time(text: str | None) -> tuple[datetime, int]:
@@ -52,5 +66,6 @@ def _exact_time(text: str | None) -> tuple[datetime, int]:
     """
     text = text or ZERO_TIME
     fraction = _FRACTION.search(text)
-    nanoseconds = int(fraction[1].ljust(9, "0")) if fraction else 0
+    fraction_digits = fraction.group(1) if fraction else ""
+    nanoseconds = int(fraction_digits.ljust(9, "0"))
     return datetime.fromisoformat(_FRACTION.sub("", text)), nanoseconds

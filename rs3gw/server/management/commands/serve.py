@@ -87,9 +87,9 @@ class Command(NodeCommand):
             _check_environment()
             certificate = _certificate()
             started = starting.start(way, self.say, _run_in_child)
-            # The start has recorded, in a child process, which files on the disks the database may
-            # have missed. From now on, processes may record when a disk changes. This flag allows
-            # that, and the web processes and the worker inherit it from here.
+            # This flag lets processes record the time of each change of a disk. That had to wait
+            # until the start had noted which files on the disks the database may have missed. The
+            # start did so in a child, so the flag is set here, for all later children to inherit.
             disk_totals.has_noted_start.set()
             # The node was given a token with which it joins an existing region.
             if started.action is Action.JOIN:
@@ -97,6 +97,7 @@ class Command(NodeCommand):
             self.show_credentials(started)
             certificates.validate_certificates()
             server = web_process.open_ports(certificate)
+            # This shows other commands that the data directory is being served.
             data_location.take_in_use_lock()
             # Loading code before the fork saves memory, but takes time. A new standalone node skips
             # it once, because scripts that create buckets after a first start wait only seconds.
@@ -109,8 +110,11 @@ class Command(NodeCommand):
         except (Rs3gwError, OSError) as error:
             raise CommandError(str(error)) from error
         children = _children(server, certificate, options, has_worker=has_worker)
+        # From now on, this project's modules are imported from a snapshot of their files.
         code_snapshot.install()
-        main = Supervisor(children, on_hangup=partial(web_process.reload_certificates, certificate))
+        node_supervisor = Supervisor(
+            children, on_hangup=partial(web_process.reload_certificates, certificate)
+        )
         # A rehearsal is a node that only tries out a restore from a backup.
         if settings.IS_REHEARSAL:
             rehearsal_mark.record_start(settings.RS3GW_DATA_DIR)
@@ -118,26 +122,32 @@ class Command(NodeCommand):
         if options["no_worker"]:
             self._show_what_runserver_serves()
         self.say(f"serving on {settings.RS3GW_BIND_ADDR}")
-        main.run()
+        node_supervisor.run()
         # A watcher has asked for a restart, because the code has changed or the database's drive
         # has failed.
-        if main.must_restart:
+        if node_supervisor.must_restart:
+            # Stop listening, even in children that hang, so that the ports can be opened again.
             server.release()
             failed = [f"--failed-drive={settings.RS3GW_DATA_DIR}"] if options["on_drives"] else []
+            # This replaces the process, and does not return.
             installation.restart_process(*failed)
         server.close()
-        main.stop(settings.RS3GW_DRAIN_SECONDS + STOP_SECONDS_MAX)
+        node_supervisor.stop(settings.RS3GW_DRAIN_SECONDS + STOP_SECONDS_MAX)
 
     def _begin(self, way: Way) -> None:
         """Log problems with the settings, and start the node's work once its ports are open."""
         for warning in env.empty_variable_warnings():
             logger.warning("%s", warning)
+        # This finds the secrets in the default database that no key of this node decrypts.
         for problem in secret_key_change.check(["default"]):
             logger.warning("%s %s", problem.msg, problem.hint)
         serving_steps.begin(way, self.say)
 
     def show_credentials(self, started: Started) -> None:
-        """Print the login and the access key that the start has created."""
+        """Print the login and the access key that the start has created.
+
+        A secret key is printed only if it was generated, and not if a variable has supplied it.
+        """
         key = started.key
         if started.admin_password:
             self.say(f"admin {_admin_url()}")
@@ -149,6 +159,7 @@ class Command(NodeCommand):
             self.say(f"access key {key.access_key} secret {key.secret_key}")
         elif key.access_key and not settings.RS3GW_INIT_ACCESS_KEY:
             self.say(f"access key {key.access_key} with RS3GW_INIT_SECRET_KEY as secret")
+        # A node that joins others has a message about the region's access keys here.
         if key.keys_of_region:
             self.say(key.keys_of_region)
 
@@ -174,7 +185,10 @@ def _children(
     *,
     has_worker: bool,
 ) -> list[Child]:
-    """Return the processes that the supervisor keeps running."""
+    """Return the processes that the supervisor keeps running.
+
+    Every child inherits the open ports. Those that serve no requests call `server.close()` first.
+    """
     children = [
         Child(f"web {number}", partial(web_process.run, number, server, certificate))
         for number in range(settings.RS3GW_WEB_PROCESSES)
@@ -209,8 +223,11 @@ def _check_environment() -> None:
     first_buckets.check()
     drives = settings.RS3GW_MINIO_DRIVES
     # For a new node, that file may say that MinIO's volume is in another folder.
+    # A node is new if it has no identity file yet.
     if drives or (minio_variables.CONFIG_FILE in os.environ and not identity.path().exists()):
+        # Apply the file's variables to `os.environ`.
         minio_variables.resolve()
+    # `find` remembers the drives that hang. The drive with the data directory is not tested.
     silent_drives.find(
         [drive for drive in drives if not settings.RS3GW_DATA_DIR.is_relative_to(drive)]
     )
@@ -235,29 +252,31 @@ def _run_in_child(
     Args:
         meanwhile: What this process does before it waits for the child.
     """
-    ours, theirs = Pipe(duplex=False)
+    reading_end, writing_end = Pipe(duplex=False)
     if pid := supervisor.fork():
-        theirs.close()
+        writing_end.close()
         if meanwhile:
             meanwhile()
         # Wait for the result, and not for the child's exit: a child with a thread that hangs on a
         # drive never ends.
         try:
-            with ours:
-                result: Result = ours.recv()
+            with reading_end:
+                result: Result = reading_end.recv()
         except EOFError:
             os.waitpid(pid, 0)
             sys.exit(1)
         return result
+    # Only the child gets here.
     answer = work()
     connections.close_all()
     sys.stdout.flush()
-    theirs.send(answer)
+    writing_end.send(answer)
     os._exit(0)
 
 
 def _index_watcher(server: HttpServer) -> Child:
     """Return the child that has the node restarted if the drive with the database fails."""
+    # Whether another drive has the whole index too.
     is_elsewhere = _run_in_child(index_watch.check_at_start)
 
     def watch() -> None:
@@ -277,6 +296,7 @@ def _run_worker(server: HttpServer) -> None:
     """Run `rs3gw worker` in this fork, which shares the loaded code with the web processes."""
     server.close()
     preloading.preload_for_worker()
+    # The settings were read for a web process, so switch to the worker's database options and log.
     connection.settings_dict["OPTIONS"] = settings.WORKER_DATABASE["OPTIONS"]
     settings.LOGGING["formatters"]["json"]["process"] = "worker"
     logging.config.dictConfig(settings.LOGGING)
