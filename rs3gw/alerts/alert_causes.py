@@ -4,6 +4,9 @@ An alert rule watches a "measure", which is a condition such as `declared.NODE_F
 alert's `about` names the affected node, region or disk. The alert's state does not say why the
 condition holds. So the code that lists alerts and the code that sends their messages add the cause
 from this module.
+
+A `Failure` has a `cause`, which is a short code such as `Cause.NETWORK`, and a `message` for
+people. The parameter `measure` is the ID of a measure.
 """
 
 from cluster.core.diagnoses import NO_ANSWER_ADVICE, Cause
@@ -14,16 +17,20 @@ from replication.repair.healing import disk_reports
 from rs3gw.alerts.core.decisions import AlertState
 from rs3gw.conditions.core import declared
 
-# The result for an alert without a known cause: both the cause and the detail are empty.
-UNKNOWN = Failure("", "")
+# The result for an alert without a known cause: both the cause and the message are empty.
+UNKNOWN = Failure(cause="", message="")
 
 
 def drive_of(measure: str, state: AlertState) -> str:
-    """Return the name of the failed drive if the alert is a firing disk alert, and otherwise ""."""
+    """Return the name of the failed drive if the alert is a firing disk alert, and otherwise "".
+
+    A disk is a folder in which a node stores files, and its drive is the hardware under it. The
+    result is also "" if the node has not reported that hardware.
+    """
     if measure != declared.DISK_FAILED.id or not state.fires:
         return ""
-    disk = disk_reports.failure_at(state.node, state.about)
-    return disk.get("drive", "") if disk else ""
+    failed_disk = disk_reports.failure_at(node_id=state.node, path=state.about)
+    return failed_disk.get("drive", "") if failed_disk else ""
 
 
 def failure_of(measure: str, about: str) -> Failure:
@@ -34,8 +41,15 @@ def failure_of(measure: str, about: str) -> Failure:
     `UNKNOWN`.
     """
     if measure == declared.DISK_FAILED.id:
-        return Failure("", "The page Disks and `rs3gw disks` say what is safe, and what to do.")
+        advice = "The page Disks and `rs3gw disks` say what is safe, and what to do."
+        return Failure(cause="", message=advice)
     if measure == declared.NODE_FAILED.id:
-        return member_failures.read_all().get(about, Failure(Cause.NETWORK, NO_ANSWER_ADVICE))
-    contact = region_watch.contacts().get(about) if measure == declared.REGION_LOST.id else None
-    return Failure(contact.cause, contact.error) if contact else UNKNOWN
+        # A failure is recorded if TLS, a key, a clock or its version cuts a node off.
+        failures_by_node = member_failures.read_all()
+        return failures_by_node.get(about, Failure(cause=Cause.NETWORK, message=NO_ANSWER_ADVICE))
+    if measure == declared.REGION_LOST.id:
+        # There is no contact for a region that is paused or no longer paired with this one.
+        last_contact = region_watch.contacts().get(about)
+        if last_contact:
+            return Failure(cause=last_contact.cause, message=last_contact.error)
+    return UNKNOWN

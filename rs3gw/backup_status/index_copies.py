@@ -1,9 +1,10 @@
 """Keeps the node's record of the backups of its index on its object disks, and reports on them.
 
-The index is the metadata of all objects, in the database. If the region has too few nodes to keep
-enough copies of the index, each node keeps a backup on several of its own disks, with a journal of
-the later changes. `rs3gw.backup.on_disks` writes those backups. This module has only what requests
-and status pages need too: the record, the status and the backups' key.
+The index is the metadata of all objects, in the database. Every node of a region (a cluster) has
+it. If the region has too few nodes for the index to survive the wanted number of failures, each
+node keeps a backup on several of its own disks, with a journal of the later changes.
+`rs3gw.backup.on_disks` writes those backups. This module has only what requests and status pages
+need too: the record, the status and the key that encrypts the backups.
 
 The record (`State`) is a JSON file in the data directory. It cannot be a row in the database,
 because saving that row would be a change that calls for the next backup.
@@ -32,9 +33,10 @@ from rs3gw.common.private_file import write_durably
 from rs3gw.storage.core.disk_states import MARKER_NAME, Disk
 from rs3gw.storage.disks import disk_list
 
-# The file with the `State`, and the file with a fingerprint of the key that was last shown to an
-# operator.
-FILE_NAME, SHOWN_KEY_FILE_NAME = "index-copies.json", "disk-key-shown"
+# The file with the `State`.
+FILE_NAME = "index-copies.json"
+# The file with a fingerprint of the key that was last shown to an operator.
+SHOWN_KEY_FILE_NAME = "disk-key-shown"
 # How long a backup may be due before the status reports that as a problem.
 LATE_SECONDS = 600.0
 KEY_COMMAND = "rs3gw backup disk-key"
@@ -53,9 +55,9 @@ class Copy:
         tried_at: The Unix time of the last attempt.
         failures: The number of failed attempts in a row.
         problem: The error of the last attempt; "" after a success.
-        returned_ms: The time of the disk's last return from an absence, as it was when the disk's
-            backups began. If the disk has another value now, it has been away since, and its
-            backup cannot be trusted.
+        returned_ms: A copy of `Disk.returned_ms`, taken when the disk's backups began. That field
+            says when the disk last came back from an absence. If the two differ, the disk has been
+            away since, and its backup cannot be trusted.
     """
 
     made_at: float = 0.0
@@ -109,6 +111,7 @@ class IndexBackup:
 
     def not_covered(self) -> Iterator[str]:
         """Yield a sentence for each risk against which these backups do not protect."""
+        # A sentence on where the backups are; "" while there is none.
         where = ""
         if self.made_at is None:
             yield f"The index, with the smallest objects: it is on no disk yet. {self._why_not()}"
@@ -124,7 +127,7 @@ class IndexBackup:
                 f"The loss of the machine and of the key to its disks. `{KEY_COMMAND}` on the node "
                 f"prints that key: keep it off the machine.{where}"
             )
-        if where and not self.is_current:
+        if self.made_at is not None and not self.is_current:
             yield f"The index, if all of those disks fail with the database. {self._why_not()}"
 
     def _why_not(self) -> str:
@@ -135,9 +138,14 @@ class IndexBackup:
 
 
 def wanted_count() -> int:
-    """Return on how many disks this node should keep its index: one more than may fail, or 0."""
+    """Return on how many disks this node should keep its index: one more than may fail.
+
+    Return 0 without a protection goal, without disks, or if the other nodes have enough copies.
+    """
     goal = protection_goal.current()
-    return goal.disks + 1 if goal and disk_list.all_disks() and not is_ended() else 0
+    if not goal or not disk_list.all_disks() or is_ended():
+        return 0
+    return goal.disks + 1
 
 
 def is_ended() -> bool:
@@ -146,8 +154,10 @@ def is_ended() -> bool:
     A missing protection goal or a missing disk does not end the backups.
     """
     goal = protection_goal.current()
-    others = sum(member.is_counted and not member.is_self for member in cluster.snapshot().members)
-    return goal is not None and others >= goal.disks
+    # A node `is_counted` if it counts for the cluster's majorities: it has joined and has not left.
+    members = cluster.snapshot().members
+    other_node_count = sum(member.is_counted and not member.is_self for member in members)
+    return goal is not None and other_node_count >= goal.disks
 
 
 def may_have_journal() -> bool:
@@ -160,16 +170,18 @@ def may_have_journal() -> bool:
         OperationalError: The node has backups, but the journal's state file cannot be used.
     """
     try:
-        state = journal_state.shared()
+        # This is the journal's state that all processes of the node share, and not a `State`.
+        journal = journal_state.shared()
     except OSError as error:
         if load().copies:
             raise OperationalError(f"the journal cannot be written: {error}") from None
         return False
-    if state.phase == Phase.UNKNOWN and not load().copies:
-        with state.locked():
-            if state.phase == Phase.UNKNOWN:
-                state.reset(Phase.OFF)
-    return state.phase != Phase.OFF
+    if journal.phase == Phase.UNKNOWN and not load().copies:
+        with journal.locked():
+            # Another process may have set the phase before this one got the lock.
+            if journal.phase == Phase.UNKNOWN:
+                journal.reset(Phase.OFF)
+    return journal.phase != Phase.OFF
 
 
 def current_disks(state: State) -> list[Disk]:
@@ -180,6 +192,7 @@ def current_disks(state: State) -> list[Disk]:
         holder, copy = holders.get(disk.id), state.copies.get(disk.id)
         if not disk.is_working or holder is None or copy is None:
             continue
+        # The disk has the journal's records after the position `holder.since`.
         journal_continues_backup = copy.position >= holder.since
         was_away = copy.returned_ms != disk.returned_ms
         if journal_continues_backup and not holder.problem and not was_away:
@@ -197,16 +210,18 @@ def _holders() -> dict[str, Holder]:
 
 def status() -> IndexBackup | None:
     """Return the status of the index on the disks; None if the node keeps none there."""
-    if not (count := wanted_count()):
+    wanted_disk_count = wanted_count()
+    if not wanted_disk_count:
         return None
     state = load()
-    disks = current_disks(state)
+    up_to_date = current_disks(state)
+    # The working disks that were chosen for a backup, whether it is up to date or not.
     chosen = [disk for disk in disk_list.all_disks() if disk.is_working and disk.id in state.copies]
-    made_at = min((state.copies[disk.id].made_at for disk in disks), default=0.0)
+    made_at = min((state.copies[disk.id].made_at for disk in up_to_date), default=0.0)
     return IndexBackup(
-        made_at=clock.from_ms(int(1000 * made_at)) if disks else None,
-        disks=sorted(disk.path for disk in disks),
-        is_current=bool(disks) and len(disks) >= min(count, len(chosen)),
+        made_at=clock.from_ms(int(1000 * made_at)) if up_to_date else None,
+        disks=sorted(disk.path for disk in up_to_date),
+        is_current=bool(up_to_date) and len(up_to_date) >= min(wanted_disk_count, len(chosen)),
         problem=next(_problems(state, chosen), ""),
         was_key_shown=_read(SHOWN_KEY_FILE_NAME) == key_fingerprint(),
     )
@@ -220,7 +235,8 @@ def _problems(state: State, disks: list[Disk]) -> Iterator[str]:
             yield problem
         if disk.id in holders and holders[disk.id].problem:
             yield f"The journal goes on without {disk.path}. {holders[disk.id].problem}"
-    if 0 < state.behind_since < clock.now() - LATE_SECONDS:
+    is_backup_due = state.behind_since > 0
+    if is_backup_due and state.behind_since < clock.now() - LATE_SECONDS:
         yield f"A backup has been due for more than {LATE_SECONDS / 60:g} minutes."
 
 
@@ -254,7 +270,7 @@ def note_key_shown() -> None:
 
 
 def has_key_changed() -> bool:
-    """Return whether the key that a person has kept no longer opens the backup."""
+    """Return whether the key was shown to an operator, and has changed since."""
     return _read(SHOWN_KEY_FILE_NAME) not in ("", key_fingerprint())
 
 
@@ -277,6 +293,7 @@ def save(state: State) -> None:
 def _read(name: str) -> str:
     """Return the text of a file in the data directory; "" if the file is absent."""
     try:
+        # The bytes are cached until the file changes. Latin-1 can decode even a damaged file.
         return unchanged_files.read_bytes(_path(name)).decode("latin-1")
     except FileNotFoundError:
         return ""

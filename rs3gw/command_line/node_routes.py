@@ -26,24 +26,27 @@ _NODE_OWNED = re.compile(
 # Notification targets belong to the region, so changing or testing a target has the same effect on
 # every node. These requests are exceptions from `_NODE_OWNED`.
 _CHANGE_OF_TARGET = re.compile(r"/api/notification-targets/[^/]+(/test)?/?$")
-# The commands that act on a single node, as alternatives of a regular expression.
+# The commands that act on a single node, as alternatives of a regular expression. The lookaheads
+# exclude the subcommands that do not, such as `unknown-files export`. A job belongs to a single
+# node if its name has the form `KIND:ID`, such as `scrub:3`.
 _COMMANDS = (
     r"disks (?:add|drain|replace|remove)|unknown-files(?! paths| export)|takeover(?! \S*keys)"
     r"|jobs \w+ \w+:\d+|targets skip|scrub|confirm|leave|compare|rebalance"
 )
-# Finds one of these commands in a message: between backticks, or after a colon at the end of a
-# line.
-_ADVISED = re.compile(
-    rf"(?<=`)rs3gw (?:{_COMMANDS})\b[^`\n]*(?=`)|(?<=: )rs3gw (?:{_COMMANDS})\b[^`\n]*?(?=\.?$)",
-    re.MULTILINE,
-)
+# One of these commands with its arguments, between backticks.
+_IN_BACKTICKS = rf"(?<=`)rs3gw (?:{_COMMANDS})\b[^`\n]*(?=`)"
+# The same after a colon and up to the end of the line, without a final full stop.
+_AFTER_COLON = rf"(?<=: )rs3gw (?:{_COMMANDS})\b[^`\n]*?(?=\.?$)"
+# Finds the commands that a message advises.
+_ADVISED = re.compile(f"{_IN_BACKTICKS}|{_AFTER_COLON}", re.MULTILINE)
 
 
 def is_node_owned(method: str, path: str) -> bool:
     """Return whether the result of a request depends on the node that carries it out."""
-    path = path.partition("?")[0]
-    is_of_region = method != "GET" and bool(_CHANGE_OF_TARGET.match(path))
-    return bool(_NODE_OWNED.match(path)) and not is_of_region
+    route, _, _query = path.partition("?")
+    if method != "GET" and _CHANGE_OF_TARGET.match(route):
+        return False
+    return bool(_NODE_OWNED.match(route))
 
 
 def naming_node(text: str, node_id: str) -> str:
@@ -53,9 +56,10 @@ def naming_node(text: str, node_id: str) -> str:
     a command and run it against any node. A command that already has `--node` is left alone.
     """
 
-    def with_option(command: re.Match[str]) -> str:
-        is_named = "--node" in command[0].split()
-        return command[0] if is_named else f"{command[0]} --node {shlex.quote(node_id)}"
+    def with_option(match: re.Match[str]) -> str:
+        command = match.group()
+        names_node = "--node" in command.split()
+        return command if names_node else f"{command} --node {shlex.quote(node_id)}"
 
     return _ADVISED.sub(with_option, text)
 
@@ -87,19 +91,24 @@ class AtNode:
     ) -> Any:
         """Send a request through the wrapped client, and return the decoded response.
 
+        All arguments are passed on as they are, except that `node` may be added to `query`.
+
         Raises:
             RemoteError: The request has failed. In a region with several nodes, an HTTP error for a
                 node-owned resource starts with the node's name, and its advice includes `--node`.
         """
         if not is_node_owned(method, path):
             return self.api.send(method, path, query=query, body=body, allows_bytes=allows_bytes)
-        named = {**(query or {}), "node": self.node_id}
+        # `node_id` replaces any `node` that the query has already.
+        query_with_node = {**(query or {}), "node": self.node_id}
         try:
-            return self.api.send(method, path, query=named, body=body, allows_bytes=allows_bytes)
+            return self.api.send(
+                method, path, query=query_with_node, body=body, allows_bytes=allows_bytes
+            )
         except RemoteError as error:
             # An error without an HTTP status concerns the client's address, not the named node.
-            if not (self.has_peers and error.status):
+            if not self.has_peers or not error.status:
                 raise
-            lead = "" if error.message.startswith(self.node_id) else f"{self.node_id}: "
-            message = lead + naming_node(error.message, self.node_id)
+            prefix = "" if error.message.startswith(self.node_id) else f"{self.node_id}: "
+            message = prefix + naming_node(error.message, self.node_id)
             raise RemoteError(message, code=error.code, status=error.status) from None

@@ -2,7 +2,11 @@
 
 This lets rs3gw replace MinIO in a compose file without other changes. `translate` runs before
 Django reads the settings, and passes its results on as RS3GW_ environment variables. Each folder on
-the command line is a drive. One of them also holds the index, the node's database.
+the command line is a drive. One of them also holds the index, the node's database, and is called
+the data directory. A disk is the folder in which the node stores objects on a drive.
+
+If the drives have MinIO's files, the node takes the objects over from them (a "takeover"), and
+keeps its own files in a hidden folder beside them.
 """
 
 import argparse
@@ -65,45 +69,56 @@ def translate(words: Sequence[str]) -> list[str]:
     Any other command is returned unchanged. The process exits with a message if the arguments or
     the drives cannot be used.
     """
-    if "server" not in words[:1] and list(words[:2]) not in _WITH_PROGRAM:
+    is_minio_command = list(words[:1]) == ["server"] or list(words[:2]) in _WITH_PROGRAM
+    if not is_minio_command:
         return list(words)
     options = _parser().parse_intermixed_args(words[words.index("server") + 1 :])
     if options.json:
         _set_default("RS3GW_LOG_FORMAT", "json")
     _use_certificate(options.certs_dir)
     _read_variables(is_silo=words[0] == "silo")
-    for theirs, ours in _EQUIVALENTS.items():
-        _set_default(ours, os.environ.get(theirs, ""))
+    for minio_variable, setting in _EQUIVALENTS.items():
+        _set_default(setting, os.environ.get(minio_variable, ""))
     drives = _drives(options.folder or os.environ.get("MINIO_VOLUMES", "").split())
     layout = _use_drives(drives, options.failed_drive)
     if address := options.address or os.environ.get("MINIO_ADDRESS"):
-        os.environ["RS3GW_BIND_ADDR"] = f"0.0.0.0{address}" if address[0] == ":" else address  # noqa: S104
+        is_only_port = address.startswith(":")
+        os.environ["RS3GW_BIND_ADDR"] = f"0.0.0.0{address}" if is_only_port else address  # noqa: S104
     if options.no_compat:
         _set_default("RS3GW_MINIO_RANDOM_ETAGS", "true")
-    _set_default("RS3GW_S3_DOMAIN", os.environ.get("MINIO_DOMAIN", "").partition(",")[0])
+    first_domain, _, _other_domains = os.environ.get("MINIO_DOMAIN", "").partition(",")
+    _set_default("RS3GW_S3_DOMAIN", first_domain)
     _set_defaults_of_minio()
     if not layout.is_of_another_store:
         _set_first_buckets(Path(layout.data_dir.path))
         _ask_for_root_user(Path(layout.data_dir.path))
     for note in _notes(has_console=bool(options.console_address)):
         operator_lines.note(note)
+    # With `--on-drives`, a node whose data directory fails restarts with `--failed-drive`.
     return ["serve", "--init", "--worker", *(["--on-drives"] if len(drives) > 1 else [])]
 
 
-def _use_drives(drives: Sequence[Path], failed: str) -> Layout:
-    """Find the node's folders on the drives, make them usable, and say what was chosen."""
-    layout = drive_layout.use(drives, failed)
+def _use_drives(drives: Sequence[Path], failed_drive: str) -> Layout:
+    """Find the node's folders on the drives, make them usable, and say what was chosen.
+
+    `failed_drive` is the data directory whose failure has made the node restart; otherwise "".
+    """
+    # This also sets RS3GW_DATA_DIR and, for several drives, RS3GW_BODY_DIRS.
+    layout = drive_layout.use(drives, failed_drive)
     # Leave drives with another store's data alone, so that their files keep their owner. The start
     # refuses those drives later.
     if layout.is_of_another_store:
         return layout
     paths = [folder.path for folder in layout.folders]
+    # Add the disks in RS3GW_BODY_DIRS, and leave out those whose drives hang.
     disks = silent_drives.leave_out(map(Path, [*paths, *drive_layout.listed_disks()]))
+    # If the process gives up root's rights, this call runs the whole command again as another user.
     data_volume.prepare(Path(layout.data_dir.path), disks)
     if len(drives) > 1:
         operator_lines.note(
             f"Each folder is a disk, and {layout.data_dir.path} also has the index."
         )
+    # A takeover chooses the protection itself, from MinIO's settings and the free room.
     if len(drives) > 1 and not layout.is_beside_minio:
         _set_default("RS3GW_INIT_PROTECTION_DISKS", _parity())
     for other in layout.older_indexes:
@@ -123,6 +138,7 @@ def _read_variables(*, is_silo: bool) -> None:
         minio_variables.resolve()
     except SettingError as error:
         _refuse(error.message)
+    # Tell later code that this process has all of MinIO's variables, and not just a copy of some.
     os.environ[minio_variables.ARE_COMPLETE] = "true"
     if minio_variables.wants_encryption():
         _set_default("RS3GW_ENCRYPT_NEW_OBJECTS", "true")
@@ -158,8 +174,11 @@ def _use_certificate(certs_dir: str | None) -> None:
     """
     folder = certs_dir or os.path.expanduser("~/.minio/certs")  # noqa: PTH111  (there may be no home)
     cert, key = (Path(folder, name).absolute() for name in ("public.crt", "private.key"))
-    is_named = env.is_set("RS3GW_TLS_CERT") or held_certificate.named_file("RS3GW_TLS_CERT")
-    if is_named or not (certs_dir or os.access(cert, os.F_OK)):
+    # `named_file` also looks in rs3gw's file of settings, which is not loaded yet.
+    if env.is_set("RS3GW_TLS_CERT") or held_certificate.named_file("RS3GW_TLS_CERT"):
+        return
+    minio_used_https = bool(certs_dir) or os.access(cert, os.F_OK)
+    if not minio_used_https:
         return
     # Refuse to start without the files, because clients would otherwise silently lose TLS.
     if unreadable := [str(file) for file in (cert, key) if not os.access(file, os.R_OK)]:
@@ -183,6 +202,7 @@ def _drives(words: Sequence[str]) -> list[Path]:
     names = minio_drives.expand(words)
     if len(names) > FOLDERS_MAX:
         _refuse(f"Name at most {FOLDERS_MAX} folders.")
+    # A remaining "..." is a malformed range. Several disks go into a comma-separated variable.
     if any("..." in name or ("," in name and len(names) > 1) for name in names):
         _refuse("Name the disks without commas, one by one or as in /data{1...4}.")
     return list(dict.fromkeys(map(Path, names)))
@@ -194,12 +214,19 @@ def _set_defaults_of_minio() -> None:
     All CORS origins are allowed. Signatures for any region are accepted, unless MinIO's variables
     name a region. And only a few web processes are started.
     """
-    named = env_file.names_in_use()
-    is_any = "false" if any(map(os.environ.get, _REGION_VARIABLES)) else "true"
-    for name, value in (("RS3GW_CORS_ORIGINS", "*"), ("RS3GW_ACCEPT_ANY_REGION", is_any)):
-        if named.isdisjoint((name, f"{name}_FILE")):
+    # Unlike `_set_default`, this respects rs3gw's file of settings, and variables that are empty.
+    given_names = env_file.names_in_use()
+    has_region = any(os.environ.get(name) for name in _REGION_VARIABLES)
+    defaults = {
+        "RS3GW_CORS_ORIGINS": "*",
+        "RS3GW_ACCEPT_ANY_REGION": "false" if has_region else "true",
+    }
+    for name, value in defaults.items():
+        if name not in given_names and f"{name}_FILE" not in given_names:
             os.environ[name] = value
-    if not any(name.startswith(("RS3GW_WEB_PROCESSES", "RS3GW_READERS_MAX")) for name in named):
+    # The second setting is deprecated, but still limits the number of web processes.
+    process_settings = ("RS3GW_WEB_PROCESSES", "RS3GW_READERS_MAX")
+    if not any(name.startswith(process_settings) for name in given_names):
         count = min(WEB_PROCESSES_MAX, cpu_cores.default_web_processes(has_postgresql=False))
         os.environ["RS3GW_WEB_PROCESSES"] = str(count)
 
@@ -214,24 +241,29 @@ def _set_first_buckets(folder: Path) -> None:
 
     A name that is not valid for a bucket is left out, with a message.
     """
+    # Commas, semicolons or spaces separate the buckets. In `name:policy`, the policy is ignored.
     items = os.environ.get("MINIO_DEFAULT_BUCKETS", "").replace(";", ",").split(",")
     names = [name for item in items for name in item.partition(":")[0].split()]
     if _is_new(folder):
         # MinIO takes folders for buckets, so many compose files begin with `mkdir /data/photos`.
-        found = sorted({path.name for path in folder.glob("[!.@#$]*")} - {"lost+found"})
-        names += found
-        for name in found:
+        # The pattern skips hidden and system folders, such as `@eaDir` or `$RECYCLE.BIN`.
+        subfolders = sorted({path.name for path in folder.glob("[!.@#$]*")} - {"lost+found"})
+        names += subfolders
+        for name in subfolders:
             if any((folder / name).glob("*")):
                 operator_lines.note(
                     f"The files in {folder / name} are not objects. Upload them with a client."
                 )
-    problems = {name: check_new_bucket_name(name) for name in names}
-    for name in filter(problems.get, problems):
-        operator_lines.note(
-            f"The bucket {name} is not created. {problems[name]} Rename it in the compose file "
-            "and in your application, and list the new name in MINIO_DEFAULT_BUCKETS."
-        )
-    _set_default("RS3GW_INIT_BUCKETS", ",".join(name for name in problems if not problems[name]))
+    valid_names = []
+    for name in dict.fromkeys(names):
+        if problem := check_new_bucket_name(name):
+            operator_lines.note(
+                f"The bucket {name} is not created. {problem} Rename it in the compose file "
+                "and in your application, and list the new name in MINIO_DEFAULT_BUCKETS."
+            )
+        else:
+            valid_names.append(name)
+    _set_default("RS3GW_INIT_BUCKETS", ",".join(valid_names))
 
 
 def _ask_for_root_user(folder: Path) -> None:
@@ -259,7 +291,9 @@ def _notes(*, has_console: bool) -> Iterator[str]:
     if "," in os.environ.get("MINIO_DOMAIN", ""):
         yield "Only the first domain of MINIO_DOMAIN has buckets in its host names."
     used = {*_EQUIVALENTS, *_EQUIVALENTS.values(), *_OTHERS_IN_USE}
-    if minio_drives.SETTING in os.environ:
+    # This variable is set in a takeover, which reads further variables of MinIO.
+    is_takeover = minio_drives.SETTING in os.environ
+    if is_takeover:
         used.update(filter(known_settings.is_read_by_takeover, minio_variables.current()))
     if ignored := sorted(name for name in os.environ.keys() - used if name.startswith("MINIO_")):
         yield f"These variables have no effect: {', '.join(ignored)}."

@@ -19,31 +19,37 @@ class OwnedDisks:
     """Remembers which disk was in use at each path, as the main process was last told."""
 
     def __init__(self) -> None:
+        # The result of `_ids_in_use` at the last change of the locks.
         self._ids: dict[str, str] = {}
 
     def follow_list(self) -> None:
         """Have the main process lock the disks that came into use, and unlock those that left.
 
-        A web process calls this periodically. If another disk has appeared at the same path, the
-        old lock is released and a new lock is taken.
+        A web process, which serves requests, calls this periodically to follow the node's list of
+        disks. If another disk has appeared at the same path, the old lock is released and a new
+        lock is taken.
         """
         # If the list of disks cannot be read, other code reports that, and the next call tries
         # again.
         with suppress(OSError, Rs3gwError):
-            current = _ids_in_use()
-            if current != self._ids:
-                # A path that is seen for the first time counts as unchanged. Release each path
-                # whose disk is gone, is out of use, or is another disk than before.
-                before = current | self._ids
-                released = [
-                    path
-                    for path in before
-                    if not current.get(path) or before[path] != current[path]
-                ]
-                folder_locks.change(
-                    released=released, kept=[path for path in current if current[path]]
-                )
-                self._ids = current
+            current_ids = _ids_in_use()
+            if current_ids == self._ids:
+                return
+            paths_in_use = [path for path, disk_id in current_ids.items() if disk_id]
+            # This releases first, and then locks each path in `kept` that is not locked yet.
+            folder_locks.change(released=self._paths_to_release(current_ids), kept=paths_in_use)
+            self._ids = current_ids
+
+    def _paths_to_release(self, current_ids: dict[str, str]) -> list[str]:
+        """Return each path whose disk is gone, is out of use, or is another disk than before."""
+        # The remembered ID wins. A path that is seen for the first time thus counts as unchanged.
+        former_ids = current_ids | self._ids
+        released = []
+        for path, former_id in former_ids.items():
+            current_id = current_ids.get(path, "")
+            if not current_id or current_id != former_id:
+                released.append(path)
+        return released
 
 
 def _ids_in_use() -> dict[str, str]:
@@ -51,6 +57,7 @@ def _ids_in_use() -> dict[str, str]:
     return {
         disk.path: disk.id if disk.is_working and disk.use is not DiskUse.DRAINED else ""
         for disk in disk_list.all_disks()
-        # The data directory stays locked, whatever its disk's state.
+        # The data directory stays locked, whatever its disk's state. A disk without a path has
+        # nothing to lock.
         if disk.path not in ("", str(settings.RS3GW_DATA_DIR))
     }

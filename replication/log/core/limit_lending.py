@@ -1,8 +1,9 @@
 """Computes how the nodes of a region share one bandwidth limit for replication.
 
-Each node owns an equal part of the limit, and may use that part at any time. It lends what it has
-left unused to the nodes that need more. A node lends only from its own part, so the region stays
-within the limit even if some nodes cannot reach each other, and no agreement is needed.
+A region is a cluster of nodes. Each node owns an equal part of the limit, and may use that part
+at any time. It lends what it has left unused to the nodes that need more. A node lends only from
+its own part, so the region stays within the limit even if some nodes cannot reach each other, and
+no agreement is needed.
 
 Every node measures its own demand (`add_reading`, `demand_of`), computes its loans (`lend`), and
 sends both to the other nodes. A node's sending rate then follows from the loans that it has
@@ -55,9 +56,10 @@ def add_reading(readings: Sequence[Reading], new: Reading) -> tuple[Reading, ...
     The result is ordered by time. It keeps the readings of the last `WINDOW_SECONDS` and one older
     reading, so that it spans the whole window.
     """
-    older = [one for one in readings if new.at - one.at >= WINDOW_SECONDS]
-    newer = [one for one in readings if 0 < new.at - one.at < WINDOW_SECONDS]
-    return (*older[-1:], *newer, new)
+    before_window = [reading for reading in readings if new.at - reading.at >= WINDOW_SECONDS]
+    # A reading that is not older than `new` is dropped, so that no two have the same time.
+    in_window = [reading for reading in readings if 0 < new.at - reading.at < WINDOW_SECONDS]
+    return (*before_window[-1:], *in_window, new)
 
 
 def demand_of(readings: Sequence[Reading], limit_bytes_per_second: float) -> Demand:
@@ -67,9 +69,9 @@ def demand_of(readings: Sequence[Reading], limit_bytes_per_second: float) -> Dem
     first, last = readings[0], readings[-1]
     rate = max(0.0, last.paid_bytes - first.paid_bytes) / (last.at - first.at)
     # Take the lowest allowed rate, because a loan that has just arrived cannot have been used yet.
-    allowed = min(one.allowed_bytes_per_second for one in readings)
+    allowed_rate = min(reading.allowed_bytes_per_second for reading in readings)
     used = min(1.0, rate / limit_bytes_per_second)
-    is_held_back = rate >= SATURATED * allowed
+    is_held_back = rate >= SATURATED * allowed_rate
     need = 1.0 if is_held_back else min(1.0, used * HEADROOM)
     return Demand(used, need)
 
@@ -83,7 +85,7 @@ def lend(lender: str, demands: Mapping[str, Demand], nodes: int) -> dict[str, fl
     """Return the fraction of the limit that `lender` lends to each other node, by node ID.
 
     The unused parts of all nodes form a pool, which is divided among the nodes that want more. The
-    lender contributes to each loan in proportion to its share of the pool.
+    lender contributes to each loan in proportion to what it has put into the pool.
 
     Args:
         demands: The demands of the lender and of the nodes that have reported to it, by node ID.
@@ -91,6 +93,8 @@ def lend(lender: str, demands: Mapping[str, Demand], nodes: int) -> dict[str, fl
         nodes: The number of all nodes of the region, whether they have reported or not.
     """
     part = own_part(nodes)
+    # A node whose need fits into its own part puts all that it has not used into the pool. It keeps
+    # no headroom back, because it may use its whole part at any time.
     spare = {
         node: part - demand.used if demand.need <= part else 0.0 for node, demand in demands.items()
     }
@@ -118,11 +122,13 @@ def _divide(pool: float, lacking: Mapping[str, float]) -> dict[str, float]:
     are met is added in equal parts.
     """
     given = {}
+    remaining = pool
     smallest_first = sorted(lacking, key=lambda node: lacking[node])
-    for number, node in enumerate(smallest_first):
-        given[node] = min(lacking[node], pool / (len(lacking) - number))
-        pool -= given[node]
-    return {node: amount + max(0.0, pool) / len(given) for node, amount in given.items()}
+    for served_count, node in enumerate(smallest_first):
+        equal_amount = remaining / (len(lacking) - served_count)
+        given[node] = min(lacking[node], equal_amount)
+        remaining -= given[node]
+    return {node: amount + max(0.0, remaining) / len(given) for node, amount in given.items()}
 
 
 def allowed_share(loans: Sequence[float], nodes: int) -> float:

@@ -2,13 +2,21 @@
 
 Several responses include both summaries, by deriving their serializer from `AnswersSerializer`.
 `serializer_of` builds a serializer from the fields of a dataclass. Its keywords give the help texts
-of those fields in the OpenAPI schema.
+of those fields in the OpenAPI schema. A field without a keyword is included too, without a help
+text.
+
+A region is a cluster of nodes. It stores each object as whole copies or as erasure-coded pieces.
+The "wanted protection" is how many disks and nodes the operator wants to be able to lose. The
+"write mode" says how safely a write must be stored before it is confirmed to the client.
 """
 
 from replication.repair.core.may_fail_answer import MayFail
 from replication.repair.core.room_answer import RoomLeft
 from rs3gw.common.rest.api_operations import Serializer, serializer_of
 
+# `detail`, `writes` and `unknown` are sentences for people, and `tone` is the colour in which the
+# summary is shown. `disks` and `nodes` are alternatives: that many disks may fail, or that many
+# nodes. The help texts of the numbers are meant to be read in this order.
 MayFailSerializer = serializer_of(
     MayFail,
     detail="Whether less holds than is wanted, and which nodes fail together.",

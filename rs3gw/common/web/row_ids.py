@@ -1,5 +1,7 @@
 """Makes and resolves the ids by which the admin's addresses and forms name database rows.
 
+The admin is the web interface, and an address is one of its URLs. A region is a cluster.
+
 The nodes of a region replicate rows such as buckets and users, but each node has its own database
 and assigns its own primary keys. Behind a load balancer, the next request may go to another node.
 So the id of such a shared row is made of fields that are the same on all nodes, joined by commas,
@@ -75,7 +77,10 @@ def id_of(row: Model) -> str:
     values = [_field_text(row, name) for name in fields]
     # The id of a row that only this node has ends with the node's name, because another node may
     # have a different row with the same values.
-    return id_from([*values, node_id] if (node_id := sole_node_of(row)) else values)
+    node_id = sole_node_of(row)
+    if node_id:
+        values.append(node_id)
+    return id_from(values)
 
 
 def _field_text(row: Model, name: str) -> str:
@@ -87,7 +92,7 @@ def _field_text(row: Model, name: str) -> str:
 def id_from(values: Iterable[str]) -> str:
     """Return the id of a row whose `ID_FIELDS` have these values."""
     text = _SEPARATOR.join(
-        _TO_ESCAPE.sub(lambda found: _escaped(found[0]), value) for value in values
+        _TO_ESCAPE.sub(lambda match: _escaped(match.group()), value) for value in values
     )
     # Escape the first digit of an id that would look like a primary key.
     return _escaped(text[0]) + text[1:] if text.isdigit() else text
@@ -109,21 +114,28 @@ def find(rows: QuerySet[Row], row_id: str, *, is_change: bool) -> Row | None:
     if fields is None or row_id.isdigit():
         if fields and is_change and has_other_nodes():
             return None
+        # `parse_count` returns None unless the text is a number. No row has the primary key 0.
         return rows.filter(pk=parse_count(row_id) or 0).first()
+    # With `%` in place of `~`, the escapes are those of a URL.
     values = [unquote(part.replace(_ESCAPE, "%")) for part in row_id.split(_SEPARATOR)]
     if len(values) < len(fields) or any("\0" in value for value in values):
         return None
+    # A value beyond the fields is a node's name. It is compared later, so `zip` may drop it here.
     lookups: dict[str, Any] = {
         f"{name}__startswith" if name in _SHORTENED_FIELDS else name: value
         for name, value in zip(fields, values, strict=False)
     }
     # A text that the field's type cannot hold names no row.
     with suppress(ValueError, ValidationError):
-        for row in rows.filter(**lookups)[:1]:
-            # The ids must be equal, including the name of a row's sole node. That name may be left
-            # out only if the row is just being shown.
-            lacks_node_name = len(values) == len(fields)
-            if not is_change and lacks_node_name and sole_node_of(row):
-                return row
-            return row if id_of(row) == id_from(values) else None
+        row = next(iter(rows.filter(**lookups)[:1]), None)
+        if row is None:
+            return None
+        # The id of a row that only this node has ends with the node's name. That name may be left
+        # out if the row is only to be shown.
+        lacks_node_name = len(values) == len(fields)
+        if not is_change and lacks_node_name and sole_node_of(row):
+            return row
+        # The lookup has ignored the node's name and has accepted prefixes, so compare the whole id.
+        if id_of(row) == id_from(values):
+            return row
     return None

@@ -5,9 +5,10 @@ copies or erasure-coded pieces. It then walks the catalog (the list of all versi
 drives) in batches of keys, and lets `KeyRemoval` verify each copy once more and delete its
 original. Finally it records which files remain.
 
-A worker runs the job in time slices called "turns". The job is a `HealingJob`, whose counters are
-reused: `done_bodies` and `dropped_bodies` count the removed versions, `dropped_bytes` the freed
-room, and `damaged_bodies` the keys whose files could not be deleted.
+A worker runs the job in time slices called "turns". The job is a `HealingJob`, the model of the
+repair jobs, whose counters have other meanings here: `done_bodies` and `dropped_bodies` both count
+the removed versions, `done_bytes` is their size, `dropped_bytes` is the freed room, and
+`damaged_bodies` counts the keys whose files could not be deleted.
 
 The "check" is another job (see `recheck`). It compares the copies with the checksums that MinIO
 recorded, and fetches wrong or missing copies again.
@@ -62,19 +63,24 @@ def start(author: str) -> HealingJob:
 def work(turn: Turn[HealingJob]) -> None:
     """Continue to delete MinIO's files until the job's turn ends or an obstacle appears."""
     job, threads = turn.job, JobThreads(turn)
-    looked_at = job.worked_at or job.started_at
+    # When this job last looked for a check. At first, that is the last time at which it worked.
+    last_look_at = job.worked_at or job.started_at
     while turn.should_continue():
-        since, looked_at = looked_at, clock.utcnow()
-        if job.phase != _NAMING_WHAT_IS_LEFT and _has_check_run(since):
-            # The copies that the check has fetched again need their protection too.
+        previous_look_at = last_look_at
+        last_look_at = clock.utcnow()
+        if job.phase != _NAMING_WHAT_IS_LEFT and _has_check_run(previous_look_at):
+            # The copies that the check has fetched again need their protection too, so the job
+            # begins again.
             job.phase, job.cursor, job.damaged_bodies = _WAITING_FOR_PROTECTION, "", 0
-        # This sets `job.last_error`, to "" if nothing stands in the way.
-        turn.set_error(removal_plan.why_not_now())
-        if job.last_error:
+        # Without an obstacle the text is "", which clears the job's error.
+        obstacle = removal_plan.why_not_now()
+        turn.set_error(obstacle)
+        if obstacle:
             return
         if job.phase == _WAITING_FOR_PROTECTION:
             if not _is_protected(turn):
                 return
+            # The empty name sorts before all buckets, so the first step moves to the first bucket.
             job.phase, job.cursor = _REMOVING, json.dumps(["", ""])
         elif job.phase == _REMOVING:
             _remove_next_keys(turn, threads)
@@ -96,6 +102,7 @@ def _is_protected(turn: Turn[HealingJob]) -> bool:
     Any obstacle to their protection is reported as the job's error.
     """
     if protection_goal.current() is None:
+        # Nobody has said how many disks may fail, so there is nothing to wait for.
         return True
     progress = goal_progress.current(turn.job.cursor)
     turn.job.cursor = progress.mark
@@ -110,36 +117,47 @@ def _remove_next_keys(turn: Turn[HealingJob], threads: JobThreads) -> None:
     At the end of a bucket, this only moves the cursor to the next bucket or begins the last phase.
     """
     job = turn.job
-    name, after = json.loads(job.cursor)
-    imports = {one.bucket: one for one in takeover_status.jobs()}
-    # Each element of `keys` is the list of one key's versions.
-    keys = minio_catalog.keys_from(name, minio_catalog.position_after(after), KEYS_PER_STEP)
-    if name not in imports or not keys:
-        if later := [one for one in imports if one > name]:
-            job.cursor = json.dumps([min(later), ""])
+    bucket_name, last_key = json.loads(job.cursor)
+    # The jobs that have copied the buckets from the drives, by the bucket's name.
+    imports = {import_job.bucket: import_job for import_job in takeover_status.jobs()}
+    start_at = minio_catalog.position_after(last_key)
+    versions_of_each_key = minio_catalog.keys_from(bucket_name, start_at, KEYS_PER_STEP)
+    if bucket_name not in imports or not versions_of_each_key:
+        if later_buckets := [name for name in imports if name > bucket_name]:
+            job.cursor = json.dumps([min(later_buckets), ""])
         else:
             job.phase = _NAMING_WHAT_IS_LEFT
         return
-    removal = KeyRemoval(name, takeover_status.bucket_of(imports[name]), keys)
+    # The bucket is None if it was deleted here after its import.
+    bucket = takeover_status.bucket_of(imports[bucket_name])
+    removal = KeyRemoval(bucket_name, bucket, versions_of_each_key)
     if not removal.verify_copies(threads):
         # The check job fetches the failed copies again. The removal waits for the check, and then
         # begins again.
-        recheck.check_again([name])
+        recheck.check_again([bucket_name])
         recheck.start_if_needed()
         return
     # The copies and their records must survive a power loss before the originals are deleted.
     database.wait_for_sync()
-    if not removal_plan.why_not_now():
+    # The verification has taken time, in which an obstacle may have appeared. `work` reports it.
+    obstacle = removal_plan.why_not_now()
+    if not obstacle:
         result = removal.remove()
-        job.done_bodies = job.dropped_bodies = job.done_bodies + len(result.versions)
+        job.done_bodies += len(result.versions)
+        job.dropped_bodies = job.done_bodies
         job.done_bytes += sum(version.size_bytes for version in result.versions)
         job.dropped_bytes += result.freed_bytes
         job.damaged_bodies += result.failed_keys
-        job.cursor = json.dumps([name, keys[-1][0].key])
+        versions_of_last_key = versions_of_each_key[-1]
+        job.cursor = json.dumps([bucket_name, versions_of_last_key[0].key])
 
 
 def _name_what_is_left(turn: Turn[HealingJob]) -> None:
-    """Record the files that remain on the drives as remarks in the catalog, and end the job."""
+    """Record the files that remain on the drives as remarks in the catalog, and end the job.
+
+    A remark is a triple of its kind, a bucket or other top folder, and a path in that folder. If
+    the job is paused or cancelled meanwhile, this returns without ending it.
+    """
     state = minio_catalog.state()
     assert state is not None
     minio_catalog.delete_remarks(minio_catalog.NOT_REMOVED)
@@ -150,10 +168,7 @@ def _name_what_is_left(turn: Turn[HealingJob]) -> None:
         for paths in _files_left(drive, "", state.buckets):
             if turn.is_halted():
                 return
-            places = (path.encode(errors="replace").decode().partition("/") for path in paths)
-            minio_catalog.add_remarks(
-                (minio_catalog.NOT_REMOVED, top, rest) for top, _, rest in places
-            )
+            minio_catalog.add_remarks(map(_remark_on, paths))
     failed_keys = turn.job.damaged_bodies
     state.are_files_removed = not failed_keys
     minio_catalog.save_state(state)
@@ -164,25 +179,37 @@ def _name_what_is_left(turn: Turn[HealingJob]) -> None:
     turn.finish(problem if failed_keys else "")
 
 
+def _remark_on(path: str) -> tuple[str, str, str]:
+    """Return the remark that a path, relative to its drive, was not removed."""
+    # The catalog cannot store bytes of a file name that are not UTF-8, so they become "?".
+    top_folder, _, rest = path.encode(errors="replace").decode().partition("/")
+    return minio_catalog.NOT_REMOVED, top_folder, rest
+
+
 def _files_left(drive: str, folder: str, buckets: Sequence[str]) -> Iterator[list[str]]:
     """Yield the paths that remain below a folder of a drive, and delete empty folders on the way.
+
+    `folder` is relative to the drive and ends in "/"; it is "" for the top of the drive. The paths
+    come in lists, one for each folder.
 
     At the top of the drive, only the folders of `buckets` are entered. Any other folder there, and
     any folder that cannot be listed, is yielded as a single path.
     """
+    # `read_one` calls a function with a time limit, and returns None if the drive hangs.
     entries = drive_reads.read_one(drive, partial(_list_folder, f"{drive}/{folder}"))
     if entries is None:
         yield [folder or drive]
         return
-    below = [
-        name for name, is_folder in entries.items() if is_folder and (folder or name in buckets)
-    ]
-    own = () if folder else (OWN_FOLDER, "lost+found")
-    if left := sorted(entries.keys() - {*below, *own}):
-        yield [folder + name for name in left]
-    for name in below:
+    is_top = not folder
+    subfolders = [name for name, is_folder in entries.items() if is_folder]
+    to_enter = [name for name in subfolders if name in buckets] if is_top else subfolders
+    # `OWN_FOLDER` has this node's own files.
+    not_of_minio = (OWN_FOLDER, "lost+found") if is_top else ()
+    if remaining := sorted(entries.keys() - {*to_enter, *not_of_minio}):
+        yield [folder + name for name in remaining]
+    for name in to_enter:
         yield from _files_left(drive, f"{folder}{name}/", buckets)
-    if folder and not entries:
+    if not is_top and not entries:
         drive_reads.read_one(drive, partial(file_deletion.delete, drive, [folder]))
 
 
@@ -192,6 +219,7 @@ def _list_folder(path: str) -> dict[str, bool] | None:
     try:
         with os.scandir(path) as entries:
             for entry in entries:
+                # Restart the time limit, so that a large folder is not taken for a hanging drive.
                 drive_reads.note_progress()
                 found[entry.name] = entry.is_dir(follow_symlinks=False)
     except OSError:

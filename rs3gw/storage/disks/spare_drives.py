@@ -4,9 +4,13 @@ The index is the node's SQLite database of objects, in its data directory. This 
 the data directory is also one of the node's storage disks. Such a node has no separate system drive
 on which it could recover the index.
 
-The *spare* drives are the other drives that have a backup of the index, because only they also have
-the node's key. The space that they keep (`Disk.kept_bytes`) counts as used in `Disk.free_bytes`, so
-placement, reports and alerts need not know about it.
+A *disk* is a folder in which the node stores objects, its `device` is the number of its file
+system, and a *drive* is the hardware under it. Each disk also has a general *reserve* that stays
+free, which is separate from the space kept here.
+
+The *spare* drives are the other drives that have a backup of the index. Only they can recover it,
+because only they also have the node's secret key. The space that they keep (`Disk.kept_bytes`)
+counts as used in `Disk.free_bytes`, so placement, reports and alerts need not know about it.
 """
 
 from collections.abc import Sequence
@@ -31,16 +35,19 @@ def keep_room(chosen: Sequence[Disk]) -> list[Disk]:
         The chosen disks, with their updated figures.
     """
     disk_ids = [disk.id for disk in chosen]
-    spare = {disk.device for disk in _other_drives() if disk.id in disk_ids}
-    size_bytes = disk_reserve.index_bytes() if spare else 0
+    spare_devices = {disk.device for disk in _other_drives() if disk.id in disk_ids}
+    index_bytes = disk_reserve.index_bytes() if spare_devices else 0
 
     def renewed(disk: Disk) -> Disk:
         """Return a disk with its new `kept_bytes`, and with `free_bytes` reduced by any growth."""
         kept_bytes = 0
-        if disk.is_working and disk.device in spare:
+        if disk.is_working and disk.device in spare_devices:
             usable_bytes = disk.total_bytes - disk_reserve.reserve_bytes(disk.total_bytes)
-            kept_bytes = room_for_index.next_kept_bytes(disk.kept_bytes, size_bytes, usable_bytes)
-        free_bytes = max(0, disk.free_bytes - max(0, kept_bytes - disk.kept_bytes))
+            # The amount follows the index's size in steps. It is 0 if the disk is too small for it.
+            kept_bytes = room_for_index.next_kept_bytes(disk.kept_bytes, index_bytes, usable_bytes)
+        # Space that is no longer kept shows as free only when the disk is next measured.
+        growth_bytes = max(0, kept_bytes - disk.kept_bytes)
+        free_bytes = max(0, disk.free_bytes - growth_bytes)
         return replace(disk, kept_bytes=kept_bytes, free_bytes=free_bytes)
 
     if any(renewed(disk) != disk for disk in disk_list.all_disks()):
@@ -55,8 +62,10 @@ def successor() -> Disk | None:
     That is the emptiest disk with space for both the index and its backup. Return None if there is
     no such disk, or if a present spare drive still has space.
     """
+    # The index may grow while a spare drive has space for it, or if there is no spare drive at all.
     if disk_reserve.may_index_grow():
         return None
+    # What a spare drive keeps is enough for the index. Its backup needs as much again.
     needed_bytes = 2 * max(disk.kept_bytes for disk in disk_list.all_disks())
     roomy = [
         disk
@@ -75,5 +84,7 @@ def _other_drives() -> list[Disk]:
     # Every storage disk has a marker file in its top folder.
     if connection.vendor != "sqlite" or not Path(settings.RS3GW_DATA_DIR, MARKER_NAME).exists():
         return []
-    beside_index = disk_devices.beside_data_directory()
-    return [disk for disk in disk_list.all_disks() if disk.is_working and disk not in beside_index]
+    on_index_drive = disk_devices.beside_data_directory()
+    return [
+        disk for disk in disk_list.all_disks() if disk.is_working and disk not in on_index_drive
+    ]

@@ -3,7 +3,10 @@
 MinIO calls encrypting "sealing" and uses a chain of keys. The master key, from the variable
 `MINIO_KMS_SECRET_KEY`, seals a data key for each object. A key derived from the data key seals the
 "object key". Both sealed keys are in the object's internal attributes. The object key encrypts the
-bytes, or for a multipart upload a key derived from it for each part does.
+object's bytes. In a multipart upload, each part has its own key, derived from the object key.
+
+SSE-S3 and SSE-KMS are S3's two kinds of encryption with keys that the server keeps. A "context" is
+a JSON object that is authenticated together with a sealed data key, as its associated data.
 
 The encrypted bytes have MinIO's format DARE 2.0: a sequence of packets, each encrypted with AES-GCM
 or ChaCha20-Poly1305. The functions that decrypt raise `ValueError` if the key is wrong or the data
@@ -41,7 +44,7 @@ _PACKET_FORMAT = b"\x20"
 _CHACHA_WORDS = struct.unpack("<4I", b"expand 32-byte k")
 # MinIO escapes these characters in JSON. A context must be encoded to the very same bytes, because
 # the cipher authenticates it.
-_ESCAPED_BY_MINIO = {ord(one): f"\\u{ord(one):04x}" for one in "<>&\u2028\u2029"}
+_ESCAPED_BY_MINIO = {ord(char): f"\\u{ord(char):04x}" for char in "<>&\u2028\u2029"}
 # The errors that parsing raises for data with an unexpected structure.
 _SHAPE_ERRORS = (AttributeError, LookupError, TypeError, struct.error, RecursionError)
 
@@ -55,7 +58,8 @@ class MasterKey:
     @classmethod
     def parse(cls, text: str) -> Self:
         """Parse the value of `MINIO_KMS_SECRET_KEY`, which has the form `NAME:BASE64`."""
-        secret = base64.b64decode(text.partition(":")[2], validate=True)
+        _name, _, encoded_secret = text.partition(":")
+        secret = base64.b64decode(encoded_secret, validate=True)
         if len(secret) != KEY_BYTES:
             raise ValueError("the key must have 32 bytes")
         return cls(secret)
@@ -73,30 +77,35 @@ class MasterKey:
             # The context is the associated data with which the data key was sealed. A stored
             # context counts only for SSE-KMS: a copy with SSE-S3 keeps the context of its source,
             # although its own key was sealed without that context.
-            packed = internal.get(f"{PREFIX}context", b"") if kind == "kms" else b""
-            context = json.loads(base64.b64decode(packed) or "{}")
-            sealed_by_master, iv, sealed = (
-                base64.b64decode(internal[PREFIX + name])
-                for name in ("s3-kms-sealed-key", "iv", f"{kind}-sealed-key")
-            )
-            data_key = self._unseal(sealed_by_master, {bucket: path} | (context or {}))
+            encoded_context = internal.get(f"{PREFIX}context", b"") if kind == "kms" else b""
+            stored_context = json.loads(base64.b64decode(encoded_context) or "{}")
+            # The data key's attribute has this name for both kinds.
+            sealed_data_key = base64.b64decode(internal[f"{PREFIX}s3-kms-sealed-key"])
+            iv = base64.b64decode(internal[f"{PREFIX}iv"])
+            sealed_object_key = base64.b64decode(internal[f"{PREFIX}{kind}-sealed-key"])
+            # The context maps the bucket to the path, unless the stored context has that entry.
+            context = {bucket: path} | (stored_context or {})
+            data_key = self._unseal(sealed_data_key, context)
         except _SHAPE_ERRORS:
             raise ValueError("its keys have an unknown format") from None
         purpose = iv + f"SSE-{kind.upper()}".encode() + _SEAL_METHOD + path.encode()
-        return open_packet(_derive(data_key, purpose), sealed, number=0)
+        return open_packet(_derive(data_key, purpose), sealed_object_key, number=0)
 
     def open_file(self, data: bytes, folder: str, name: str) -> bytes:
         """Decrypt a file of MinIO's configuration or users.
 
         The file has one format byte, four bytes for the length of a JSON header, that header with
-        the sealed data key, and then the encrypted stream.
+        the sealed data key, and then the encrypted stream. `folder` and `name` are the file's
+        location, to which MinIO has bound the data key.
         """
-        end = 5 + int.from_bytes(data[1:5], "little")
+        header_end = 5 + int.from_bytes(data[1:5], "little")
         try:
-            head = json.loads(data[5:end])
-            key = self._unseal(base64.b64decode(head["kmskey"]), {folder: f"{folder}/{name}"})
-            cipher = AESGCM(key) if "AES" in head["algorithm"] else ChaCha20Poly1305(key)
-            return minio_formats.decrypt_stream(cipher, base64.b64decode(head["nonce"]), data[end:])
+            header = json.loads(data[5:header_end])
+            context = {folder: f"{folder}/{name}"}
+            key = self._unseal(base64.b64decode(header["kmskey"]), context)
+            cipher = AESGCM(key) if "AES" in header["algorithm"] else ChaCha20Poly1305(key)
+            nonce = base64.b64decode(header["nonce"])
+            return minio_formats.decrypt_stream(cipher, nonce, data[header_end:])
         except _SHAPE_ERRORS:
             raise ValueError("it has an unknown format") from None
 
@@ -106,19 +115,23 @@ class MasterKey:
         `sealed` is either a JSON object, or the encrypted key followed by an IV of 16 bytes and a
         nonce of 12 bytes. `context` is the associated data with which the key was sealed.
         """
-        text = json.dumps(context, ensure_ascii=False, separators=(",", ":"), sort_keys=True)
-        data, iv, nonce, method = sealed[:-28], sealed[-28:-12], sealed[-12:], "AES"
+        context_json = json.dumps(
+            context, ensure_ascii=False, separators=(",", ":"), sort_keys=True
+        )
         if sealed.startswith(b'{"') and sealed.endswith(b'"}'):
             values = json.loads(sealed)
             data, iv, nonce = (base64.b64decode(values[name]) for name in ("bytes", "iv", "nonce"))
             method = values["aead"]
+        else:
+            data, iv, nonce = sealed[:-28], sealed[-28:-12], sealed[-12:]
+            method = "AES"
         cipher = (
             AESGCM(_derive(self.secret, iv))
             if "AES" in method
             else ChaCha20Poly1305(_hchacha20(self.secret, iv))
         )
         try:
-            return cipher.decrypt(nonce, data, text.translate(_ESCAPED_BY_MINIO).encode())
+            return cipher.decrypt(nonce, data, context_json.translate(_ESCAPED_BY_MINIO).encode())
         except InvalidTag:
             raise ValueError("another key has encrypted it") from None
 
@@ -153,10 +166,13 @@ def open_packet(key: bytes, packet: bytes, number: int) -> bytes:
     """
     if packet[:1] != _PACKET_FORMAT or len(packet) < PACKET_BYTES - PAYLOAD_BYTES:
         raise ValueError("a packet has an unknown format")
-    counter = int.from_bytes(packet[12:16], "little") ^ number
-    cipher = ChaCha20Poly1305(key) if packet[1] else AESGCM(key)
+    header, payload_and_tag = packet[:16], packet[16:]
+    cipher_id, associated_data = header[1], header[:4]
+    counter = int.from_bytes(header[12:], "little") ^ number
+    nonce = header[4:12] + counter.to_bytes(4, "little")
+    cipher = AESGCM(key) if cipher_id == 0 else ChaCha20Poly1305(key)
     try:
-        return cipher.decrypt(packet[4:12] + counter.to_bytes(4, "little"), packet[16:], packet[:4])
+        return cipher.decrypt(nonce, payload_and_tag, associated_data)
     except InvalidTag:
         raise ValueError("a packet is damaged") from None
 
@@ -172,6 +188,10 @@ def _hchacha20(key: bytes, iv: bytes) -> bytes:
     The result is eight words of ChaCha20's first block, before the block's input is added to them.
     So this computes the block and subtracts that input again.
     """
+    # Encrypting 64 zero bytes gives the first block itself, which has 16 words of 32 bits.
     block = struct.unpack("<16I", Cipher(ChaCha20(key, iv), None).encryptor().update(bytes(64)))
-    pairs = zip(block[:4] + block[12:], _CHACHA_WORDS + struct.unpack("<4I", iv), strict=True)
+    # HChaCha20 takes the first four and the last four words. Their input is the constants and `iv`.
+    output_words = block[:4] + block[12:]
+    input_words = _CHACHA_WORDS + struct.unpack("<4I", iv)
+    pairs = zip(output_words, input_words, strict=True)
     return struct.pack("<8I", *((word - added) % 2**32 for word, added in pairs))

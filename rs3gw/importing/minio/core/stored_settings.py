@@ -8,7 +8,8 @@ formats. After this conversion, the same import code serves both cases.
 input, each may raise one of `exports.SHAPE_ERRORS`. Silo is a fork of MinIO.
 
 What the import does not understand might have limited somebody's access. It therefore yields a
-`Restriction`: a reason to import the access keys concerned turned off.
+`Restriction`: a reason to import the access keys concerned turned off. `known_settings` lists
+the fields that the import understands. A service account is an access key that belongs to a user.
 """
 
 import base64
@@ -74,17 +75,24 @@ def bucket_files(data: bytes) -> dict[str, bytes]:
     """
     if not data.startswith(_BUCKET_HEADER):
         raise ValueError("it has a newer format than rs3gw knows")
-    fields, files = msgspec.msgpack.decode(data[_VERSION_BYTES:]), {}
-    for name, value in fields.items():
-        if file := known_settings.BUCKET_FILES.get(name):
-            # The field for CORS shows that Silo wrote the bucket, even if the field is empty.
-            if value or file in known_settings.NAMES_OF_SILO:
-                files[file] = bytes(value or b"")
-        elif value and (
-            known_settings.look_up(known_settings.BUCKET_FIELDS, name) is Treatment.UNKNOWN
-        ):
-            files[name] = b""
-    return (_WITH_LOCK | files) if fields.get("LockEnabled") else files
+    fields = msgspec.msgpack.decode(data[_VERSION_BYTES:])
+    files = {}
+    for field_name, value in fields.items():
+        if file_name := known_settings.BUCKET_FILES.get(field_name):
+            # A file that only Silo has is kept even if it is empty, because the import recognises
+            # Silo by it.
+            if value or file_name in known_settings.NAMES_OF_SILO:
+                files[file_name] = bytes(value or b"")
+        elif value and _is_unknown_bucket_field(field_name):
+            files[field_name] = b""
+    if fields.get("LockEnabled"):
+        # The bucket's own files win over those that the flag stands for.
+        return _WITH_LOCK | files
+    return files
+
+
+def _is_unknown_bucket_field(name: str) -> bool:
+    return known_settings.look_up(known_settings.BUCKET_FIELDS, name) is Treatment.UNKNOWN
 
 
 def pools_in_use(data: bytes) -> list[str]:
@@ -101,22 +109,26 @@ def server_config(data: bytes, variables: Mapping[str, str]) -> ServerConfig:
     """Return MinIO's configuration, given its `config.json` and its environment variables.
 
     The file maps each section to its targets, and each target to a list of keys and values. A
-    target other than the default becomes the section `name:target`.
+    target is one instance of a section, such as one of several webhooks. A target other than the
+    default becomes the section `name:target`.
     """
-    sections = {
-        name if target == DEFAULT_ID else f"{name}:{target}": {
-            str(pair["key"]): str(pair["value"]) for pair in pairs or ()
-        }
-        for name, targets in json.loads(data or "{}").items()
-        for target, pairs in targets.items()
-    }
+    sections = {}
+    for name, targets in json.loads(data or "{}").items():
+        for target, pairs in targets.items():
+            section = name if target == DEFAULT_ID else f"{name}:{target}"
+            sections[section] = {str(pair["key"]): str(pair["value"]) for pair in pairs or ()}
     return ServerConfig(variables, sections)
 
 
 def parity(config: ServerConfig, set_drives: int) -> int:
-    """Return how many drives MinIO could lose in an erasure set of `set_drives` drives."""
+    """Return how many drives MinIO could lose in an erasure set of `set_drives` drives.
+
+    An erasure set is a group of drives over which MinIO spreads each object. The storage class
+    `EC:N` lets N of them fail, but never more than half.
+    """
     chosen = re.fullmatch("EC:([0-9]{1,2})", config.get("storage_class", "standard"))
-    return min(int(chosen[1]) if chosen else DEFAULT_PARITY_MAX, set_drives // 2)
+    wanted_parity = int(chosen.group(1)) if chosen else DEFAULT_PARITY_MAX
+    return min(wanted_parity, set_drives // 2)
 
 
 def is_iam_file(name: str) -> bool:
@@ -137,25 +149,30 @@ def iam(stored: Mapping[str, bytes], unknown_files: Iterable[str] = ()) -> expor
         stored: The content of each file, by its name below `config/iam`.
         unknown_files: The names below `config` of the files that the import does not know.
     """
+    # For each file of an export, its records by their names.
     files: dict[str, dict[str, Any]] = {kind: {} for kind in _IAM_FILES}
     has_deleted_records = False
-    for name, data in stored.items():
+    for path, data in stored.items():
         for kind, pattern in _IAM_FILES.items():
-            if found := pattern.fullmatch(name):
-                record = json.loads(data)
+            if match := pattern.fullmatch(path):
+                record_name, record = match.group(1), json.loads(data)
+                # Only Silo leaves a record behind for a deleted entry.
                 if silo_revocations.is_deleted(record):
                     has_deleted_records = True
                 else:
-                    files[kind][found[1]] = record
+                    files[kind][record_name] = record
     built_in = {name: _allow(actions) for name, actions in _BUILT_IN_ACTIONS.items()}
-    own = {name: _policy(value) for name, value in files["policies"].items()}
+    custom = {name: _policy(value) for name, value in files["policies"].items()}
     users = {name: _user(value) for name, value in files["users"].items()}
     keys = {name: _service_account(value) for name, value in files["svcaccts"].items()}
-    read = exports.parse_iam(files | {"policies": built_in | own, "users": users, "svcaccts": keys})
+    # Three kinds of records are replaced by their converted form. A stored policy wins over a
+    # built-in one with the same name.
+    export = files | {"policies": built_in | custom, "users": users, "svcaccts": keys}
+    parsed = exports.parse_iam(export)
     return replace(
-        read,
-        restrictions=(*read.restrictions, *_of_unknown_files(unknown_files)),
-        is_of_silo=read.is_of_silo or has_deleted_records,
+        parsed,
+        restrictions=(*parsed.restrictions, *_of_unknown_files(unknown_files)),
+        is_of_silo=parsed.is_of_silo or has_deleted_records,
     )
 
 
@@ -163,9 +180,10 @@ def _of_unknown_files(names: Iterable[str]) -> Iterator[Restriction]:
     """Yield a restriction for each unknown file: for the file's owner, or else for everyone."""
     for name in sorted(names):
         scope, owner = Scope.EVERYONE, ""
-        for kind, pattern in _OWNERS_OF_FILES.items():
-            if found := pattern.fullmatch(name):
-                scope, owner = kind, found[1]
+        for owner_scope, pattern in _OWNERS_OF_FILES.items():
+            if match := pattern.fullmatch(name):
+                scope, owner = owner_scope, match.group(1)
+        # The text begins the restriction's reason: "MinIO has files that rs3gw does not know, ...".
         yield from because_unknown(scope, owner, "MinIO has files", [f"config/{name}"])
 
 
@@ -188,7 +206,10 @@ def _allow(actions: list[str]) -> dict[str, Any]:
 
 
 def _flattened(record: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the fields of an `identity.json` and of its credentials in one record."""
+    """Return the fields of an `identity.json` and of its credentials in one record.
+
+    If both have a field, the credentials win.
+    """
     outer = {name: value for name, value in record.items() if name != "credentials"}
     return {**outer, **record["credentials"]}
 
@@ -197,6 +218,7 @@ def _user(record: Mapping[str, Any]) -> dict[str, Any]:
     """Convert a user's `identity.json` into the record that an IAM export would have."""
     fields = _flattened(record)
     is_on = fields.get("status", "") in ("", "on", "enabled")
+    # The empty secret is only a default, whereas the status is always replaced.
     return {"secretKey": "", **fields, "status": "enabled" if is_on else "disabled"}
 
 
@@ -206,7 +228,11 @@ def _service_account(record: Mapping[str, Any]) -> dict[str, Any]:
     On the drives, the account's own policy is a claim in its session token, which is a JWT.
     """
     fields = _flattened(record)
-    claims = json.loads(base64.urlsafe_b64decode(fields["sessionToken"].split(".")[1] + "=="))
+    # A JWT is `header.claims.signature`, in Base64 without the padding that the decoder needs.
+    encoded_claims = fields["sessionToken"].split(".")[1]
+    claims = json.loads(base64.urlsafe_b64decode(encoded_claims + "=="))
+    # The policy is None if the account has none of its own.
     policy = json.loads(base64.b64decode(claims.get("sessionPolicy", "")) or "null")
     parent = fields["parentUser"]
+    # "on" is only the default status.
     return {"status": "on", **fields, "parent": parent, "claims": claims, "sessionPolicy": policy}
