@@ -50,7 +50,7 @@ class Group(Enum):
 
 
 class Commands(Flag):
-    """The commands that offer an option."""
+    """The commands that offer an option. Several can be combined with `|`."""
 
     NONE = 0
     # `rs3gw rules create` has a flag for the option.
@@ -103,6 +103,7 @@ class Option:
     flag_help: str | None = None
 
     def __post_init__(self) -> None:
+        """Refuse a declaration whose default has an unsupported type, or whose limits are wrong."""
         if not isinstance(self.default, bool | int | str | tuple | ReplicationFilter):
             raise TypeError(f"An option of a rule cannot have the default {self.default!r}.")
         if self.minimum and self.maximum is None:
@@ -127,13 +128,14 @@ class Option:
         return value
 
     def from_json(self, value: Any) -> Any:
-        """Convert a stored value of the option to the type that `Rule` has for it."""
+        """Convert a stored value of the option to the type of its field in `RuleOptions`."""
         if isinstance(self.default, ReplicationFilter):
             return ReplicationFilter.from_json(value)
         if isinstance(self.default, tuple):
             return tuple(value)
         if isinstance(self.default, StrEnum):
-            return type(self.default)(value)
+            enum_class = type(self.default)
+            return enum_class(value)
         return value
 
 
@@ -151,7 +153,8 @@ class RuleOptions:
     """What a user chooses for a rule besides its name, bucket and region.
 
     The class `Rule` inherits these fields. REST and the manual list them in this order. In the
-    texts, "here" is the source region and "there" is the destination region.
+    texts, "here" is the source region and "there" is the destination region. A "replica" is an
+    object that came from another region, and "the link" is the connection between the regions.
     """
 
     destination_bucket: str = option(
@@ -319,6 +322,7 @@ class RuleOptions:
         api_help="How urgent it is beside other rules to the region.",
         form_help="Which rules go first when the link to the region is busy.",
     )
+    # RPO is the recovery point objective: how far the destination may lag behind.
     rpo_seconds: int = option(
         default=0,
         meaning="Seconds that a change may wait before it is a problem; 0 for no target.",
@@ -365,24 +369,31 @@ def stored_options(register: Mapping[str, Any]) -> dict[str, Any]:
         name: register[name] if name in register else declared.to_json(declared.default)
         for name, declared in OPTIONS.items()
     }
-    return options | {"limit_per_node": is_limit_per_node(register)}
+    # This option does not simply take its default if it is missing; see `is_limit_per_node`.
+    options["limit_per_node"] = is_limit_per_node(register)
+    return options
 
 
 def is_limit_per_node(register: Mapping[str, Any]) -> bool:
     """Return whether a rule has a bandwidth limit that applies to each node separately.
 
     Before 0.6.0 every limit applied to each node. So a register that lacks `limit_per_node` means
-    True, although the default for new rules is False.
+    True, although the default for new rules is False. A rule without any limit gives False.
     """
     has_limit = bool(register.get("bandwidth_bytes_per_second") or register.get("schedule"))
     return has_limit and bool(register.get("limit_per_node", True))
 
 
 def check_ranges(options: RuleOptions) -> None:
-    """Raise `ValueError` if a number is outside the range that its option declares."""
+    """Raise `ValueError` if a number is outside the range that its option declares.
+
+    Only options that declare a `maximum` are checked.
+    """
     for name, declared in OPTIONS.items():
         minimum, maximum = declared.minimum, declared.maximum
-        if maximum is not None and not minimum <= getattr(options, name) <= maximum:
+        if maximum is None:
+            continue
+        if not minimum <= getattr(options, name) <= maximum:
             raise ValueError(f"{name} must be a number from {minimum} to {maximum}")
 
 

@@ -13,12 +13,14 @@ by sending its bytes or a proof of them, even if the body is already stored here
 
 Garbage collection deletes a body that no object uses once its file has reached a certain age.
 `blobs.reset_age` restarts that period. The `#:` comments above the views describe the endpoints for
-the generated manual.
+the generated manual. A "blob" is a body's file on this node. `@serve` and `@signed` both admit
+only requests that another node has signed; `@serve` also decodes the request and encodes the
+result.
 """
 
 import collections
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 
 from django.http import HttpResponse, JsonResponse, StreamingHttpResponse
@@ -93,11 +95,15 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
         The `wanted` bodies, the `missing` ranges of interrupted transfers, and under `full` the
         bodies of `take` for which this node has no room.
     """
+    # In this function, a body's `name` is its SHA-256.
     sizes = {name: size for name, size in offer["bodies"][:WANTED_MAX] if _SHA256.match(name)}
     must_take = sizes.keys() & offer.get("take", [])
-    # The bodies of `take` of which this node has no reliable file.
-    lacking = must_take - own_files.lasting_among(must_take) if must_take else set()
+    # `lasting_among` returns the bodies of which this node has a reliable file, and resets the age
+    # of their files.
+    reliably_stored = own_files.lasting_among(must_take) if must_take else set()
+    lacking = must_take - reliably_stored
     if caller.is_member:
+        # `from_member` is true if the placement assigns this node a whole copy that it lacks.
         wanted = [
             name
             for name, size in sizes.items()
@@ -107,18 +113,21 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
         # The timeout keeps a hanging member from delaying the sender. At worst, a body comes twice.
         absent = stored_bodies.absent_from_region(sizes.items(), file_stream.OVERDUE_SECONDS)
         wanted = list(lacking.union(name for name, _ in absent))
-    for sha256 in set(sizes).difference(wanted, must_take):
+    not_needed = set(sizes).difference(wanted, must_take)
+    for name in not_needed:
         # No object refers to this body until the transfer of the others has ended, which may take
         # hours. Renewing its age keeps the body from being deleted as unused in the meantime.
-        blobs.reset_age(sha256)
+        blobs.reset_age(name)
     sent_by = offer.get("sent_by", "") if caller.is_member else caller.region
     # If the offer comes from a region through a member, report the missing ranges of all bodies. To
     # show a body, that region sends its spans even to a node that does not want them.
-    resumable = sizes if caller.is_member and sent_by else wanted
+    is_passed_on = caller.is_member and bool(sent_by)
+    resumable = sizes if is_passed_on else wanted
     missing = partial_bodies.missing_ranges(((name, sizes[name]) for name in resumable), sent_by)
     answer = WantedBodies(wanted=wanted, missing=missing)
-    if full := [name for name in lacking if incoming_files.is_full(sizes[name])]:
-        answer["full"] = full
+    without_room = [name for name in lacking if incoming_files.is_full(sizes[name])]
+    if without_room:
+        answer["full"] = without_room
     if caller.is_member:
         return answer
     # Spread the wanted bodies over the members, and add those that the region has yet to show.
@@ -141,19 +150,24 @@ def blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
     is_member = _caller_of(request).is_member
     if is_member and request.method == "GET":
         return _serve_blob(request, sha256)
-    if not is_member or request.method != "PUT":
-        return refusal(403, "Forbidden", "Only members may read or store whole bodies.")
-    return _store_whole_body(request, sha256)
+    if is_member and request.method == "PUT":
+        return _store_whole_body(request, sha256)
+    return refusal(403, "Forbidden", "Only members may read or store whole bodies.")
+
+
+def _chunks_of(request: SignedRequest) -> Iterator[bytes]:
+    """Return an iterator that reads a request's content in chunks, until it ends."""
+    return iter(partial(request.META["wsgi.input"].read, READ_BYTES), b"")
 
 
 @fallback_for(Level.V0_5_0)
 def _store_whole_body(request: SignedRequest, sha256: str) -> HttpResponse:
     """Store the body of a PUT as a whole copy.
 
-    A member of 0.5.0 sends its copies this way to a node whose labels it has not learnt yet,
-    because it assumes that such a node runs the release before its own.
+    Nodes announce their release in their labels. A member of 0.5.0 that has not learnt this node's
+    labels yet assumes a release before 0.5.0, and then sends its copies this way.
     """
-    chunks = iter(partial(request.META["wsgi.input"].read, READ_BYTES), b"")
+    chunks = _chunks_of(request)
     size_bytes = parse_count(request.META.get("CONTENT_LENGTH", "")) or 0
     store = partial(span_streams.store_whole, sha256, chunks, expected_bytes=size_bytes)
     return _storing_response(lambda: {"size_bytes": store()})
@@ -188,21 +202,22 @@ def _storing_response(store: Callable[[], object]) -> HttpResponse:
 def spans(request: SignedRequest) -> HttpResponseBase:
     """Store several bodies or pieces of them (PUT), or return them (GET)."""
     try:
-        named = body_spans.parse_spans(request.GET.get("spans", ""))
+        named_spans = body_spans.parse_spans(request.GET.get("spans", ""))
     except ValueError as error:
         return refusal(400, "MalformedRequest", str(error))
     sender = _caller_of(request)
     if request.method == "PUT":
-        chunks = iter(partial(request.META["wsgi.input"].read, READ_BYTES), b"")
+        chunks = _chunks_of(request)
         if sender.is_member:
             # Only streams from other regions may be encrypted, so no keys are needed.
-            return _storing_response(partial(span_streams.store, named, chunks, keys=()))
+            return _storing_response(partial(span_streams.store, named_spans, chunks, keys=()))
         # Check for room only when a body begins, so that transfers under way can finish.
-        if first_lengths := [span.length for span in named if span.start == 0]:
+        first_lengths = [span.length for span in named_spans if span.start == 0]
+        if first_lengths:
             write_room.require_room(max(first_lengths))
-        return _storing_response(partial(_store_spans_of_region, request, named, chunks))
+        return _storing_response(partial(_store_spans_of_region, request, named_spans, chunks))
     if sender.is_member and request.method == "GET":
-        content = span_streams.encode(named, span_streams.read_locally, coding=None)
+        content = span_streams.encode(named_spans, span_streams.read_locally, coding=None)
         # Only repairs read spans, so let the disk reads of clients go first.
         content = disk_priority.read_behind_clients(content)
         return StreamingHttpResponse(content, content_type=FRAMES_CONTENT_TYPE)
@@ -210,7 +225,7 @@ def spans(request: SignedRequest) -> HttpResponseBase:
 
 
 def _store_spans_of_region(
-    request: SignedRequest, named: Sequence[body_spans.Span], chunks: Iterable[bytes]
+    request: SignedRequest, named_spans: Sequence[body_spans.Span], chunks: Iterable[bytes]
 ) -> SpanResults:
     """Store the spans of another region, and apply the batch of events that came with them.
 
@@ -220,7 +235,9 @@ def _store_spans_of_region(
     The query parameter `unoffered` says that the sender has skipped the offer to save a round trip.
     If this node cannot take all the bodies itself, it refuses them and asks for an offer.
     """
-    sender, sizes = _caller_of(request), dict(span.body for span in named)
+    sender = _caller_of(request)
+    # The size of each whole body, by its hash.
+    sizes = {span.sha256: span.size_bytes for span in named_spans}
     if "unoffered" in request.GET:
         if not body_receivers.takes_bodies_itself(sum(sizes.values())):
             # Read and discard the request. The sender then offers the bodies, and learns which
@@ -230,16 +247,19 @@ def _store_spans_of_region(
         # The spans of a body that the region has shown before are not written again, so its
         # existing file must outlast the transfer. Normally the offer resets that file's age. Here
         # the first span of each body that comes in several spans does so.
-        for sha256 in {span.sha256 for span in named if not span.start and not span.is_whole}:
+        beginning = {span.sha256 for span in named_spans if span.start == 0 and not span.is_whole}
+        for sha256 in beginning:
             blobs.reset_age(sha256)
-    keys = list(link_keys(sender.region))
+    decryption_keys = list(link_keys(sender.region))
+    # `PUSHED_BY_REGION` stores the bodies that are not to become one whole copy on this node.
     results = span_streams.store(
-        named, chunks, keys, arriving_bodies.PUSHED_BY_REGION, sender.region
+        named_spans, chunks, decryption_keys, arriving_bodies.PUSHED_BY_REGION, sender.region
     )
-    text = request.GET.get("batch")
-    if not results["stored"] or not text:
+    encoded_batch = request.GET.get("batch")
+    if not results["stored"] or not encoded_batch:
         return results
-    if batch_results := region_bodies.apply_carried_batch(text, sender, results["stored"]):
+    batch_results = region_bodies.apply_carried_batch(encoded_batch, sender, results["stored"])
+    if batch_results:
         results["batch_results"] = batch_results
     return results
 
@@ -256,13 +276,15 @@ def _serve_blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
     if stored is None:
         return refusal(404, BodyMissing.code, "This node does not hold that body.")
     size_bytes = stored.size_bytes
-    wanted = parse_count(request.GET.get("size", ""))
-    if wanted is not None and wanted != size_bytes:
+    expected_bytes = parse_count(request.GET.get("size", ""))
+    if expected_bytes is not None and expected_bytes != size_bytes:
         stored.close()
-        body_queue.report_damage(sha256, wanted, f"it has {size_bytes} bytes instead of {wanted}")
+        reason = f"it has {size_bytes} bytes instead of {expected_bytes}"
+        body_queue.report_damage(sha256, expected_bytes, reason)
         return refusal(404, BodyMissing.code, "This node's copy of that body is damaged.")
     match = _RANGE.match(request.headers.get("Range", ""))
-    start, end = (int(match[1]), int(match[2])) if match else (0, size_bytes - 1)
+    # As in HTTP, `end` is the position of the last byte, and not the one after it.
+    start, end = map(int, match.groups()) if match else (0, size_bytes - 1)
     length = max(0, min(end, size_bytes - 1) - start + 1)
     content = stored.read(start, length)
     response = StreamingHttpResponse(content, content_type="application/octet-stream")
@@ -278,9 +300,11 @@ def read_body(_: Caller, body: tuple[str, int]) -> bytes:
     The result is shorter than the size if this node has no intact copy.
     """
     sha256, size_bytes = body
-    if not _SHA256.match(sha256) or not 0 < size_bytes <= MODEST_BYTES_MAX:
+    has_allowed_size = 0 < size_bytes <= MODEST_BYTES_MAX
+    if not _SHA256.match(sha256) or not has_allowed_size:
         raise RequestRefused("Name a body by its SHA-256, and read a large one with GET.")
-    data = b"".join(span_streams.read_locally(body_spans.Span(sha256, size_bytes, 0, size_bytes)))
+    whole_body = body_spans.Span(sha256, size_bytes, start=0, length=size_bytes)
+    data = b"".join(span_streams.read_locally(whole_body))
     # This response does not depend on the database, so it need not wait for the database's sync.
     database.answer_without_sync()
     return data

@@ -37,9 +37,10 @@ def check_at_start() -> bool:
     """Return whether another drive has the whole index, before the node begins to serve.
 
     This first resumes the journal, as the first request would, because only then is it known which
-    drives are up to date.
+    drives are up to date. The result is False if that fails.
     """
     try:
+        # Waiting for the database's sync is what resumes the journal.
         database.wait_for_sync()
         return _is_index_elsewhere()
     except (OSError, OperationalError):
@@ -48,8 +49,10 @@ def check_at_start() -> bool:
 
 def _is_index_elsewhere() -> bool:
     """Return whether a drive other than the data directory's has a current backup and journal."""
-    disks = set(index_copies.current_disks(index_copies.load()))
-    return bool(disks.difference(disk_devices.beside_data_directory()))
+    # A disk is a folder for objects on a drive.
+    disks_with_index = set(index_copies.current_disks(index_copies.load()))
+    disks_on_watched_drive = disk_devices.beside_data_directory()
+    return bool(disks_with_index.difference(disks_on_watched_drive))
 
 
 def run(*, is_elsewhere_at_start: bool) -> None:
@@ -59,10 +62,14 @@ def run(*, is_elsewhere_at_start: bool) -> None:
         is_elsewhere_at_start: The result of `check_at_start`, which is used if the drive fails
             before the first check.
     """
+    # The supervisor forks its children with signals blocked.
     supervisor.unblock_signals()
     watch = _Watch(is_index_elsewhere=is_elsewhere_at_start)
     threading.Thread(target=watch.check_forever, daemon=True).start()
-    while not (problem := watch.problem()) or not watch.is_index_elsewhere:
+    while True:
+        problem = watch.problem()
+        if problem and watch.is_index_elsewhere:
+            break
         clock.sleep(CHECK_SECONDS)
     logger.error("the drive of the index fails, so the node moves it to another: %s", problem)
     supervisor.ask_for_restart()
@@ -80,6 +87,7 @@ class _Watch:
 
     def __init__(self, *, is_index_elsewhere: bool) -> None:
         self.is_index_elsewhere = is_index_elsewhere
+        # The errors of the last checks, if those failed in a row; at most two.
         self._errors: list[str] = []
         # How many checks have ended, now and at the last call of `problem`.
         self._checks = self._checks_seen = 0
@@ -95,24 +103,31 @@ class _Watch:
                 self._check()
                 self._errors = []
             except OSError as error:
-                self._errors = [*self._errors[-1:], str(error)]
+                error_before = self._errors[-1:]
+                self._errors = [*error_before, str(error)]
             except DiskError:
+                # This counts neither as a failed check nor as a good one.
                 logger.exception("the drive of the index cannot be watched")
             self._checks += 1
             clock.sleep(CHECK_SECONDS)
 
     def _check(self) -> None:
-        """Raise `OSError` if the drive has failed; otherwise update `is_index_elsewhere`."""
+        """Raise `OSError` if the drive has failed; otherwise update `is_index_elsewhere`.
+
+        If the database has been locked for `BUSY_CHECKS_MAX` checks, this also writes a test file.
+        """
         folder, index_file = settings.RS3GW_DATA_DIR, connection.settings_dict["NAME"]
         is_elsewhere = _is_index_elsewhere()
         # That answer was read from the watched drive, so it is kept only if the drive passes the
         # next two tests.
         folders.require_working(folder)
-        # The node's identity file must exist too. If the drive was unmounted, the worker may have
-        # set the empty mount point up as a new disk, which would pass the test above.
+        # The node's identity file must exist too. If the drive was unmounted, the node's
+        # background worker may have set the empty mount point up as a new disk, which would pass
+        # the test above.
         (folder / folders.IDENTITY).stat()
         self.is_index_elsewhere = is_elsewhere
-        is_busy = any(_is_locked(Path(f"{index_file}.{end}")) for end in ("lock", "sync"))
+        write_lock, sync_lock = Path(f"{index_file}.lock"), Path(f"{index_file}.sync")
+        is_busy = _is_locked(write_lock) or _is_locked(sync_lock)
         self._busy_count = self._busy_count + 1 if is_busy else 0
         if self._busy_count >= BUSY_CHECKS_MAX:
             _write_test_file(folder)
@@ -125,11 +140,14 @@ class _Watch:
         measured in calls of this method and not by the clock, so that a machine which was paused
         does not seem to have a stuck drive.
         """
-        self._stuck_count = self._stuck_count + 1 if self._checks == self._checks_seen else 0
+        has_new_check = self._checks != self._checks_seen
+        self._stuck_count = 0 if has_new_check else self._stuck_count + 1
         self._checks_seen = self._checks
         if self._stuck_count * CHECK_SECONDS > settings.RS3GW_DISK_TIMEOUT_SECONDS:
             return "it does not answer"
-        return self._errors[-1] if len(self._errors) > 1 else ""
+        # Read the list once, because the checking thread may replace it at any time.
+        errors = self._errors
+        return errors[-1] if len(errors) >= 2 else ""
 
 
 def _is_locked(path: Path) -> bool:
@@ -137,8 +155,10 @@ def _is_locked(path: Path) -> bool:
     try:
         with path.open("rb") as file:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
-    except (BlockingIOError, FileNotFoundError) as error:
-        return isinstance(error, BlockingIOError)
+    except BlockingIOError:
+        return True
+    except FileNotFoundError:
+        return False
     return False
 
 

@@ -10,6 +10,8 @@ the index on its drives. `core.evidence` explains each fact.
 
 These terms recur:
 
+- A *drive* is a folder in which the node may store objects. Once the node has entered it in its
+  list of disks, it is called a *disk*.
 - A `Way` is the command that asks for the start, such as `serve` or `backup restore`.
 - A folder `is_unknown` if it could not be examined. Its `holder` is the running process that has
   locked it, if there is one.
@@ -72,14 +74,14 @@ def read_files(way: Way) -> Evidence:
     """Return the evidence from folders and settings, without using the database or a thread."""
     # Read the node's name and IDs from the file again, and not from an earlier call's cache.
     identity.load.cache_clear()
-    expected = _drive_paths()
+    expects_disk_at = _drive_paths()
     data_dir, drives = folders.look_at_node(
-        settings.RS3GW_DATA_DIR, list(map(Path, expected)), drive_seconds_max()
+        settings.RS3GW_DATA_DIR, [Path(path) for path in expects_disk_at], drive_seconds_max()
     )
     evidence = Evidence(
         way=way,
         data_dir=data_dir,
-        drives=tuple(replace(drive, is_expected=expected[drive.path]) for drive in drives),
+        drives=tuple(replace(drive, is_expected=expects_disk_at[drive.path]) for drive in drives),
         database=Database(
             contents=Contents.UNKNOWN,
             is_named=env.is_set("RS3GW_DATABASE_URL"),
@@ -88,18 +90,21 @@ def read_files(way: Way) -> Evidence:
     )
     if data_dir.is_unknown:
         return evidence
-    facts = _read_settings(evidence)
-    history = History() if facts.name_problem else _read_history()
-    return replace(evidence, peers=_read_peers(), history=history, settings=facts)
+    setting_facts = _read_settings(evidence)
+    # `name_problem` is a message that says why the node's stored identity cannot be used, or "".
+    history = History() if setting_facts.name_problem else _read_history()
+    return replace(evidence, peers=_read_peers(), history=history, settings=setting_facts)
 
 
 def add_database(evidence: Evidence) -> Evidence:
     """Return the evidence with the state of the database, and how it compares with the drives.
 
     A database that cannot be used raises no error here: the reason goes into `database.problem`.
+    The database is not opened for a restore or a join, or if the data directory or the node's
+    identity cannot be used.
     """
-    is_needed = evidence.way not in {Way.RESTORE, Way.JOIN} and not evidence.data_dir.is_unknown
-    if not is_needed or evidence.settings.name_problem:
+    is_restore_or_join = evidence.way in {Way.RESTORE, Way.JOIN}
+    if is_restore_or_join or evidence.data_dir.is_unknown or evidence.settings.name_problem:
         return evidence
     try:
         database_checks.check()
@@ -148,7 +153,8 @@ def _read_settings(evidence: Evidence) -> Settings:
             identity.load()
     except identity.IdentityError as error:
         name_problem = error.message
-    own = [folder.path for folder in (evidence.data_dir, *evidence.drives) if not folder.is_unknown]
+    all_folders = (evidence.data_dir, *evidence.drives)
+    own_paths = [folder.path for folder in all_folders if not folder.is_unknown]
     has_secret = cluster_conf.is_enabled() and settings.RS3GW_CLUSTER_SECRET
     # A node that has joined by token needs no cluster secret in its settings: it keeps the secret
     # in an encrypted file, the join grant.
@@ -159,9 +165,10 @@ def _read_settings(evidence: Evidence) -> Settings:
         lacks_cluster_secret=cluster_conf.is_enabled() and not (has_secret or has_grant),
         name_problem=name_problem,
         takes_over=bool(settings.RS3GW_MINIO_DRIVES),
-        unsafe_folder=next(iter(minio_drives.why_any_is_unsafe(own)), ""),
+        # The message about the first folder that MinIO would show as a bucket, and could erase.
+        unsafe_folder=next(iter(minio_drives.why_any_is_unsafe(own_paths)), ""),
         unread_file=_unread_settings_file(),
-        other_volume="" if settings.RS3GW_MINIO_DRIVES else _other_volume_of_minio(own),
+        other_volume="" if settings.RS3GW_MINIO_DRIVES else _other_volume_of_minio(own_paths),
         recovery_command=newer_index.recovery_command(),
     )
 
@@ -174,10 +181,10 @@ def _unread_settings_file() -> str:
     """
     if any(map(env.is_set, folder_node.CHOOSE_A_NODE)):
         return ""
-    files = [
-        Path(folder_node.SETTINGS).absolute(),
-        *([systemd_node.SETTINGS] if IS_INSTALLED else []),
-    ]
+    files = [Path(folder_node.SETTINGS).absolute()]
+    # A program that runs from a checkout of the source ignores the system service.
+    if IS_INSTALLED:
+        files.append(systemd_node.SETTINGS)
     return next((str(file) for file in files if os.access(file, os.F_OK)), "")
 
 
@@ -188,11 +195,17 @@ def _other_volume_of_minio(own_folders: list[str]) -> str:
     node's data lies outside the mounted volume. The candidates are the volume of Bitnami's image
     and those in MINIO_VOLUMES.
     """
-    of_image = [Path(os.environ.get("MINIO_DATA_DIR") or BITNAMI_VOLUME)]
-    named = map(Path, minio_drives.expand(os.environ.get("MINIO_VOLUMES", "").split()))
-    volumes = [*filter(os.path.isdir, of_image), *filter(minio_drives.may_be_of_minio, named)]
+    image_volumes = [Path(os.environ.get("MINIO_DATA_DIR") or BITNAMI_VOLUME)]
+    named_volumes = map(Path, minio_drives.expand(os.environ.get("MINIO_VOLUMES", "").split()))
+    # The image's volume counts if it exists, and a named one if MinIO or a node has used it.
+    volumes = [
+        *filter(os.path.isdir, image_volumes),
+        *filter(minio_drives.may_be_of_minio, named_volumes),
+    ]
     for volume in map(os.path.realpath, volumes):
-        if not any(Path(os.path.realpath(folder)).is_relative_to(volume) for folder in own_folders):
+        real_folders = (Path(os.path.realpath(folder)) for folder in own_folders)
+        has_own_folder = any(folder.is_relative_to(volume) for folder in real_folders)
+        if not has_own_folder:
             return volume
     return ""
 
@@ -208,6 +221,7 @@ def _read_peers() -> Peers:
         return Peers.UNDECIDED if is_undecided else Peers.NONE
     seeds = set(settings.RS3GW_CLUSTER_SEED_NODES) - {settings.RS3GW_CLUSTER_ADVERTISE_ADDR}
     has_others = seeds or last_members.addresses() or join_grant.exists(settings.RS3GW_DATA_DIR)
+    # `UNKNOWN` means that there are other members, whose state is not known before they answer.
     return Peers.UNKNOWN if has_others else Peers.NONE
 
 
@@ -229,8 +243,10 @@ def _read_database(evidence: Evidence) -> Database:
     # that no migration is pending.
     database = replace(evidence.database, contents=Contents[state.name], tables=Tables.OLDER)
     if state is newer_index.Database.DAMAGED:
+        # A damaged database cannot be asked for its migrations.
         database = replace(database, tables=Tables.CURRENT)
     elif connection.connection is not None:
+        # The database is open, so it exists. Asking a missing SQLite file would create it.
         try:
             if not migrating.has_pending():
                 database = replace(database, tables=Tables.CURRENT)
@@ -238,6 +254,7 @@ def _read_database(evidence: Evidence) -> Database:
             return replace(database, tables=Tables.NEWER, problem=error.message)
     if not evidence.drives:
         return database
+    # `compared_drives` leaves out the drives of other nodes, if any drive is this node's.
     paths = silent_drives.leave_out(drive.path for drive in evidence.compared_drives)
     return replace(
         database,
@@ -248,6 +265,8 @@ def _read_database(evidence: Evidence) -> Database:
 
 def _add_membership(evidence: Evidence) -> Evidence:
     """Add to the history whether the node was restored, and whether its original still runs.
+
+    The original is the node of which this one may be a clone.
 
     Both follow from the node's own row in the table of members. If the node's address has changed,
     this sends a request to the former address.
@@ -265,6 +284,7 @@ def _add_membership(evidence: Evidence) -> Evidence:
     is_in_doubt = history.is_marked or history.stays_unconfirmed or bool(history.copy_reason)
     may_ask = evidence.way.serves and not evidence.data_dir.holder and not is_in_doubt
     original_at = ""
+    # The request has to be signed, so it needs a key.
     if has_moved and may_ask and cluster_conf.initial_signing_key():
         is_original = readmission.identify_node_at(str(row.address)) == Occupant.ORIGINAL
         original_at = str(row.address) if is_original else ""
@@ -281,6 +301,7 @@ def _add_stamps(evidence: Evidence) -> Evidence:
     if evidence.data_dir.holder:
         return evidence
     data_dir = replace(evidence.data_dir, age=disk_stamps.age_of_data_directory())
+    # For each drive's path: its age, and whether the node that wrote its stamp had no peers.
     stamps = disk_stamps.ages(
         leave_out=silent_drives.among(drive.path for drive in evidence.drives)
     )

@@ -56,26 +56,34 @@ def begin_sending(
 
     The offer is skipped only if all bodies belong to recent original writes in this region, none
     was sent before or is used by another object, and they fit into a single request: at most
-    `SPANS_MAX` bodies with at most `CHECKED_AT_ONCE_BYTES_MAX` bytes in all.
+    `SPANS_MAX` bodies with at most `CHECKED_AT_ONCE_BYTES_MAX` bytes in all. The result is also
+    False if the batch has no file to send apart from the attached ones.
 
     Args:
         events: The records of the changes in the batch.
         attached: The hashes of the bodies that travel inside the batch, which need no offer anyway.
     """
     oldest_ms = clock.now_ms() - NEW_MS
-    with_files = [event for event in events if _files_of([event])]
-    recent = [event for event in with_files if event.created_at_ms >= oldest_ms]
-    files = _files_of(recent)
+    events_with_files = [event for event in events if _files_of([event])]
+    recent_events = [event for event in events_with_files if event.created_at_ms >= oldest_ms]
+    are_all_recent = len(recent_events) == len(events_with_files)
+    # The files of the other events need not be remembered, because their age requires an offer.
+    files = _files_of(recent_events)
     is_first_attempt = _remember(region, files)
     unattached = [(sha256, size_bytes) for sha256, size_bytes in files if sha256 not in attached]
     return (
         is_first_attempt
-        and len(recent) == len(with_files)
-        and all(map(_is_local_write, recent))
-        and 0 < len(unattached) <= SPANS_MAX
-        and sum(size_bytes for _, size_bytes in unattached) <= CHECKED_AT_ONCE_BYTES_MAX
+        and are_all_recent
+        and all(map(_is_local_write, recent_events))
+        and _fit_one_request(unattached)
         and not _has_known_body([sha256 for sha256, _ in unattached], oldest_ms)
     )
+
+
+def _fit_one_request(files: Collection[Body]) -> bool:
+    """Return whether there are any files, and a single request can carry all of them."""
+    total_bytes = sum(size_bytes for _, size_bytes in files)
+    return 0 < len(files) <= SPANS_MAX and total_bytes <= CHECKED_AT_ONCE_BYTES_MAX
 
 
 def _files_of(events: Sequence[ReplicationEvent]) -> set[Body]:
@@ -90,7 +98,10 @@ def _is_local_write(event: ReplicationEvent) -> bool:
 
 
 def _remember(region: str, files: Collection[Body]) -> bool:
-    """Add the bodies to `begun`, and return whether none of them was there before."""
+    """Add the bodies to `begun`, and return whether none of them was there before.
+
+    The oldest entries beyond `REMEMBERED_MAX` are forgotten.
+    """
     keys = dict.fromkeys((region, sha256) for sha256, _ in files)
     with _lock:
         is_first_attempt = not any(key in begun for key in keys)
@@ -100,10 +111,12 @@ def _remember(region: str, files: Collection[Body]) -> bool:
     return is_first_attempt
 
 
-def _has_known_body(names: Sequence[str], oldest_ms: int) -> bool:
+def _has_known_body(hashes: Sequence[str], oldest_ms: int) -> bool:
     """Return whether any of these hashes is used twice, or was in the region before `oldest_ms`."""
-    query = _KNOWN_BODY.format(marks=", ".join(["%s"] * len(names)))
+    query = _KNOWN_BODY.format(marks=", ".join(["%s"] * len(hashes)))
     # Limit the rows that the query reads, since a body may have very many uses. The limit hides
     # nothing: if N bodies have N + 1 uses, then at least one body is used twice among those.
-    uses_max = len(names) + 1
-    return database.fetch_one(query, (*names, *names, uses_max, *names, oldest_ms)) is not None
+    uses_max = len(hashes) + 1
+    # The query has the hashes three times: for objects, for parts, and for the table of bodies.
+    parameters = (*hashes, *hashes, uses_max, *hashes, oldest_ms)
+    return database.fetch_one(query, parameters) is not None

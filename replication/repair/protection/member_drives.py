@@ -4,6 +4,10 @@ Several members (nodes of the region) may run on one machine and use the same dr
 of an object then fail together. Each node therefore publishes a *label* by gossip, with short names
 for its machine, its file systems and its drives. `own_label` builds this node's label. `current`
 compares the labels of all members, with the help of `core.drive_sharing`.
+
+A *disk* is a folder in which a node stores objects, and a *drive* is the hardware beneath it. A
+`Hardware` has the names of the file systems and drives beneath one folder. A `NodeHardware` is the
+content of a label: the machine's name, and the `Hardware` of the data directory and of each disk.
 """
 
 import socket
@@ -30,16 +34,23 @@ def current() -> Sharing:
 
     Releases before 0.6.0 publish no label. The hardware of such a member is guessed from a "twin",
     which is another member that looks alike (see `_hardware_of_twin`), and the member is reported
-    as `assumed`.
+    as `assumed`. The label of a member that is down may be replaced by a twin's too.
     """
-    own = _own_hardware()
+    own_hardware = _own_hardware()
     members = (cluster.self_info(), *cluster.peers())
-    named = {node.node_id: own if node.is_self else _announced_hardware(node) for node in members}
-    assumed = frozenset(name for name, hardware in named.items() if hardware is None)
-    known = {name: hardware for name, hardware in named.items() if hardware is not None}
-    for node in sorted(members, key=lambda one: one.node_id):
+    announced = {
+        node.node_id: own_hardware if node.is_self else _announced_hardware(node)
+        for node in members
+    }
+    assumed = frozenset(name for name, hardware in announced.items() if hardware is None)
+    known = {name: hardware for name, hardware in announced.items() if hardware is not None}
+    # Each guess goes into `known`, where later guesses may use it. The fixed order lets all nodes
+    # come to the same result.
+    for node in sorted(members, key=lambda member: member.node_id):
         if node.node_id in assumed:
-            known[node.node_id] = _hardware_of_twin(node, members, known) or _own_machine(node)
+            known[node.node_id] = _hardware_of_twin(node, members, known) or _unshared_hardware(
+                node
+            )
         elif node.liveness == Liveness.FAILED:
             known[node.node_id] = _hardware_while_down(node, members, known)
     return find_sharing(tuple(sorted(known.items())), assumed)
@@ -73,8 +84,10 @@ def _hardware_while_down(
     is preferred.
     """
     announced = known[node.node_id]
-    running = [one for one in members if one.liveness != Liveness.FAILED and one.node_id in known]
-    if any(known[one.node_id].machine == announced.machine for one in running):
+    running = [
+        other for other in members if other.liveness != Liveness.FAILED and other.node_id in known
+    ]
+    if any(known[other.node_id].machine == announced.machine for other in running):
         return announced
     return _hardware_of_twin(node, running, known) or announced
 
@@ -87,15 +100,18 @@ def _hardware_of_twin(
     A twin is a member with the same host address and the same total size of disks. Such nodes are
     assumed to share their drives.
     """
-    for other in sorted(members, key=lambda one: one.node_id):
+    if not node.size_bytes:
+        # Two nodes that report no size do not look alike for that reason.
+        return None
+    for other in sorted(members, key=lambda member: member.node_id):
         is_alike = _host_of(other) == _host_of(node) and other.size_bytes == node.size_bytes
-        if is_alike and node.size_bytes and other.node_id in known:
+        if is_alike and other.node_id in known:
             return known[other.node_id]
     return None
 
 
 @fallback_for(Level.V0_5_0)
-def _own_machine(node: NodeInfo) -> NodeHardware:
+def _unshared_hardware(node: NodeInfo) -> NodeHardware:
     """Return made-up hardware that shares nothing, for a node without a label or a twin."""
     disk = Hardware(frozenset({"assumed"}))
     return NodeHardware(f"machine of {node.node_id}", disk, (disk,))
@@ -112,11 +128,14 @@ def _unshortened_hardware() -> NodeHardware:
     if settings.RS3GW_BODY_STORE == "s3":
         # The objects are at an S3 endpoint, so the node has no disks for them.
         return NodeHardware(machine, data_directory, ())
-    if not (disks := disk_list.all_disks()):
+    disks = disk_list.all_disks()
+    if not disks:
         # A node without listed disks keeps its objects in its data directory.
         return NodeHardware(machine, data_directory, (data_directory,))
     working = [disk for disk in disks if disk.is_working and disk.use != DiskUse.DRAINED]
-    return NodeHardware(machine, data_directory, tuple(map(_hardware_of, by_drive(working))))
+    # `by_drive` groups the disks that fail together, and each group is announced as one disk.
+    disk_hardware = tuple(_hardware_of(group) for group in by_drive(working))
+    return NodeHardware(machine, data_directory, disk_hardware)
 
 
 @process_state.resettable
@@ -124,7 +143,8 @@ def _unshortened_hardware() -> NodeHardware:
 def _machine_and_data_directory(path: str) -> tuple[str, Hardware]:
     """Return the name of this machine, and the hardware beneath the data directory.
 
-    The result is cached, because neither changes while the node runs.
+    The result is cached, because neither changes while the node runs. The hardware is empty if the
+    directory cannot be examined.
     """
     machine = drive_labels.machine_name(clock.boot_id() or socket.gethostname())
     with suppress(OSError):
@@ -136,6 +156,7 @@ def _hardware_of(folders: Iterable[Disk | Space]) -> Hardware:
     """Return the short names of the file systems and of the drives beneath some folders."""
     file_systems, drives = set[str](), set[str]()
     for folder in folders:
+        # `device` is the operating system's number for the folder's file system.
         file_systems.add(drive_labels.file_system_name(folder.device))
         drives.update(drive_labels.drive_name(drive.key) for drive in folder.drives)
     return Hardware(frozenset(file_systems), frozenset(drives))

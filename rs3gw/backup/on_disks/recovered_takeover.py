@@ -9,7 +9,8 @@ MinIO's own variables are not kept on the disks, because they contain MinIO's ke
 
 A "drive" here is one of MinIO's top folders, and a "disk" is a folder in which the node stores
 objects. In a takeover, each disk is the hidden folder on a drive. The "restored settings" are a
-file in the data directory whose values serve as defaults at each start.
+file in the data directory whose values serve as defaults at each start. `minio_drives.SETTING` is
+the name RS3GW_MINIO_DRIVES, whose value is the paths of the drives, separated by commas.
 """
 
 import os
@@ -33,13 +34,20 @@ _SETTINGS = (minio_drives.SETTING, "RS3GW_MINIO_IS_SILO", "RS3GW_MINIO_RANDOM_ET
 
 
 def for_manifest() -> dict[str, dict[str, str]]:
-    """Return the field of a backup's manifest with the settings of this node's takeover."""
-    values = {name: value for name in _SETTINGS if (value := env.raw_value(name))}
+    """Return the field of a backup's manifest with the settings of this node's takeover.
+
+    Without a takeover the field is empty. Only manifests from before 0.6.0 lack it.
+    """
+    raw_values = {name: env.raw_value(name) for name in _SETTINGS}
+    values = {name: value for name, value in raw_values.items() if value}
     return {FIELD: values if settings.RS3GW_MINIO_DRIVES else {}}
 
 
 def adopt(manifest: Mapping[str, Any]) -> None:
     """Save the takeover's settings from a manifest as the defaults of the next start.
+
+    The drives are saved with their present paths. While an import job has not ended, a setting that
+    keeps clustering off is saved too.
 
     Nothing is saved if the environment names MinIO's drives already, or if there was no takeover.
     """
@@ -54,13 +62,18 @@ def adopt(manifest: Mapping[str, Any]) -> None:
         # Keep clustering off, because other nodes could not read the objects that are still only in
         # MinIO's files.
         values["RS3GW_CLUSTER_ENABLED"] = "false"
-    folder = settings.RS3GW_DATA_DIR
-    restored_settings.save(folder, restored_settings.load(folder) | values)
+    data_dir = settings.RS3GW_DATA_DIR
+    # These values replace any restored settings of the same names.
+    restored_settings.save(data_dir, restored_settings.load(data_dir) | values)
 
 
 def _settings_of_older_backup(manifest: Mapping[str, Any]) -> dict[str, str]:
-    """Derive the setting with MinIO's drives from the disks in a manifest from before 0.6.0."""
-    drives = [drive for path in manifest["disk_paths"].values() if (drive := _drive_of(path))]
+    """Derive the setting with MinIO's drives from the disks in a manifest from before 0.6.0.
+
+    The result is empty if the node was not taking over any drives.
+    """
+    drives_of_disks = map(_drive_of, manifest["disk_paths"].values())
+    drives = [drive for drive in drives_of_disks if drive]
     # Disks on MinIO's drives count only if an import job is this node's, or no node's yet.
     has_jobs = any(job.node in ("", identity.load().node_id) for job in takeover_status.jobs())
     return {minio_drives.SETTING: ",".join(drives)} if drives and has_jobs else {}
@@ -75,15 +88,16 @@ def _at_present_paths(drives: Sequence[str], former_paths: Mapping[str, str]) ->
         former_paths: The path of each of the node's disks, by its ID, when the backup was made.
     """
     # The present path of each working drive, by its former path.
-    moves = {
+    present_path_of = {
         _drive_of(former_paths.get(disk.id, "")): _drive_of(disk.path)
         for disk in disk_list.all_disks()
         if disk.is_working
     }
-    moved = [moves.get(drive.strip()) or drive.strip() for drive in drives]
-    # If a drive has moved to a dead drive's path, that path occurs twice in `moved`. Drop the
+    updated = [present_path_of.get(drive.strip()) or drive.strip() for drive in drives]
+    # If a drive has moved to a dead drive's path, that path occurs twice in `updated`. Drop the
     # duplicate, and append former paths that are now unused to keep the number of drives.
-    return list(dict.fromkeys([*moved, *drives]))[: len(drives)]
+    distinct_paths = list(dict.fromkeys([*updated, *drives]))
+    return distinct_paths[: len(drives)]
 
 
 def _drive_of(disk_path: str) -> str:
@@ -104,7 +118,8 @@ def notes() -> Iterator[str]:
     if is_unfinished():
         yield "The takeover of MinIO's drives is not finished, so keep MinIO's files."
         folders = (Path(drive, minio_drives.SYSTEM_FOLDER) for drive in drives.split(",") if drive)
-        if any(os.access(folder, os.F_OK) for folder in folders):
+        is_any_drive_mounted = any(os.access(folder, os.F_OK) for folder in folders)
+        if is_any_drive_mounted:
             yield (
                 f"It goes on when the node runs, from {drives}. If MinIO had a key for encryption, "
                 f"the node needs {minio_drives.MASTER_KEY} again."
@@ -114,7 +129,7 @@ def notes() -> Iterator[str]:
                 "Its other objects cannot be read until you mount MinIO's drives, and name all of "
                 f"them in {minio_drives.SETTING}."
             )
-    lost = [name for name in _READ_EARLY if name in restored and not env.is_set(name)]
-    if lost:
-        values = " ".join(f"{name}={restored[name]}" for name in lost)
+    to_set_again = [name for name in _READ_EARLY if name in restored and not env.is_set(name)]
+    if to_set_again:
+        values = " ".join(f"{name}={restored[name]}" for name in to_set_again)
         yield f"Unless `rs3gw setup` has recovered the node, set these again: {values}"

@@ -10,6 +10,10 @@ relays (forwards) each of them to the named node.
 The "answering node" is the node that responded to the command's first request for the list of
 nodes. Nodes of release 0.5.0 ignore `?node=` and cannot relay, which needs care during a rolling
 upgrade.
+
+`invocation.options()` is a dict that lasts for one command. This module keeps in it the value of
+`--node` ("given_node"), the chosen node ("node"), and the list of nodes ("region"). A command is
+*local* (`invocation.is_local()`) if it calls this machine's node in its own process, without HTTP.
 """
 
 from collections.abc import Callable, Sequence
@@ -40,6 +44,7 @@ def _store_node(ctx: click.Context, _param: click.Parameter, name: str | None) -
     if name == "":
         raise click.BadParameter("Give the name of a node; `rs3gw nodes` lists them.")
     if name:
+        # This dict is the one that `invocation.options()` returns.
         ctx.find_root().ensure_object(dict)["given_node"] = name
 
 
@@ -70,7 +75,7 @@ class Region:
 
     @property
     def answering(self) -> str:
-        """The name of the answering node, or "" if the list marks no node as the sender.
+        """The name of the answering node, or "" if no entry of the list has `is_self`.
 
         That happens if the node has left the region, or if the user may not list the nodes.
         """
@@ -79,6 +84,7 @@ class Region:
     @property
     def older(self) -> list[str]:
         """The names of the nodes that run a release before 0.6.0, and so ignore `?node=`."""
+        # A node's `level` is a number that stands for its release.
         return sorted(node["node_id"] for node in self.nodes if node.get("level", 0) < Level.V0_6_0)
 
     @property
@@ -132,7 +138,10 @@ def given_node() -> str:
 
 
 def is_this_machine() -> bool:
-    """Return whether the command runs on the chosen node, and so can run that node's jobs."""
+    """Return whether the command runs on the chosen node, and so can run that node's jobs.
+
+    A local command for which no node was chosen counts too.
+    """
     name = invocation.options().get("node")
     return invocation.is_local() and (name is None or name == region().answering)
 
@@ -154,19 +163,20 @@ def lists_region() -> bool:
     Raises:
         RemoteError: `--node` names an unknown node, or needs a relay that the answering node lacks.
     """
-    name, is_person = given_node(), invocation.reader() is invocation.Reader.PERSON
+    name = given_node()
+    is_person = invocation.reader() is invocation.Reader.PERSON
     if name == ALL:
         if not region().has_relay:
             raise _too_old(region().answering)
         return True
-    can_list = not name and _may_ask() and region().has_relay and region().has_peers
+    can_list = not name and _needs_node_list() and region().has_relay and region().has_peers
     if can_list and (is_person or region().is_balanced):
         return True
     choose_answering()
     return False
 
 
-def _may_ask() -> bool:
+def _needs_node_list() -> bool:
     """Return whether the command should request the list of nodes in order to choose a node.
 
     Only a script that runs on a node without `--node` skips this request. It always means that
@@ -189,23 +199,30 @@ def choose(find_owners: Callable[[], Sequence[str]] | None = None) -> None:
     Raises:
         RemoteError: The user must say which node is meant, or the named node cannot be reached.
     """
-    if not given_node() and _may_ask() and _is_upgraded_in_part() and region().is_balanced:
-        choices = find_owners() if find_owners and region().has_relay else region().names
-        if len(choices) != 1:
-            raise RemoteError(
-                f"{invocation.api().url} leads to several nodes, so say which one you mean: add "
-                f"{' or '.join(f'--node {name}' for name in choices)}. Nothing was changed."
-            )
-        name_node(choices[0])
-    else:
+    could_hit_random_node = (
+        not given_node() and _needs_node_list() and _is_any_node_upgraded() and region().is_balanced
+    )
+    if not could_hit_random_node:
         choose_answering()
+        return
+    # Without a relay, `find_owners` could not ask the other nodes.
+    choices = find_owners() if find_owners and region().has_relay else region().names
+    if len(choices) != 1:
+        raise RemoteError(
+            f"{invocation.api().url} leads to several nodes, so say which one you mean: add "
+            f"{' or '.join(f'--node {name}' for name in choices)}. Nothing was changed."
+        )
+    name_node(choices[0])
 
 
 def choose_answering() -> None:
-    """Choose the node of `--node`, or else pin all further requests to the answering node."""
+    """Choose the node of `--node`, or else pin all further requests to the answering node.
+
+    No node is chosen for a local script without `--node`, or if the answering node is unknown.
+    """
     if name := given_node():
         name_node(name)
-    elif _may_ask() and region().answering:
+    elif _needs_node_list() and region().answering:
         _use(region().answering)
 
 
@@ -230,7 +247,7 @@ def _use(name: str) -> None:
     """Record `name` as the command's node, and make `invocation.api()` name it in requests.
 
     In a region with several nodes, `advises_node` also makes `invocation.show` add `--node` to the
-    commands that the output advises.
+    commands that the output advises. If the answering node has no relay, only the name is recorded.
     """
     options, members = invocation.options(), region()
     options["node"] = name
@@ -241,7 +258,7 @@ def _use(name: str) -> None:
 
 
 @fallback_for(Level.V0_5_0)
-def _is_upgraded_in_part() -> bool:
+def _is_any_node_upgraded() -> bool:
     """Return whether at least one node supports `?node=`.
 
     If all nodes run release 0.5.0, commands behave as they did in that release.

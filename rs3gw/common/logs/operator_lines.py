@@ -1,7 +1,11 @@
 """Prints what a starting node tells its operator, as plain text or as lines of the JSON log.
 
 These lines bypass `logging`. They must appear at any log level, some are printed before the
-settings are read, and the first password must not be sent to a collector of OpenTelemetry.
+settings are read, and the first password must not leave the machine. (A new node prints its first
+admin's password, and `logging` may export its records to a collector of OpenTelemetry.)
+
+For a JSON log, the module also routes Python's own warnings and crash reports into `logging`, so
+that no plain text gets between the JSON lines.
 """
 
 import json
@@ -22,7 +26,9 @@ def formatted(text: str) -> str:
     """Return a text unchanged, or as one JSON object if the node's log is JSON."""
     if not _is_json():
         return text
-    time = clock.from_ms(int(clock.now() * 1000)).strftime("%Y-%m-%dT%H:%M:%S.%f")[:-3] + "Z"
+    now_utc = clock.from_ms(int(clock.now() * 1000))
+    # `%f` gives microseconds, and cutting three digits off leaves milliseconds.
+    time = now_utc.strftime("%Y-%m-%dT%H:%M:%S.%f")[:-3] + "Z"
     line = {"time": time, "level": "info", "logger": logger.name, "message": text}
     return json.dumps(line, separators=(",", ":"))
 
@@ -65,9 +71,12 @@ def _is_json() -> bool:
         return bool(settings.RS3GW_LOG_FORMAT == "json")
     try:
         value = env.raw_value(FORMAT_SETTING)
-        if not value and (file := env.raw_value(env_file.VARIABLE)):
-            value = env_file.read(file).get(FORMAT_SETTING)
+        if not value:
+            # Look in the settings file, if the environment names one.
+            settings_file = env.raw_value(env_file.VARIABLE)
+            if settings_file:
+                value = env_file.read(settings_file).get(FORMAT_SETTING)
     except SettingError:
-        # The settings report a file that cannot be used.
+        # A file cannot be used. That error is reported later, when the settings are read.
         return False
     return (value or "").strip().lower() == "json"

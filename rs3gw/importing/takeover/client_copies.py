@@ -13,7 +13,9 @@ reads every unencrypted version that clients have written, provided that all ent
 be MD5s.
 
 An `Entry` is one version of an object. Its `headers.imported` has the marks that an import has
-left, such as `WRONG_BYTES` for a version that is known to be wrong and is not served.
+left, such as `WRONG_BYTES` for a version that is known to be wrong and is not served. A
+`StoredCopy` is an entry with its bucket, and with the *originals* that can repair it: MinIO's
+versions that have the right bytes.
 """
 
 from collections.abc import Container, Sequence
@@ -38,7 +40,7 @@ ROWS_PER_STEP = 500
 # How many of MinIO's versions are tried as the source of one repair. All versions with the same
 # entity tag have the same bytes, so a second or third is needed only if the first is damaged.
 ORIGINALS_MAX = 3
-# The records whose entity tags are suspect.
+# The records whose entity tags are suspect. This is a lazy query, which each use runs anew.
 _suspects = TakenVersion.objects.filter(
     state__in=(TakenState.REPAIRED, TakenState.WRONG, TakenState.REPLACED), size_bytes__gt=0
 )
@@ -47,7 +49,8 @@ _suspects = TakenVersion.objects.filter(
 def check_all(turn: Turn[HealingJob], threads: JobThreads, *, has_files: bool) -> bool:
     """Search all buckets for clients' copies of wrongly imported objects, and check each copy.
 
-    The search resumes at the job's cursor. The result is whether the search has ended.
+    The search resumes after the job's cursor, which is the primary key of the last examined row.
+    The result is True if the search has ended, and False if it needs another turn.
 
     Args:
         turn: The job, and the time slice that it may use now.
@@ -59,21 +62,24 @@ def check_all(turn: Turn[HealingJob], threads: JobThreads, *, has_files: bool) -
         # No bucket comes from an import that kept no records, as those of release 0.5.0 did.
         return True
     while (reads_all or _suspects.exists()) and turn.should_continue():
-        later = ObjectVersion.objects.filter(pk__gt=int(turn.job.cursor or 0)).order_by("pk")
-        page = list(later.values_list("pk", "etag", "state")[:ROWS_PER_STEP])
+        remaining = ObjectVersion.objects.filter(pk__gt=int(turn.job.cursor or 0)).order_by("pk")
+        page = list(remaining.values_list("pk", "etag", "state")[:ROWS_PER_STEP])
         if not page:
             return True
-        found = _suspects.filter(etag__in={etag for _, etag, _ in page})
-        etags = set(found.values_list("etag", flat=True).distinct())
+        suspects_of_page = _suspects.filter(etag__in={etag for _, etag, _ in page})
+        suspect_etags = set(suspects_of_page.values_list("etag", flat=True).distinct())
         row_ids = [
             pk
             for pk, etag, state in page
-            if state == ObjectState.LIVE and (reads_all or etag in etags)
+            if state == ObjectState.LIVE and (reads_all or etag in suspect_etags)
         ]
-        copies = _copies_among(rows.read_entries(row_ids) if row_ids else [], etags)
-        _check_copies(copies, threads)
-        turn.job.cursor = str(page[-1][0])
-    return not (reads_all or _suspects.exists())
+        entries = rows.read_entries(row_ids) if row_ids else []
+        _check_copies(_copies_among(entries, suspect_etags), threads)
+        last_pk, _, _ = page[-1]
+        turn.job.cursor = str(last_pk)
+    # Either the turn is over, or there is nothing to search for.
+    has_more_to_search = reads_all or _suspects.exists()
+    return not has_more_to_search
 
 
 def _check_copies(copies: list[StoredCopy], threads: JobThreads) -> None:
@@ -95,6 +101,7 @@ def _are_all_etags_digests() -> bool:
     """
     # An import from drives has no `region`, which names the source of an import over S3.
     over_s3 = CopyJob.objects.filter(kind=CopyKind.IMPORT).exclude(region="")
+    # `can_prove_wrong` is false if MinIO gave random entity tags, or had only one drive.
     return stored_copies.can_prove_wrong() and not over_s3.exists()
 
 
@@ -102,11 +109,13 @@ def _copies_among(entries: Sequence[Entry], suspect_etags: Container[str]) -> li
     """Select the versions that a client may have made by copying a wrongly imported object.
 
     Only versions that were written in this region qualify. A version with one of the
-    `suspect_etags` is returned with the originals on MinIO's drives that can repair it.
+    `suspect_etags` is returned with the originals on MinIO's drives that can repair it. Any other
+    version is returned without originals, and only if it is unencrypted, because it can be checked
+    only against its entity tag.
     """
     # A bucket whose writes are held cannot take a repair now.
-    live = Bucket.objects.filter(state=BucketState.LIVE, writes_held_for="")
-    buckets = live.in_bulk({entry.bucket_id for entry in entries})
+    writable_buckets = Bucket.objects.filter(state=BucketState.LIVE, writes_held_for="")
+    buckets = writable_buckets.in_bulk({entry.bucket_id for entry in entries})
     copies = []
     for entry in entries:
         marks, bucket = entry.headers.imported, buckets.get(entry.bucket_id)
@@ -114,6 +123,7 @@ def _copies_among(entries: Sequence[Entry], suspect_etags: Container[str]) -> li
         is_original = is_imported(entry) and marks.get("version") == entry.version_id
         # A repair gives a version the bytes of the original with the same entity tag. Another
         # region could claim any entity tag, and so obtain an object that it may not read.
+        # `headers.source` marks a version whose bytes were changed on the way from another region.
         is_local = entry.origin_region == settings.RS3GW_REGION and not entry.headers.source
         if bucket is None or is_original or not is_local:
             continue
@@ -127,22 +137,28 @@ def _copies_among(entries: Sequence[Entry], suspect_etags: Container[str]) -> li
 def _originals_of(entry: Entry) -> list[tuple[str, ListedVersion]]:
     """Return MinIO's suspect versions with an entry's entity tag and size, with their buckets."""
     records = _suspects.filter(etag=entry.etag, size_bytes=entry.size_bytes)
+    # The records of clients' copies are suspects too, and may be in buckets that MinIO never had.
     of_minio = records.filter(bucket__in=TakenBucket.objects.values("name")).order_by("pk")
-    return [(one.bucket, _as_listed(one)) for one in of_minio[:ORIGINALS_MAX]]
+    return [(record.bucket, _as_listed(record)) for record in of_minio[:ORIGINALS_MAX]]
 
 
 def _as_listed(record: TakenVersion) -> ListedVersion:
+    """Return the description by which a recorded version is found on MinIO's drives."""
     return ListedVersion(
         key=record.key, tag=record.etag, size_bytes=record.size_bytes, version_id=record.version_id
     )
 
 
 def _repair(copy: StoredCopy, threads: JobThreads) -> None:
-    """Repair a client's copy or mark it as wrong, and store a record of either outcome."""
+    """Repair a client's copy or mark it as wrong, and store a record of either outcome.
+
+    Nothing is recorded for an unmarked copy that turns out to be right, or cannot be judged.
+    """
     repair = partial(stored_copies.check_and_repair, transfer=threads.transfer)
     [state] = threads.parallel.run(repair, [copy])
     was_wrong = WRONG_BYTES in copy.entry.headers.imported
     if was_wrong and state is not TakenState.WRONG:
+        # The copy was not served before and is served now, which counts as a repair.
         state = TakenState.REPAIRED
     if state in (TakenState.REPAIRED, TakenState.WRONG):
         record = taken_versions.new_record(

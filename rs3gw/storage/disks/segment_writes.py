@@ -1,8 +1,17 @@
 """Writes the segments of a body's files into temporary files, each on another disk.
 
-Each segment opens its files anew, so any process of the node can write the next one, and a slow
-client occupies no thread. A file is synced once, with its last segment. Until then, `held_files`
-keeps Linux from forgetting a write error. `new_files` moves the complete files into place.
+- A *body* is the stored bytes of an object. Its files are whole copies (`k` = 1), or pieces of an
+  erasure code of which any `k` restore it. A `Piece` names a file of either kind.
+- A `Segment` is the next bytes of each of those files. Only the last segment has an `ending`.
+- A *disk* is a `Folder` in which the node stores files. A *device* is a group of disks that fail
+  together. It is given here as the list of its folders, the best first, and gets at most one of
+  the new files.
+- The *collector* is the garbage collection, which deletes abandoned temporary files.
+
+The files are opened anew for each segment, so any process of the node can write the next one, and a
+slow client occupies no thread. A file is synced once, with its last segment. Until then,
+`held_files` keeps it open, because Linux may forget the write errors of a closed file. The module
+`new_files` moves the complete files into place.
 """
 
 import errno
@@ -35,13 +44,16 @@ from rs3gw.storage.disks.body_folders import Folder, data_folder
 from rs3gw.storage.disks.incoming_files import folders_for_writing, no_disk_error
 from rs3gw.storage.errors import NO_ROOM_ERRORS
 
-# Earlier bytes have long been handed to the disk when a large file is synced.
+# The most bytes that the final sync of a file is expected to write, which sets its time limit. The
+# earlier bytes of a large file have long been handed to the disk by then.
 UNSYNCED_BYTES_MAX = 64 * 2**20
-# The system takes no more than 1,024 in one call.
+# The most buffers that one call of `pwritev` gets. The system takes no more than 1,024.
 BUFFERS_MAX = 512
 
 
 class Purpose(StrEnum):
+    """Why a file is written, which decides how it uses the page cache."""
+
     # A client may read it next, so the files that reads prefer stay in the page cache.
     WRITE = "write"
     # It is about to be read back, and that must come from the disk.
@@ -51,6 +63,8 @@ class Purpose(StrEnum):
 
 
 class TemporaryFile(NamedTuple):
+    """A file that is being written: the ID of its disk, and its name in the folder `incoming`."""
+
     disk: str
     name: str
 
@@ -67,7 +81,7 @@ class Terms:
         file_bytes: The size of each file; 0 if it is not known.
         apart_from: Files that the node has already, and whose disks must get no new one.
         kept_share: The part of each disk that must stay free for clients.
-        may_lose: So many of the files may be given up because their disks are slow.
+        may_lose: How many of the files may be given up because their disks are slow.
     """
 
     name: str
@@ -80,7 +94,7 @@ class Terms:
 
 @dataclass(slots=True)
 class Written:
-    """The files that have taken a segment, how many disks had no room, and the last error."""
+    """The files that have taken a segment, how many disks had no room, and one of the errors."""
 
     files: dict[Piece, TemporaryFile] = field(default_factory=dict)
     full_disks: int = 0
@@ -95,8 +109,11 @@ def begin(
 ) -> Written:
     """Create these files with their first segment. Where a disk fails, the next one is tried.
 
+    Errors of disks are not raised. The result lacks the files that no disk has taken.
+
     Args:
-        recorded: The disks of the body's older files; by default, the table is asked.
+        recorded: The disk's ID for each file that the node already has of the body. By default
+            this is read from the database.
     """
     written, missing = Written(), list(files)
     disk_count = len(disk_list.all_disks())
@@ -106,20 +123,29 @@ def begin(
     if disk_count or terms.apart_from:
         devices = _devices_for(missing, terms, recorded)
     else:
+        # A node without disks stores its one file in the data directory.
         devices = [[data_folder()]]
     while missing and devices:
         places = _assign(missing, devices, recorded)
-        new = {p: TemporaryFile(own[0].id, abandoned_files.new_name()) for p, own in places.items()}
-        others = [own for own in devices if own not in places.values()]
-        errors = _write_all(segment, new, terms, is_new=True, has_other_disk=bool(others))
-        written.files |= {piece: file for piece, file in new.items() if piece not in errors}
+        # Each file is tried on the best folder of its device.
+        attempts = {
+            piece: TemporaryFile(folders[0].id, abandoned_files.new_name())
+            for piece, folders in places.items()
+        }
+        untried = [folders for folders in devices if folders not in places.values()]
+        errors = _write_all(segment, attempts, terms, is_new=True, has_other_disk=bool(untried))
+        written.files |= {piece: file for piece, file in attempts.items() if piece not in errors}
         for piece, error in errors.items():
             written.error = error
-            if error.errno in NO_ROOM_ERRORS and (other_folders := places[piece][1:]):
-                others.append(other_folders)
-            else:
-                written.full_disks += error.errno in NO_ROOM_ERRORS
-        missing, devices = [piece for piece in missing if piece not in written.files], others
+            if error.errno in NO_ROOM_ERRORS:
+                # A device counts as full only when none of its folders is left to try.
+                other_folders = places[piece][1:]
+                if other_folders:
+                    untried.append(other_folders)
+                else:
+                    written.full_disks += 1
+        missing = [piece for piece in missing if piece not in written.files]
+        devices = untried
     if missing:
         written.full_disks += _known_full_disks()
         written.error = written.error or no_disk_error()
@@ -127,12 +153,16 @@ def begin(
 
 
 def append(segment: Segment, files: Mapping[Piece, TemporaryFile], terms: Terms) -> Written:
-    """Write a later segment. They may come in any order, but that with the ending comes last."""
+    """Write a further segment to the files that `begin` has created.
+
+    The segments may come in any order, except that the one with the ending comes last. A file whose
+    write fails is deleted, and is missing in the result.
+    """
     errors = _write_all(segment, files, terms, is_new=False)
     return Written(
-        {piece: file for piece, file in files.items() if piece not in errors},
-        sum(error.errno in NO_ROOM_ERRORS for error in errors.values()),
-        next(iter(errors.values()), None),
+        files={piece: file for piece, file in files.items() if piece not in errors},
+        full_disks=sum(error.errno in NO_ROOM_ERRORS for error in errors.values()),
+        error=next(iter(errors.values()), None),
     )
 
 
@@ -152,32 +182,54 @@ def _delete(path: str) -> None:
 
 
 def _known_full_disks() -> int:
-    drives = by_drive([disk for disk in disk_list.all_disks() if disk.use == DiskUse.IN_USE])
-    return sum(all(disk.state == DiskState.FULL for disk in own) for own in drives)
+    """Return the number of devices in use whose disks are all marked as full."""
+    devices = by_drive([disk for disk in disk_list.all_disks() if disk.use == DiskUse.IN_USE])
+    return sum(all(disk.state == DiskState.FULL for disk in disks) for disks in devices)
 
 
 def _devices_for(
     files: Sequence[Piece], terms: Terms, recorded: Mapping[Piece, str]
 ) -> list[list[Folder]]:
     """Return the folders of each device that may take one of the files, the best device first."""
-    grouped, device_of = disk_devices.grouped(folders_for_writing(terms.name)), {}
+    # In this function, a `device` is the number of a device.
+    folders_by_device = disk_devices.grouped(folders_for_writing(terms.name))
+    # The device of each existing file that has the same `k` as the new files.
+    device_of = {}
     if recorded:
-        by_disk, k = disk_devices.by_disk(), files[0].k
-        device_of = {piece: by_disk.get(disk) for piece, disk in recorded.items() if piece.k == k}
-    closed = {device_of.get(piece) for piece in terms.apart_from}
-    devices = {device: own for device, own in grouped.items() if device not in closed}
+        device_of_disk = disk_devices.by_disk()
+        k = files[0].k
+        device_of = {
+            piece: device_of_disk.get(disk_id)
+            for piece, disk_id in recorded.items()
+            if piece.k == k
+        }
+    forbidden = {device_of.get(piece) for piece in terms.apart_from}
+    devices = {
+        device: folders for device, folders in folders_by_device.items() if device not in forbidden
+    }
     if len(devices) <= len(files):
         return list(devices.values())
-    # Any copy can take the place of another. A piece must not meet another if it can be avoided.
-    shared = {device for piece, device in device_of.items() if piece.k > 1 and piece not in files}
+    # There is a choice. Devices that have another piece of the body come last. That does not apply
+    # to whole copies, because any copy can take the place of another. Large devices come first.
+    with_other_piece = {
+        device for piece, device in device_of.items() if piece.k > 1 and piece not in files
+    }
     large = _always_needed(devices, len(files))
-    ranked = sorted(devices, key=lambda device: (device in shared, device not in large))
+    ranked = sorted(devices, key=lambda device: (device in with_other_piece, device not in large))
     return [devices[device] for device in ranked]
 
 
 def _always_needed(devices: Mapping[int, Sequence[Folder]], count: int) -> set[int]:
-    """Chance alone would use large disks too rarely. Slow ones keep their place at the end."""
-    disks = {str(n): own[0].disk for n, own in devices.items() if own[0].disk and count > 1}
+    """Return the devices that are so large that they must get one of every body's `count` files.
+
+    Chance alone would use them too rarely, and the small devices would be full long before them. A
+    slow disk is never returned, so that it keeps its place at the end of the order.
+    """
+    if count <= 1:
+        return set()
+    # A device is judged by its best folder, whose `disk` is None for the data directory.
+    # `always_needed` takes names, so the devices' numbers are passed as texts.
+    disks = {str(device): folders[0].disk for device, folders in devices.items() if folders[0].disk}
     quick = {name: disk for name, disk in disks.items() if disk.state == DiskState.OK}
     by_size = always_needed({name: disk.total_bytes for name, disk in quick.items()}, count)
     by_room = always_needed({name: disk.free_bytes for name, disk in quick.items()}, count)
@@ -188,14 +240,28 @@ def _always_needed(devices: Mapping[int, Sequence[Folder]], count: int) -> set[i
 def _assign(
     files: Sequence[Piece], devices: Sequence[list[Folder]], recorded: Mapping[Piece, str]
 ) -> dict[Piece, list[Folder]]:
-    """Give each file a device. One that is written again stays where it is."""
-    places, free = dict[Piece, list[Folder]](), list(devices)
-    for piece in filter(recorded.__contains__, files):
-        if own := next((own for own in free if recorded[piece] in {f.id for f in own}), None):
-            places[piece] = own
-            own.sort(key=lambda folder, disk=recorded[piece]: folder.id != disk)  # type: ignore[misc]
-            free.remove(own)
-    return places | dict(zip((p for p in files if p not in places), free, strict=False))
+    """Return a different device for each file; the last files get none if there are too few.
+
+    A file that is written again stays on its recorded disk, if that is among the devices. The other
+    files get the remaining devices in order.
+    """
+    places: dict[Piece, list[Folder]] = {}
+    free = list(devices)
+    for piece in files:
+        if piece not in recorded:
+            continue
+        disk_id = recorded[piece]
+        for folders in free:
+            folder_ids = [folder.id for folder in folders]
+            if disk_id in folder_ids:
+                # Move the recorded disk to the front of its device, so that it is tried first.
+                folders.insert(0, folders.pop(folder_ids.index(disk_id)))
+                places[piece] = folders
+                free.remove(folders)
+                break
+    unplaced = [piece for piece in files if piece not in places]
+    places.update(zip(unplaced, free, strict=False))
+    return places
 
 
 def _write_all(
@@ -206,7 +272,12 @@ def _write_all(
     is_new: bool,
     has_other_disk: bool = False,
 ) -> dict[Piece, OSError]:
-    """Return the errors; those files are deleted."""
+    """Write a segment to these files; return the error of each file that failed, and delete it.
+
+    Args:
+        is_new: Whether the files are to be created.
+        has_other_disk: Whether the caller can try another disk, and so can give a slow one up.
+    """
     jobs: dict[Piece, tuple[Folder, Callable[[], None]]] = {}
     errors: dict[Piece, OSError] = {}
     for piece, file in files.items():
@@ -214,10 +285,12 @@ def _write_all(
         if folder is None or not folder.is_working:
             errors[piece] = no_disk_error()
         elif segment.ending and not is_new and not abandoned_files.has_live_writer(file.name):
+            # The process that created the file has ended, perhaps with unsynced bytes.
             errors[piece] = OSError(errno.ENOENT, "a restart may have lost its first segments")
         else:
             write = _FileWrite(folder, file, piece, segment, terms)
             jobs[piece] = folder, write.create if is_new else write.append
+    # The last segment also syncs earlier bytes. `size_bytes` only sets how long each job may take.
     synced_bytes = min(segment.offset, UNSYNCED_BYTES_MAX) if segment.ending else 0
     results = parallel_disks.run(
         jobs,
@@ -229,7 +302,8 @@ def _write_all(
         if error is not None:
             errors[piece] = error
             if not isinstance(error, _FileGone):
-                jobs[piece][0].report_write_error(error)
+                failed_folder, _ = jobs[piece]
+                failed_folder.report_write_error(error)
     discard(files[piece] for piece in errors)
     return errors
 
@@ -249,16 +323,22 @@ class _FileWrite:
     terms: Terms
 
     def create(self) -> None:
+        """Create the file and write its first segment, if the disk has room for the whole file."""
         self._require_space(max(self.terms.file_bytes, self.segment.size_bytes))
         path = self.file.path_in(self.folder)
-        create = partial(os.open, path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
-        self._write(self.folder.create_in(path.rpartition("/")[0], create), is_new=True)
+        directory, _, _ = path.rpartition("/")
+        open_new = partial(os.open, path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+        # `create_in` calls `open_new`, and makes the directory if that is missing.
+        descriptor = self.folder.create_in(directory, open_new)
+        self._write(descriptor, is_new=True)
 
     def append(self) -> None:
+        """Write a further segment to the existing file."""
         self._require_space(self.segment.size_bytes)
         try:
             descriptor = os.open(self.file.path_in(self.folder), os.O_WRONLY)
         except FileNotFoundError:
+            # If the whole disk is gone, raise that error instead.
             self.folder.require_mounted()
             raise _FileGone(errno.ENOENT, "its temporary file is gone") from None
         self._write(descriptor, is_new=False)
@@ -281,7 +361,8 @@ class _FileWrite:
             if is_new:
                 held_files.hold(path, descriptor)
             if not held_files.is_held(path, descriptor):
-                # Once the file is closed, Linux may forget that it failed to write these bytes.
+                # No process could keep the file open. Once it is closed, Linux may forget that it
+                # failed to write these bytes, so sync them now.
                 os.fdatasync(descriptor)
             if self.terms.purpose is not Purpose.SPOOL:
                 writeback.start_writeback(descriptor, start, end)
@@ -289,6 +370,7 @@ class _FileWrite:
                     writeback.drop_written_pages(descriptor, start, end)
 
     def _finish(self, file: io.FileIO, ending: Ending, size_bytes: int) -> None:
+        """Check the complete file's size, store its final header and checksums, and sync it."""
         if os.fstat(file.fileno()).st_size != size_bytes:
             raise _FileGone(errno.EIO, "its temporary file has the wrong size")
         if header := ending.headers.get(self.piece):
@@ -296,9 +378,10 @@ class _FileWrite:
         if ending.sums:
             file_sums.store_sums(file, ending.sums)
         if not self.segment.size_bytes:
-            # The collector counts a file's grace period from its last write.
+            # The collector spares a file for some time after its last write. An empty segment
+            # writes nothing, so renew the file's time here.
             os.utime(file.fileno())
-        # A failed sync is never tried again on the same file.
+        # A failed sync is never tried again, because Linux may then report success for lost bytes.
         os.fsync(file.fileno())
         if not self._stays_cached:
             with suppress(OSError):
@@ -306,14 +389,18 @@ class _FileWrite:
 
     @property
     def _stays_cached(self) -> bool:
-        is_read_first = self.piece == WHOLE or 1 < self.piece.k > self.piece.number
+        """Whether the file should stay in the page cache, because a client may read it soon."""
+        # Reads prefer the first whole copy, and the first `k` pieces, which need no decoding.
+        is_data_piece = self.piece.k > 1 and self.piece.number < self.piece.k
+        is_read_first = self.piece == WHOLE or is_data_piece
         return is_read_first and self.terms.purpose is not Purpose.REPAIR
 
 
 def _write_at(descriptor: int, parts: Sequence[Block], offset: int) -> None:
+    """Write all these parts, one after the other, at an offset of a file."""
     if len(parts) > BUFFERS_MAX:
         parts = [b"".join(parts)]
     done_bytes = os.pwritev(descriptor, parts, offset)
     if done_bytes < sum(map(len, parts)):
-        # The next call tells why.
+        # A short write gives no reason. Writing the rest either succeeds or raises the error.
         _write_at(descriptor, [b"".join(parts)[done_bytes:]], offset + done_bytes)

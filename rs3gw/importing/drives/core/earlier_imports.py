@@ -31,13 +31,16 @@ class EarlierImport:
     """The facts that remain of an import from MinIO's drives that kept no record per version.
 
     Attributes:
-        is_finished: Whether the import has ended. Until then, its bucket kept all tombstones.
-        was_cancelled: Whether the import was cancelled. Its bucket then kept no tombstones.
+        is_finished: Whether the import has run to its end. Until then, no tombstone of its bucket
+            expired.
+        was_cancelled: Whether the import was cancelled. Its bucket's tombstones could then expire
+            although the import was not finished.
         scanned_ms: When the drives were listed for the import.
         since_ms: The import skipped the versions up to this date, because a previous import should
             have copied them. With 0, no version was skipped.
         failed_count: How many keys the import could not copy.
-        failed_keys: The first of the keys that the import could not copy.
+        failed_keys: The keys that the import could not copy. If there were many, this has only the
+            first ones.
         is_index_the_same: False if the node has lost its records, and perhaps objects with them, as
             in a restore without the index. A version that the import listed may then be absent
             although no client deleted it.
@@ -68,7 +71,9 @@ def explain_absence(
             as MinIO needs for a write. If it is on fewer, release 0.5.0 could mistake it for
             deleted and leave it out.
     """
-    if was_listed is False or version.key in earlier.failed_keys:
+    is_catalog_lost = was_listed is None
+    was_missed_by_scan = was_listed is False
+    if was_missed_by_scan or version.key in earlier.failed_keys:
         return Absence.NEVER_ARRIVED
     # Whether the import was to copy this version, and did not skip it because of its date.
     was_due = not earlier.since_ms or version.modified_ms > earlier.since_ms
@@ -79,9 +84,12 @@ def explain_absence(
     # The version's key is not among `failed_keys`. That proves a successful copy only if the list
     # names all failures.
     are_all_failures_named = earlier.failed_count <= len(earlier.failed_keys)
-    if was_due and was_listed and are_all_failures_named and earlier.is_index_the_same:
+    was_surely_copied = was_due and was_listed and are_all_failures_named
+    if was_surely_copied and earlier.is_index_the_same:
         return Absence.DELETED_HERE
-    is_written_after_scan = was_listed is None and version.modified_ms > earlier.scanned_ms
+    # Nothing proves a delete. But the scan may have missed the version, because it was written
+    # later or is on too few drives.
+    is_written_after_scan = is_catalog_lost and version.modified_ms > earlier.scanned_ms
     if is_written_after_scan or not is_on_write_quorum(version):
         return Absence.NEVER_ARRIVED
     return Absence.UNKNOWN

@@ -8,6 +8,13 @@ The records describe users, groups, policies, service accounts (further keys of 
 "mappings" that attach policies. `files` has the parsed JSON files of `mc admin cluster iam export`
 by their names, and each file maps names to records. Silo is a fork of MinIO. For malformed records,
 every function may raise one of `exports.SHAPE_ERRORS`.
+
+A service account's `parent` is its user, its `sessionPolicy` is its own policy, and its `claims`
+are the fields of the token that MinIO has issued for it.
+
+A restriction's scope and name say whose keys it affects, and `is_certain` says that MinIO is known
+to have refused them. `unknown_fields` lists the fields of a record that have a value and that a
+table does not know. `because_unknown` turns such a list into one restriction, unless it is empty.
 """
 
 from collections.abc import Iterator, Mapping
@@ -44,32 +51,34 @@ def find_restrictions(files: Mapping[str, Any]) -> Iterator[Restriction]:
                 unknown.append("version")
             yield from because_unknown(scope, name, f"{noun} {name} has fields", unknown)
     for name, document in sorted(files["policies"].items()):
-        what = f"The policy {name} has elements"
-        yield from because_unknown(Scope.POLICY, name, what, _unknown_elements(document))
+        lead = f"The policy {name} has elements"
+        yield from because_unknown(Scope.POLICY, name, lead, _unknown_elements(document))
     for name, record in sorted(files["svcaccts"].items()):
         yield from _of_service_account(name, record, files)
 
 
 def _of_service_account(name: str, record: Record, files: Record) -> Iterator[Restriction]:
     """Yield the restrictions from a service account's own policy, groups and token claims."""
-    parent, what = record["parent"], f"The service account {name} has"
-    elements = _unknown_elements(record.get("sessionPolicy") or {})
-    yield from because_unknown(Scope.KEY, name, f"{what} policy elements", elements)
+    parent = record["parent"]
+    lead = f"The service account {name} has"
+    unknown_elements = _unknown_elements(record.get("sessionPolicy") or {})
+    yield from because_unknown(Scope.KEY, name, f"{lead} policy elements", unknown_elements)
     # MinIO also applies the groups that the user was in when the key was made.
     for group in record.get("groups") or ():
         if group not in files["groups"]:
             continue
         has_left = parent not in (files["groups"][group]["members"] or ())
         if has_left and _may_deny(group, files):
-            reason = f"{what} the restrictions of the group {group}, which its user has left."
+            reason = f"{lead} the restrictions of the group {group}, which its user has left."
             yield Restriction(Scope.KEY, name, reason)
     # An export of MinIO's release of 2023-08-23 has no claims.
-    if (claims := record.get("claims")) is None:
+    claims = record.get("claims")
+    if claims is None:
         return
     unknown = unknown_fields(known_settings.CLAIMS, claims)
     if claims.get("sa-policy") not in _KINDS_OF_POLICY:
         unknown.append("sa-policy")
-    yield from because_unknown(Scope.KEY, name, f"{what} claims", unknown)
+    yield from because_unknown(Scope.KEY, name, f"{lead} claims", unknown)
     if claims.get("parent") != parent:
         reason = f"MinIO refused the service account {name}, whose token names another user."
         yield Restriction(Scope.KEY, name, reason, is_certain=True)
@@ -77,16 +86,20 @@ def _of_service_account(name: str, record: Record, files: Record) -> Iterator[Re
         reason = f"Silo refused the service account {name}, which a deleted user {parent} had made."
         yield Restriction(Scope.KEY, name, reason, is_certain=True)
     elif is_of_silo(record) and _has_empty_policy(record):
-        reason = f"{what} an empty policy of its own, with which Silo may deny every request."
+        reason = f"{lead} an empty policy of its own, with which Silo may deny every request."
         yield Restriction(Scope.KEY, name, reason)
 
 
 def _may_deny(group: str, files: Record) -> bool:
-    """Return whether a group is disabled, or has a policy with a Deny."""
-    names = files["group_mappings"].get(group, {"policy": ""})["policy"].split(",")
-    documents = (files["policies"].get(name.strip()) for name in names)
-    effects = {one.get("Effect") for document in documents for one in _statements(document)}
-    return files["groups"][group]["status"] != "enabled" or not effects <= {"Allow"}
+    """Return whether a group is disabled, or has a policy with any effect other than Allow."""
+    mapping = files["group_mappings"].get(group, {"policy": ""})
+    policy_names = mapping["policy"].split(",")
+    documents = (files["policies"].get(name.strip()) for name in policy_names)
+    effects = {
+        statement.get("Effect") for document in documents for statement in _statements(document)
+    }
+    is_disabled = files["groups"][group]["status"] != "enabled"
+    return is_disabled or any(effect != "Allow" for effect in effects)
 
 
 def _has_empty_policy(record: Record) -> bool:
@@ -97,7 +110,8 @@ def _has_empty_policy(record: Record) -> bool:
 
 def is_of_silo(record: Record) -> bool:
     """Return whether a record has a field or a claim that only Silo writes."""
-    return not known_settings.NAMES_OF_SILO.isdisjoint([*record, *(record.get("claims") or ())])
+    field_and_claim_names = [*record, *(record.get("claims") or ())]
+    return not known_settings.NAMES_OF_SILO.isdisjoint(field_and_claim_names)
 
 
 def _statements(document: Any) -> list[Record]:
@@ -105,8 +119,12 @@ def _statements(document: Any) -> list[Record]:
 
     A malformed policy raises no error here, because `policy_conversion` reports it.
     """
-    given = document.get("Statement") if isinstance(document, dict) else None
-    return [one for one in (given if isinstance(given, list) else [given]) if isinstance(one, dict)]
+    if not isinstance(document, dict):
+        return []
+    # `Statement` may be a list, or a single statement.
+    value = document.get("Statement")
+    candidates = value if isinstance(value, list) else [value]
+    return [statement for statement in candidates if isinstance(statement, dict)]
 
 
 def _unknown_elements(document: Any) -> list[str]:
@@ -131,6 +149,7 @@ def without_unknown_elements(document: Any) -> Any:
     kept = []
     for statement in _statements(document):
         unknown = unknown_fields(known_settings.STATEMENT_ELEMENTS, statement)
-        if not unknown or statement.get("Effect") != "Allow":
-            kept.append({name: value for name, value in statement.items() if name not in unknown})
+        if unknown and statement.get("Effect") == "Allow":
+            continue
+        kept.append({name: value for name, value in statement.items() if name not in unknown})
     return {"Version": "2012-10-17", "Statement": kept}
