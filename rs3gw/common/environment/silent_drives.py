@@ -91,16 +91,18 @@ def ask_each(
     deadline = clock.monotonic() + (seconds_max or ANSWER_SECONDS)
     answers = []
     for folder, (child_pid, pipe) in children.items():
-        # If `ask` has raised, the child closes the pipe unused, and `recv` raises `EOFError`.
-        with pipe, suppress(EOFError):
+        with pipe:
             seconds_left = max(0.0, deadline - clock.monotonic())
             if not pipe.poll(seconds_left):
                 # The child is not waited for, because it cannot end while its call hangs.
                 os.kill(child_pid, signal.SIGKILL)
                 _silent.add(os.path.abspath(folder))  # noqa: PTH100  (`resolve` would hang too)
                 continue
+            # If `ask` has raised, the child closes the pipe unused, and `recv` raises `EOFError`.
+            with suppress(EOFError):
+                answers.append(pipe.recv())
+            # Only now, because a child with a long answer cannot end before the answer is read.
             os.waitpid(child_pid, 0)
-            answers.append(pipe.recv())
     return answers
 
 

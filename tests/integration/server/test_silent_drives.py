@@ -74,3 +74,9 @@ def test_no_new_node_is_made_beside_a_drive_that_may_have_a_store(drives, capsys
 
     assert data_directory(drives) == drives[0] / ".rs3gw"
     assert "no other drive has the index" in capsys.readouterr().err
+
+
+def test_answer_that_is_longer_than_a_pipe_holds_arrives(tmp_path):
+    answer = b"x" * 2**20
+
+    assert silent_drives.ask_each([tmp_path], lambda _: answer) == [answer]
