@@ -64,7 +64,7 @@ class Sender(Protocol):
 
         Raises:
             PeerError: The destination did not accept them; they may have been applied.
-            Halted: The transfer must end; it can go on later from where it stopped.
+            TransferInterrupted: The transfer must end; it can go on later from where it stopped.
         """
 
 

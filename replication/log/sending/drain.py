@@ -278,7 +278,7 @@ class BatchPipeline:
 
         Raises:
             PeerError: The destination did not accept a batch; its events may have been applied.
-            Halted: The transfer must end.
+            TransferInterrupted: The transfer must end.
         """
         position = self._lane.cursor
         with self._in_flight as in_flight:

@@ -54,7 +54,7 @@ def send_events(
 
     Raises:
         PeerError: The region stopped answering; sending all events again is harmless.
-        Halted: The turn ended while a bandwidth limit delayed them; also harmless.
+        TransferInterrupted: The turn ended while a bandwidth limit delayed them; also harmless.
     """
     failed: dict[str, str] = {}
     waiting = list(parcels)

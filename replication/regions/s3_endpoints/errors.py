@@ -123,7 +123,7 @@ def translate_errors(address: str) -> Iterator[None]:
     Raises:
         PeerError: The endpoint accepts no requests now.
         EventRefused: The endpoint refuses this change.
-        Halted: A transfer was aborted, to be repeated later.
+        TransferInterrupted: A transfer was aborted, to be repeated later.
     """
     try:
         yield

@@ -83,7 +83,7 @@ class KeyHistory:
 
         Raises:
             EventRefused: A version cannot be read; all others were imported.
-            PeerError, Halted, Rs3gwError: As in `import_version`.
+            PeerError, TransferInterrupted, Rs3gwError: As in `import_version`.
         """
         entries = read_key_entries(self.bucket, self.key)
         local, refused = entries_by_version_id(entries), {}
