@@ -99,7 +99,7 @@ def _failures_to_lose(k: int, files_per_unit: Iterable[int]) -> int:
     # A unit is a disk or a node. At worst, the units with the most files fail first.
     files_per_survivor = sorted(files_per_unit)
     failures = 0
-    while sum(files_per_survivor) >= k:
+    while files_per_survivor and sum(files_per_survivor) >= k:
         files_per_survivor.pop()
         failures += 1
     return failures

@@ -299,8 +299,7 @@ class Decision:
             return all(state.is_known for state in members.values() if state.is_up)
         # While this node's table is incomplete, the copy may be on a disk without being listed. It
         # is fetched all the same if one of the nodes with a copy (`body.nodes`) is no member now.
-        has_copy_on_former_member = not body.nodes.issubset(members)
-        counts_as_missing = self._own.is_known or has_copy_on_former_member
+        counts_as_missing = self._own.is_known or not body.nodes.issubset(members)
         # If enough copies exist and a leaving node has one of them, that node will send its copy.
         will_be_sent = self.present.live_copies >= len(self.wanted.files) and any(
             members[node].is_leaving for node in body.nodes & self._region.up
