@@ -18,9 +18,11 @@ from rs3gw.common.rest.api_errors import status_of
 from rs3gw.common.web import pages
 
 
-@pages.page("node/<str:node_id>/<path:rest>", "at-node")
+@pages.page("node/<str:node_id>/<path:rest>", name="at-node")
 def page_at_node(request: HttpRequest, node_id: str, rest: str) -> HttpResponse:
     """Forward a request to the node in its address, and return that node's response.
+
+    The node may be this one, which then answers in the same thread, without a network request.
 
     If the node does not exist or does not answer, the result is an error page. The exception is a
     button that was pressed on another page while the node is unavailable: the browser then goes
@@ -34,7 +36,9 @@ def page_at_node(request: HttpRequest, node_id: str, rest: str) -> HttpResponse:
     except Rs3gwError as error:
         # A request without a `Referer` header counts as coming from this same page.
         referring_url = request.headers.get("Referer", request.path)
-        is_button_on_other_page = request.method == "POST" and request.path not in referring_url
+        # The header is a full URL, so this page's own URL has the path somewhere within it.
+        comes_from_this_page = request.path in referring_url
+        is_button_on_other_page = request.method == "POST" and not comes_from_this_page
         if is_button_on_other_page and isinstance(error, relay.NodeUnavailable):
             # Queue the error as a Django message, which the next page displays.
             sending.show_problem(request, error.message)

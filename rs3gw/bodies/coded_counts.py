@@ -35,7 +35,7 @@ def are_as_safe_as(bodies: Collection[Body], copies: int) -> bool:
     )
 
 
-def lasting_among(bodies: Collection[Body]) -> set[str]:
+def shareable_among(bodies: Collection[Body]) -> set[str]:
     """Return the coded bodies that a new version may share: in use, and readable by the disks."""
     coded = set(filter(tiered_bodies.is_needed_on_disk, groups_of(bodies)))
     if not coded:

@@ -98,9 +98,8 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
     # In this function, a body's `name` is its SHA-256.
     sizes = {name: size for name, size in offer["bodies"][:WANTED_MAX] if _SHA256.match(name)}
     must_take = sizes.keys() & offer.get("take", [])
-    # `lasting_among` returns the bodies of which this node has a reliable file, and resets the age
-    # of their files.
-    reliably_stored = own_files.lasting_among(must_take) if must_take else set()
+    # This also restarts the grace periods of the files.
+    reliably_stored = own_files.keep_reliable_files(must_take) if must_take else set()
     lacking = must_take - reliably_stored
     if caller.is_member:
         # `from_member` is true if the placement assigns this node a whole copy that it lacks.

@@ -17,13 +17,13 @@ def report(takeover: Mapping[str, Any]) -> Iterator[str]:
     """Yield the takeover's state, the number of versions in each state, and the leftover files.
 
     A table lists the versions that are "unsettled" (such as missing or unverified) or were
-    repaired.
+    "repaired": their copies were wrong or missing, and were fetched again from MinIO's drives.
     """
     # The advice may be "".
     yield f"{takeover['headline']}. {takeover['advice']}".strip()
-    for state in takeover["counts"]:
+    for state_count in takeover["counts"]:
         # `meaning` describes the state in words that complete "Versions that ...".
-        yield f"  Versions that {state['meaning']}: {state['count']:,}"
+        yield f"  Versions that {state_count['meaning']}: {state_count['count']:,}"
     versions = takeover["unsettled"] + takeover["repaired"]
     if versions:
         yield from table(versions, ("state", "bucket", "key", "version_id"))
@@ -42,7 +42,11 @@ def files_left(takeover: Mapping[str, Any]) -> Iterator[str]:
 
 
 def removal_plan(plan: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the lines that say what a removal of MinIO's files would delete, and what stays."""
+    """Yield the lines that say what a removal of MinIO's files would delete, and what stays.
+
+    "Verified here" means that the copy in rs3gw is checked. `plan["stays"]` is a list of sentences,
+    each about something that the removal leaves on the drives.
+    """
     yield (
         f"Versions whose files on MinIO's drives are removed: {plan['versions']:,}, with "
         f"{format_bytes(plan['size_bytes'])}. Each is verified here once more first, unless a "

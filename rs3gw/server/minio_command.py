@@ -43,7 +43,11 @@ WEB_PROCESSES_MAX = 4
 _WITH_PROGRAM = (["minio", "server"], ["silo", "server"])
 _REGION_VARIABLES = ("MINIO_SITE_REGION", "MINIO_REGION", "MINIO_REGION_NAME")
 # The variables that give a new node its first access key.
-_KEY_VARIABLES = (*minio_drives.ROOT_KEY, "RS3GW_INIT_ACCESS_KEY", "RS3GW_INIT_SECRET_KEY")
+_KEY_VARIABLES = (
+    *minio_drives.ROOT_KEY_VARIABLES,
+    "RS3GW_INIT_ACCESS_KEY",
+    "RS3GW_INIT_SECRET_KEY",
+)
 # MinIO's variables, each with the setting for which it is the default.
 _EQUIVALENTS = {
     **dict.fromkeys(_REGION_VARIABLES, "RS3GW_REGION"),
@@ -51,7 +55,7 @@ _EQUIVALENTS = {
 }
 # The other variables of MinIO that have an effect. The start names all the rest as ignored.
 _OTHERS_IN_USE = (
-    *(name + ending for name in minio_drives.ROOT_KEY for ending in ("", "_FILE")),
+    *(name + ending for name in minio_drives.ROOT_KEY_VARIABLES for ending in ("", "_FILE")),
     "MINIO_ACCESS_KEY",
     "MINIO_SECRET_KEY",
     "MINIO_KMS_AUTO_ENCRYPTION",

@@ -81,10 +81,9 @@ def _takeover_settings(
         SetupError: Neither MinIO's root user nor its password is given.
     """
     from_minio = _variables_of_minio()
-    # `ROOT_KEY` has the names of the variables for the root user and the password. Only the start
-    # of a name is compared, so that a variant such as `MINIO_ROOT_USER_FILE` counts too.
+    # Only the start of a name is compared, so that `MINIO_ROOT_USER_FILE` counts too.
     given_names = {*from_minio, *choices.settings}
-    if not any(name.startswith(minio_drives.ROOT_KEY) for name in given_names):
+    if not any(name.startswith(minio_drives.ROOT_KEY_VARIABLES) for name in given_names):
         raise SetupError(
             "These disks have MinIO's objects. To take them over, run this with MinIO's variables, "
             "at least MINIO_ROOT_USER and MINIO_ROOT_PASSWORD: `set -a; . /etc/default/minio`. To "

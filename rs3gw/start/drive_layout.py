@@ -103,7 +103,7 @@ def follow_data_dir_variable() -> None:
     data_dir = os.environ.get("RS3GW_DATA_DIR", "")
     if not data_dir:
         return
-    if minio_drives.RANGE.search(data_dir) or minio_drives.may_be_of_minio(Path(data_dir)):
+    if minio_drives.RANGE.search(data_dir) or minio_drives.has_minio_or_own_folder(Path(data_dir)):
         use([Path(drive) for drive in minio_drives.expand([data_dir])])
 
 

@@ -200,7 +200,7 @@ def _other_volume_of_minio(own_folders: list[str]) -> str:
     # The image's volume counts if it exists, and a named one if MinIO or a node has used it.
     volumes = [
         *filter(os.path.isdir, image_volumes),
-        *filter(minio_drives.may_be_of_minio, named_volumes),
+        *filter(minio_drives.has_minio_or_own_folder, named_volumes),
     ]
     for volume in map(os.path.realpath, volumes):
         real_folders = (Path(os.path.realpath(folder)) for folder in own_folders)

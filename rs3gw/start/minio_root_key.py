@@ -4,14 +4,13 @@ This lets clients keep their credentials when rs3gw replaces MinIO. The values c
 MINIO_ROOT_USER and MINIO_ROOT_PASSWORD. Either value may instead be in a file, whose path is in
 MINIO_ROOT_USER_FILE or MINIO_ROOT_PASSWORD_FILE.
 
-`ROOT_KEY` has the names of the two variables, and `MASTER_KEY` is the name of the variable with
-MinIO's encryption key. `variable` returns a variable's value, from its file if it has one.
+`variable` returns a variable's value, from its file if it has one.
 """
 
 import os
 from contextlib import suppress
 
-from rs3gw.common.environment.minio_drives import MASTER_KEY, ROOT_KEY, variable
+from rs3gw.common.environment.minio_drives import MASTER_KEY_VARIABLE, ROOT_KEY_VARIABLES, variable
 from rs3gw.common.errors import SettingError
 
 # The name of a file in the data directory of a node that `rs3gw server` has created without a root
@@ -30,7 +29,7 @@ def read() -> tuple[str, str]:
     # that `checks` loads.
     from rs3gw.s3.accounts.core import checks
 
-    user_variable, password_variable = ROOT_KEY
+    user_variable, password_variable = ROOT_KEY_VARIABLES
     user, password = variable(user_variable), variable(password_variable)
     if user or password:
         if problem := checks.access_key_id_problem(user):
@@ -49,7 +48,7 @@ def move_files_to_variables() -> None:
     the privileges that it needs to read those files. A file that cannot be read is skipped here,
     and is reported when its value is needed.
     """
-    for name in (*ROOT_KEY, MASTER_KEY):
+    for name in (*ROOT_KEY_VARIABLES, MASTER_KEY_VARIABLE):
         with suppress(SettingError):
             if value := variable(name):
                 os.environ[name] = value

@@ -1,7 +1,8 @@
 """Recognises writes of this node that its database has forgotten by going back to an older state.
 
-Each write has the ID of its writer (`actor`), a sequence number, and a timestamp of the hybrid
-logical clock (`hlc`), which is an integer that grows with the time.
+The node's log of changes has several shards, and each shard writes under an ID of its own, its
+`actor`. Each write has that ID, a sequence number, and a timestamp of the hybrid logical clock
+(`hlc`), which is an integer that grows with the time.
 
 Regions (clusters that replicate to each other) compare their objects. Suppose that another region
 has a write whose number this node has already issued, but this node lacks the object. Normally the
@@ -48,8 +49,7 @@ def record_gap() -> None:
     """
     # `pack` converts Unix milliseconds to a timestamp of the hybrid logical clock.
     now_hlc = hlc.pack(clock.now_ms())
-    # The node's log of changes has several shards. Each has its own actor and its newest timestamp.
-    # A shard whose timestamp is not in the past has no gap.
+    # A shard's `hlc` is its newest timestamp. If that is not in the past, the shard has no gap.
     gap_starts = set(ClockShard.objects.filter(hlc__lt=now_hlc).values_list("actor", "hlc"))
     try:
         with locked_directory(_path().parent):
@@ -70,14 +70,17 @@ def record_gap() -> None:
 
 
 def includes(actor: int, written_hlc: int) -> bool:
-    """Return whether a write lies in a gap, so that this database has never seen it."""
+    """Return whether a write lies in a gap, which means that the database has forgotten it."""
     return any(
         gap.actor == actor and gap.after_hlc < written_hlc < gap.before_hlc for gap in _read()
     )
 
 
 def _read() -> tuple[_Gap, ...]:
-    """Return the recorded gaps; none if the file is missing or damaged."""
+    """Return the recorded gaps; none if the file is missing or damaged.
+
+    Any other error in reading the file is raised.
+    """
     try:
         return _parse(unchanged_files.read_bytes(_path()))
     except (FileNotFoundError, ValueError, TypeError):

@@ -2,8 +2,9 @@
 
 A region is a cluster of nodes. Each node owns an equal part of the limit, and may use that part
 at any time. It lends what it has left unused to the nodes that need more. A node lends only from
-its own part, so the region stays within the limit even if some nodes cannot reach each other, and
-no agreement is needed.
+its own part, so no agreement is needed, even if some nodes cannot reach each other. A loan does not
+slow the lender down. If the lender speeds up, the region can therefore exceed the limit briefly,
+until the lender has measured its new use and reduced its loans.
 
 Every node measures its own demand (`add_reading`, `demand_of`), computes its loans (`lend`), and
 sends both to the other nodes. A node's sending rate then follows from the loans that it has
@@ -41,7 +42,8 @@ class Reading:
 
     Attributes:
         at: The time of the sample, in seconds of the monotonic clock.
-        paid_bytes: The total of the bytes that the limit has let pass on this node so far.
+        paid_bytes: The total of the bytes that the limit has let pass on this node so far. Senders
+            "pay" for their bytes from the allowance that the limit gives them.
         allowed_bytes_per_second: The node's allowed rate then: its own part plus its loans.
     """
 
@@ -100,8 +102,9 @@ def lend(lender: str, demands: Mapping[str, Demand], nodes: int) -> dict[str, fl
     }
     if spare[lender] <= 0:
         return {}
-    # A busy node is listed even if it lacks nothing, so that it gets a part of what is left over.
-    lacking = {
+    # The borrowers, each with what it lacks. That is 0 for a node that is merely busy, which gets
+    # only a part of what is left over.
+    borrowers = {
         node: max(0.0, demand.need - part)
         for node, demand in demands.items()
         if demand.need > part or demand.used >= BUSY * part
@@ -110,7 +113,7 @@ def lend(lender: str, demands: Mapping[str, Demand], nodes: int) -> dict[str, fl
     pool = sum(spare.values())
     return {
         node: amount * spare[lender] / pool
-        for node, amount in _divide(pool, lacking).items()
+        for node, amount in _divide(pool, borrowers).items()
         if node != lender and amount > 0
     }
 

@@ -7,7 +7,7 @@ region puts them into its answer (`produce`), and this node stores them (`receiv
 
 A region is a cluster of nodes, and a paired region is one that this region replicates with. The
 argument `region` is always the name of the other region. A section's `wire_name` is its name in
-queries and answers.
+queries and answers: its `name`, with its version appended if that is above 1.
 """
 
 from collections.abc import Sequence
@@ -29,7 +29,7 @@ from rs3gw.common.slots import Slot
 # are refreshed well before they expire.
 INTERVAL_SECONDS = min(settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS, 60.0)
 # Returns the sections that paired regions may ask for. A `Slot` is a callback whose function is
-# supplied later, in this case by `rs3gw.wiring`.
+# supplied later, in this case by `rs3gw.wiring`. The `[]` says that it takes no arguments.
 declared_sections: Slot[[], Sequence[Section[Any]]] = Slot()
 
 
@@ -60,7 +60,7 @@ def produce(region: str, query: ContactQuery) -> dict[str, object]:
 
 
 def receive(region: str, client: PeerClient, query: ContactQuery, answer: ContactAnswer) -> None:
-    """Store and apply the sections in a region's answer to a probe.
+    """Store the sections in a region's answer to a probe, and call each section's `on_arrival`.
 
     An answer without `sections` comes from release 0.5.0. `client` is then used for a second
     request.

@@ -106,7 +106,7 @@ def needed_bytes(stored_bytes: int, room_before_bytes: int) -> int:
     return max(stored_bytes, int(with_growth))
 
 
-def too_full_to_begin(plan: PiecePlan, space: Space, bodies: Stored) -> list[str]:
+def nodes_too_full_to_begin(plan: PiecePlan, space: Space, bodies: Stored) -> list[str]:
     """Return the nodes that lack the free space to hold bodies in the old and new form at once.
 
     Only large bodies are considered. If the region cannot take even one of them in the new form,

@@ -201,5 +201,5 @@ def _is_last_copy(sha256: str) -> bool:
 
 def _has_replacement(sha256: str) -> bool:
     return blobs.is_on_disk(sha256) or bool(
-        coded_counts.lasting_among(indexed_sizes.read([sha256]).items())
+        coded_counts.shareable_among(indexed_sizes.read([sha256]).items())
     )

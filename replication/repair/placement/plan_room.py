@@ -90,7 +90,7 @@ def lack_of_room(
             f"would hold only {format_bytes(room_bytes)}. {_what_to_add(space, needed_bytes)}"
         )
     # Third, there must be enough free space to carry the change out.
-    if full_nodes := ", ".join(change_room.too_full_to_begin(plan, space, bodies)):
+    if full_nodes := ", ".join(change_room.nodes_too_full_to_begin(plan, space, bodies)):
         return (
             f"An object needs room for its new form beside its old one, and disks of {full_nodes} "
             "are too full for that. Add a disk there, or delete objects."
@@ -110,7 +110,7 @@ def _what_to_add(space: Space, needed_bytes: int) -> str:
     return f"Add disks with {' and '.join(parts)}, or delete objects."
 
 
-def holds_all(inputs: PlanInputs) -> bool:
+def has_room_for_stored_bodies(inputs: PlanInputs) -> bool:
     """Return whether all stored bodies fit on the disks in the form of this plan."""
     return _room_bytes(inputs) >= move_previews.total_load().size_bytes
 
@@ -125,9 +125,9 @@ def spare_bytes() -> int:
     return max(0, room_bytes - stored_bytes)
 
 
-def too_full_to_begin(inputs: PlanInputs) -> list[str]:
+def nodes_too_full_to_begin(inputs: PlanInputs) -> list[str]:
     """Return the nodes that are too full to hold a body in its old and its new form at once."""
-    return change_room.too_full_to_begin(inputs.piece_plan(), _space(inputs), stored())
+    return change_room.nodes_too_full_to_begin(inputs.piece_plan(), _space(inputs), stored())
 
 
 def _room_bytes(inputs: PlanInputs, rooms: NewRooms = None) -> int:

@@ -4,14 +4,14 @@ The *scheme* is the erasure code, or the whole copies, in which the region keeps
 new node or a new protection goal can call for another scheme. `scheme_changes` holds such a change
 back until it fits on the disks, and this module explains that to the operator.
 
-`PlanInputs` has all that a placement plan is computed from. In this module, `now` and `plan` are
-the present inputs and their plan, and `then` is the plan after the change. A plan survives the loss
-of `copies - 1` disks, or of `node_copies - 1` nodes. The *protection goal* is the operator's
-setting of how many disks and nodes may fail. `plan_texts.form` names a plan's scheme in words, and
-`plan_texts.failures` names the losses that the plan survives.
+`PlanInputs` has all that a placement plan is computed from, and its `piece_plan()` computes the
+plan. A plan survives the loss of `copies - 1` disks, or of `node_copies - 1` nodes. The *protection
+goal* is the operator's setting of how many disks and nodes may fail. `plan_texts.form` names a
+plan's scheme in words, and `plan_texts.failures` names the losses that the plan survives.
 
 A node gets data only after the region has *admitted* it, that is, has found room for the change
-that the node causes. Until then the node is one of the `waiting_nodes`.
+that the node causes. Until then the node is one of the `waiting_nodes`. The inputs' `admitted`
+records the admitted nodes. It is None until the region first decides, and no node waits until then.
 """
 
 from collections.abc import Mapping
@@ -32,67 +32,71 @@ from rs3gw.common.units import format_bytes
 from rs3gw.storage.disks import disk_reserve
 
 
-def held_back(now: PlanInputs | None = None, rooms: NewRooms = None) -> str:
+def held_back(inputs: PlanInputs | None = None, rooms: NewRooms = None) -> str:
     """Return a message about the change that waits for room; "" if no change waits.
 
     The message says what waits and why, how objects are stored meanwhile, and what the operator can
     do.
 
     Args:
-        now: The inputs to judge; by default, the region's present inputs.
+        inputs: The inputs to judge; by default, the region's present inputs.
         rooms: The space of nodes that have not joined yet, by node ID.
     """
-    now = now or body_holders.current_inputs()
-    if now.admitted is None:
-        # The region has not yet stored which nodes it has admitted.
+    inputs = inputs or body_holders.current_inputs()
+    if inputs.admitted is None:
         return ""
     # The inputs with all nodes and the best scheme, whether or not there is room for that.
-    best = scheme_changes.wanted(now)
-    if not scheme_changes.is_change(now, best):
+    wanted_inputs = scheme_changes.wanted(inputs)
+    if not scheme_changes.is_change(inputs, wanted_inputs):
         return ""
-    why_no_room = plan_room.lack_of_room(after=best, before=now, rooms=rooms)
+    why_no_room = plan_room.lack_of_room(after=wanted_inputs, before=inputs, rooms=rooms)
     if not why_no_room:
         return ""
-    plan, then = now.piece_plan(), best.piece_plan()
-    waiting_names = ", ".join(now.waiting_nodes)
+    present_plan, new_plan = inputs.piece_plan(), wanted_inputs.piece_plan()
+    waiting_names = ", ".join(inputs.waiting_nodes)
     sentences = [
-        f"The change to {_aim(plan, then)} waits for room, and then begins by itself.",
+        f"The change to {_aim(present_plan, new_plan)} waits for room, and then begins by itself.",
         why_no_room,
-        f"Until then, large objects stay {plan_texts.form(plan)}"
+        f"Until then, large objects stay {plan_texts.form(present_plan)}"
         + (f", and none go to {waiting_names}." if waiting_names else "."),
     ]
-    survives_more_failed_nodes = then.node_copies > plan.node_copies
+    survives_more_failed_nodes = new_plan.node_copies > present_plan.node_copies
     if survives_more_failed_nodes:
-        if offer := _offer_present_protection(now, rooms):
+        if offer := _offer_present_protection(inputs, rooms):
             sentences.append(offer)
-        # Without `before`, `lack_of_room` demands no spare room for new objects.
-        fits_without_spare_room = not plan_room.lack_of_room(after=best, rooms=rooms)
+        # A change that begins by itself must leave spare room for new objects, which `before`
+        # asks for above. A goal that a person sets may begin without it, so offer to set one.
+        fits_without_spare_room = not plan_room.lack_of_room(after=wanted_inputs, rooms=rooms)
         if fits_without_spare_room:
-            sentences.append(f"To begin with less room for new objects, run {_command_for(then)}.")
+            command = _command_for(new_plan)
+            sentences.append(f"To begin with less room for new objects, run {command}.")
     return " ".join(sentences)
 
 
-def _aim(plan: PiecePlan, then: PiecePlan) -> str:
+def _aim(present_plan: PiecePlan, new_plan: PiecePlan) -> str:
     """Return the words that complete "The change to ...", naming what the change would alter."""
-    if plan_texts.failures(plan) != plan_texts.failures(then):
-        return f"{plan_texts.form(then)}, to survive {plan_texts.failures(then)},"
-    if plan_texts.form(plan) != plan_texts.form(then):
-        return plan_texts.form(then)
-    storing_nodes = ", ".join(node.node_id for node in then.machines)
-    return f"{plan_texts.form(then)} on {storing_nodes}"
+    if plan_texts.failures(present_plan) != plan_texts.failures(new_plan):
+        return f"{plan_texts.form(new_plan)}, to survive {plan_texts.failures(new_plan)},"
+    if plan_texts.form(present_plan) != plan_texts.form(new_plan):
+        return plan_texts.form(new_plan)
+    storing_nodes = ", ".join(node.node_id for node in new_plan.machines)
+    return f"{plan_texts.form(new_plan)} on {storing_nodes}"
 
 
-def _offer_present_protection(now: PlanInputs, rooms: NewRooms) -> str:
+def _offer_present_protection(inputs: PlanInputs, rooms: NewRooms) -> str:
     """Return a sentence with the command that uses all nodes at the present protection.
 
     Return "" if some node would have to wait for room even then.
     """
-    plan = now.piece_plan()
-    goal = replace(plan.goal, disks=plan.copies - 1, nodes=plan.node_copies - 1)
-    outcome = _after_fitting_change(replace(now, goal=goal), rooms)
+    present_plan = inputs.piece_plan()
+    # The command needs no `--disks`, because a number that is left out stays as it is.
+    goal = replace(
+        present_plan.goal, disks=present_plan.copies - 1, nodes=present_plan.node_copies - 1
+    )
+    outcome = _after_fitting_change(replace(inputs, goal=goal), rooms)
     if outcome.waiting_nodes:
         return ""
-    return f"To use all nodes at the present protection, run {_command_for(plan)}."
+    return f"To use all nodes at the present protection, run {_command_for(present_plan)}."
 
 
 def _after_fitting_change(inputs: PlanInputs, rooms: NewRooms) -> PlanInputs:
@@ -116,9 +120,9 @@ def for_join(node_id: str, labels: Mapping[str, str]) -> str:
     Args:
         labels: What the new node announces about itself, such as its disks, weight and zone.
     """
-    now = body_holders.current_inputs()
-    is_member = any(member.node_id == node_id for member in now.nodes)
-    if is_member or not _has_goal_or_data(now):
+    inputs = body_holders.current_inputs()
+    is_member = any(member.node_id == node_id for member in inputs.nodes)
+    if is_member or not _has_goal_or_data(inputs):
         return ""
     # The label has the size of each disk, negated if the disk has failed.
     disk_sizes = tuple(map(abs, disk_labels.parse(labels.get(LABEL_DISKS, ""))))
@@ -133,12 +137,12 @@ def for_join(node_id: str, labels: Mapping[str, str]) -> str:
     free_bytes = sum(size - int(disk_reserve.reserve_bytes(size)) for size in disk_sizes)
     # A node that announces no disks is assumed to have enough room.
     rooms = {node_id: Room(free_bytes, total_bytes=sum(disk_sizes)) if disk_sizes else UNLIMITED}
-    after = _with_node(now, node)
-    if after.admitted:
-        # The region has stored which nodes it has admitted, so the new node needs admission too.
-        after = _after_fitting_change(after, rooms)
-    change = _change_and_room(now.piece_plan(), after.piece_plan())
-    text = f"{change} {held_back(after, rooms)}".strip()
+    joined_inputs = _with_node(inputs, node)
+    if joined_inputs.admitted is not None:
+        # The new node waits, unless there is room for the change that it causes.
+        joined_inputs = _after_fitting_change(joined_inputs, rooms)
+    change = _change_and_room(inputs.piece_plan(), joined_inputs.piece_plan())
+    text = f"{change} {held_back(joined_inputs, rooms)}".strip()
     return f"With {node_id} in the region: {text}" if text else ""
 
 
@@ -147,20 +151,20 @@ def for_any_join() -> str:
 
     The new node is assumed to be like the largest present node. Return "" if nothing would change.
     """
-    now = body_holders.current_inputs()
-    if not _has_goal_or_data(now):
+    inputs = body_holders.current_inputs()
+    if not _has_goal_or_data(inputs):
         return ""
     # The IDs of the nodes that store objects.
-    ids_largest_first = admissions.storing(now.nodes)
+    ids_largest_first = admissions.storing(inputs.nodes)
     if not ids_largest_first:
         return ""
-    largest = next(node for node in now.nodes if node.node_id == ids_largest_first[0])
+    largest = next(node for node in inputs.nodes if node.node_id == ids_largest_first[0])
     # The imagined node has a placeholder as its name. Its disks all work, so no size is negated.
     twin = NodeView(
         node_id="+", size_bytes=largest.size_bytes, disks=tuple(map(abs, largest.disks))
     )
-    then = scheme_changes.wanted(_with_node(now, twin)).piece_plan()
-    change = plan_texts.change(now.piece_plan(), then)
+    new_plan = scheme_changes.wanted(_with_node(inputs, twin)).piece_plan()
+    change = plan_texts.change(inputs.piece_plan(), new_plan)
     if not change:
         return ""
     return (
@@ -169,20 +173,20 @@ def for_any_join() -> str:
     )
 
 
-def _has_goal_or_data(now: PlanInputs) -> bool:
+def _has_goal_or_data(inputs: PlanInputs) -> bool:
     """Return whether a join can change anything: the region has a protection goal, or data."""
-    return bool(now.goal or copy_counts.total().bodies)
+    return bool(inputs.goal or copy_counts.total().bodies)
 
 
-def _with_node(now: PlanInputs, node: NodeView) -> PlanInputs:
+def _with_node(inputs: PlanInputs, node: NodeView) -> PlanInputs:
     """Return the inputs with one more node."""
-    return replace(now, nodes=(*now.nodes, node))
+    return replace(inputs, nodes=(*inputs.nodes, node))
 
 
-def _change_and_room(plan: PiecePlan, then: PiecePlan) -> str:
+def _change_and_room(present_plan: PiecePlan, new_plan: PiecePlan) -> str:
     """Describe the change between two plans, with the capacity before and after; "" if none."""
-    change = plan_texts.change(plan, then)
-    bytes_now, bytes_then = _room_for_large_objects(plan), _room_for_large_objects(then)
+    change = plan_texts.change(present_plan, new_plan)
+    bytes_now, bytes_then = _room_for_large_objects(present_plan), _room_for_large_objects(new_plan)
     if change and bytes_now and bytes_then:
         return (
             f"{change} The disks then have room for about {format_bytes(bytes_then)} of large "

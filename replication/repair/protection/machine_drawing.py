@@ -90,6 +90,8 @@ def draw(plan: PiecePlan) -> list[DrawnNode]:
     for node in body_holders.current_inputs().nodes:
         node_id, announced_sizes = node.node_id, node.disks
         disks = disks_by_node.get(node_id)
+        # A node that keeps its objects at an S3 endpoint announces no sizes. Its local folders do
+        # not hold the objects, so it is drawn with one disk of unknown size, whatever it answers.
         if not disks or not announced_sizes:
             disks = _from_gossip(announced_sizes, problems_by_node.get(node_id, ()))
         nodes.append(
@@ -110,10 +112,11 @@ def _deal_example_files(plan: PiecePlan, nodes: Sequence[DrawnNode]) -> None:
     """Set `holds` on the disks that get a file of the example object.
 
     The nodes get the files in turn: first each node's first disk, then each node's second disk, and
-    so on. The example does not follow the placement of real objects.
+    so on. The example does not follow the placement of real objects, and may use a failed disk.
     """
     # A large object has `form.pieces` files, of which any `form.k` restore it. With k = 1, the
-    # files are whole copies. One node gets at most `form.per_node` of them.
+    # files are whole copies, which is so exactly if the plan has no `scheme`. One node gets at most
+    # `form.per_node` of them.
     form = large_form(plan)
     is_erasure_coded = bool(plan.scheme)
     coded_files = ["data"] * form.k + ["parity"] * form.parity
@@ -156,7 +159,8 @@ def _from_gossip(sizes: Sequence[int], problems: Sequence[DiskProblem]) -> list[
     failed_sizes = [-size for size in sizes if size < 0]
     # Nothing says which size belongs to which failed disk, so a size is shown only if all agree.
     size_bytes = failed_sizes[0] if len(set(failed_sizes)) == 1 else 0
-    # A disk that the operator has given up has the kind `REPLACED`, and is not drawn.
+    # A problem's `kind` is normally the disk's state. For a disk that the operator has given up, it
+    # is `DiskUse.REPLACED` instead, and such a disk is not drawn.
     failed = [
         DrawnDisk(
             size_bytes, is_working=False, paths=problem["path"], drive=problem.get("drive", "")

@@ -6,7 +6,8 @@ modules `core.may_fail_answer` and `core.failure_margins` compute the figures an
 
 A region is a cluster of nodes. A *disk* is a storage folder of a node, and a *drive* is the
 hardware beneath it. A `PiecePlan` is the wanted protection with the nodes (`machines`) that provide
-it. An object is *degraded* if it has fewer copies than the plan wants.
+it. An object is stored as whole copies, or as the *pieces* of an erasure code. It is *degraded* if
+it has fewer of them than the plan wants. A *write mode* says how many nodes must confirm a write.
 """
 
 from typing import TypedDict
@@ -25,7 +26,8 @@ from rs3gw.common.slots import Slot
 from rs3gw.storage.core.disk_states import DiskState
 
 # Returns how much room the region has left. A `Slot` is a callback that `rs3gw.wiring` connects.
-# This one asks the other nodes for their space, and waits briefly for their answers.
+# This one takes no arguments, and runs `rs3gw.usage.room_left.current`. That asks the other nodes
+# for their space, and waits briefly for their answers.
 room_left: Slot[[], RoomLeft] = Slot()
 
 
@@ -61,7 +63,7 @@ def may_fail(protection: CountedProtection | None = None) -> MayFail:
     silent_nodes = frozenset(
         node.node_id for node in cluster.peers() if node.is_counted and not node.is_routable
     )
-    # A disk is silent if it hangs, or if its node is still finding out which files it has.
+    # A disk is silent if it hangs, or `is_being_read`: its node still scans it to learn its files.
     nodes_with_silent_disks = frozenset(
         node_id
         for node_id, problem in disk_problems
@@ -76,6 +78,7 @@ def may_fail(protection: CountedProtection | None = None) -> MayFail:
         # What the write modes in use promise, and how many nodes are down.
         durability=durability_report.current(),
         has_failures=has_failed_disks or bool(protection.degraded_objects),
+        # The number is None while the objects have not been counted.
         unreadable_objects=protection.unreadable_objects or 0,
         # Whether `unreadable_objects` is a count, and not an estimate.
         is_exact=protection.is_exact,

@@ -122,7 +122,7 @@ def notes() -> Iterator[str]:
         if is_any_drive_mounted:
             yield (
                 f"It goes on when the node runs, from {drives}. If MinIO had a key for encryption, "
-                f"the node needs {minio_drives.MASTER_KEY} again."
+                f"the node needs {minio_drives.MASTER_KEY_VARIABLE} again."
             )
         else:
             yield (

@@ -239,7 +239,7 @@ def _start_copies(
         return []
     # This returns the files that this node and the member have, and protects those files from
     # garbage collection.
-    held_by_hash = member_files.keep_at(node_id, [sha256 for sha256, _ in due])
+    held_by_hash = member_files.keep_here_and_at(node_id, [sha256 for sha256, _ in due])
     lacking = []
     for body in due:
         sha256, _ = body

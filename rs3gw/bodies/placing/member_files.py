@@ -11,7 +11,8 @@ A `Holding` is the files that one node has of a body, and a `Report` is its form
 *patient* write resends its segment while the member is unreachable.
 
 A member collects a body's segments in temporary files. The `Result` of a write lists these in
-`files`. After the last segment, it lists the finished files in `holding` instead.
+`files`. After the last segment, it lists the finished files in `holding` instead. The result of a
+failed write has neither.
 """
 
 import logging
@@ -77,7 +78,7 @@ os.register_at_fork(after_in_child=_queues.clear)
 def start_write(node_id: str, request: SegmentWrite, *, is_patient: bool) -> Future[Result]:
     """Start sending a segment to a member in another thread, and return the future of its answer.
 
-    The future never raises. After a failure, its result has no files.
+    The future never raises. After a failure, its result has neither `files` nor a `holding`.
 
     Bodies of a single segment share a request if they are ready at the same time. That does not
     apply to background writes, such as repairs. Nor does it apply to a far member, where the wait
@@ -98,24 +99,32 @@ def start_write(node_id: str, request: SegmentWrite, *, is_patient: bool) -> Fut
 
 
 def _start_with_others(node_id: str, write: _Write) -> None:
-    """Add a write to the member's next shared request, and start its thread if the batch is new."""
-    queue = _queues.get(node_id) or _queues.setdefault(node_id, MemberQueue())
-    batch = queue.add(write, write.request.sent_bytes)
-    if batch is None:
+    """Add a write to the batch that will go to a member in one request.
+
+    The write that begins a batch also starts the thread that sends it. Further writes can join
+    while that thread waits for the member's previous request to end.
+    """
+    # `setdefault` gives racing threads the same queue. `get` only saves making one for each write.
+    member_queue = _queues.get(node_id) or _queues.setdefault(node_id, MemberQueue())
+    new_batch = member_queue.add(write, write.request.sent_bytes)
+    if new_batch is None:
         # The write has joined a batch that an earlier caller's thread will send.
         return
 
     def send_batch() -> None:
-        with queue.sending(batch) as writes:
+        # `sending` waits for the batch's turn, and then lets no further write join it.
+        with member_queue.sending(new_batch) as writes:
             results = _results_of(node_id, writes)
         _hand_over(node_id, writes, results)
 
-    # Each key has its own threads and its own queue. If that queue is full, the writes fail.
+    # Each key has its own threads, which refuse a task if too many are waiting for them.
     threads_key = (node_id, WRITE_FILES.path, "write")
-    is_queued = peer_threads.threads.submit(threads_key, send_batch)
-    if not is_queued:
-        for refused in queue.close(batch):
-            refused.future.set_result(Result())
+    is_accepted = peer_threads.threads.submit(threads_key, send_batch)
+    if not is_accepted:
+        # Nothing will send the batch, so fail all writes that have joined it by now.
+        unsent_writes = member_queue.close(new_batch)
+        for unsent in unsent_writes:
+            unsent.future.set_result(Result())
 
 
 def _start_alone(node_id: str, write: _Write) -> None:
@@ -126,8 +135,8 @@ def _start_alone(node_id: str, write: _Write) -> None:
 
     kind = "repair" if write.request.is_background else "write"
     threads_key = (node_id, WRITE_FILES.path, kind)
-    is_queued = peer_threads.threads.submit(threads_key, send)
-    if not is_queued:
+    is_accepted = peer_threads.threads.submit(threads_key, send)
+    if not is_accepted:
         write.future.set_result(Result())
 
 
@@ -152,9 +161,11 @@ def _results_of(node_id: str, writes: Sequence[_Write]) -> list[Result]:
     requests = [write.request for write in writes]
     unreachable = None
     try:
-        # Patience pays only after the first segment, when the member has temporary files. Such a
-        # segment never shares its request, so the first write is then the only one.
-        if writes[0].is_patient and requests[0].files:
+        # Patience pays only if the member already has temporary files from earlier segments.
+        # `start_write` sends each such segment alone, so the first write speaks for the request.
+        first_write = writes[0]
+        continues_body = bool(first_write.request.files)
+        if first_write.is_patient and continues_body:
             return _write_patiently(_client(node_id), requests)
         return write_together(node_id, requests)
     except (PeerError, StorageError) as error:
@@ -179,7 +190,7 @@ def _write_patiently(
 
 
 def write_together(node_id: str, requests: Sequence[SegmentWrite]) -> list[Result]:
-    """Send segments of several bodies in one request, from this thread; raises `PeerError`."""
+    """Send one or more segments in a single request, from this thread; raises `PeerError`."""
     return _write(_client(node_id), requests)
 
 
@@ -262,20 +273,21 @@ def keep(
         if node.node_id in node_ids and not node.is_self
     ]
 
-    def found_with(answers: Mapping[str, Mapping[str, Report]]) -> Found:
-        return _by_body(hashes, own_holdings, answers)
+    def is_enough(answers: Mapping[str, Mapping[str, Report]]) -> bool:
+        """Return whether this node's files and the members' answers so far satisfy the caller."""
+        return until(_by_body(hashes, own_holdings, answers))
 
     database.release_connections()
-    if until(found_with(answers={})):
+    if is_enough(answers={}):
         # This node's own files are enough, so no member is asked.
-        return found_with(answers={})
+        return _by_body(hashes, own_holdings, answers={})
     request = list(hashes)
     calls = start_calls(KEEP_FILES, [(node, request) for node in members])
-    replies = calls.wait(until=lambda answers: until(found_with(answers)), seconds_max=seconds_max)
-    return found_with(replies.answers)
+    replies = calls.wait(until=is_enough, seconds_max=seconds_max)
+    return _by_body(hashes, own_holdings, replies.answers)
 
 
-def keep_at(node_id: str, hashes: Sequence[str]) -> Found:
+def keep_here_and_at(node_id: str, hashes: Sequence[str]) -> Found:
     """Have this node and one member keep their files of some bodies, and return those files.
 
     Raises:

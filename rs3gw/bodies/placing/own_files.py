@@ -161,14 +161,14 @@ def _keep_reliable_files(hashes: Sequence[str]) -> dict[str, dict[Piece, int]]:
     devices_by_body: dict[str, dict[Piece, int]] = {}
     # A body's first whole copy is named by the bare hash, so look for that name even if it has no
     # record. Such a file is taken to be in the node's data directory.
-    for name in lasting_among({*hashes, *disk_by_file_name}):
+    for name in keep_reliable_files({*hashes, *disk_by_file_name}):
         disk = disk_by_file_name.get(name, DATA_DIRECTORY_ID)
         devices = devices_by_body.setdefault(pieces.hash_of(name), {})
         devices[pieces.piece_of(name)] = device_by_disk.get(disk, _UNKNOWN_DEVICE)
     return devices_by_body
 
 
-def lasting_among(names: Collection[str]) -> set[str]:
+def keep_reliable_files(names: Collection[str]) -> set[str]:
     """Restart the grace periods of the files with these names, and return the reliable ones."""
     present = list(filter(blobs.is_on_disk, names))
     if not present:

@@ -106,7 +106,7 @@ def absent_from_region(bodies: Collection[Body], seconds_max: float = math.inf) 
         readable_hashes |= _kept_by_nodes(batch, seconds_max)
     # An erasure-coded body that the answers did not show to be readable still counts, if an object
     # uses it and a search of the disks finds enough pieces.
-    found_by_search = coded_counts.lasting_among(_without(to_ask_about, readable_hashes))
+    found_by_search = coded_counts.shareable_among(_without(to_ask_about, readable_hashes))
     return _without(not_here, readable_hashes | found_by_search)
 
 

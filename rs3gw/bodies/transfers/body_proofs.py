@@ -49,8 +49,9 @@ def prove(client: PeerClient, bodies: Sequence[Body], must_end: Callable[[], boo
     """Send a region the proofs of some bodies, and return the hashes of the bodies that it accepts.
 
     A sender works in turns of limited length. A proof cannot be resumed, so it may outlast the
-    turn. A proof that has failed is not tried again, or it could use up every turn before the first
-    byte of its body is sent. If the region refuses a request, all remaining proofs count as failed.
+    turn. A proof that has failed is not tried again. Otherwise each turn might be spent on the same
+    failing proof, and the body's bytes would never be sent. If the region refuses a request, all
+    remaining proofs count as failed.
 
     Args:
         must_end: Returns whether the sender's turn is over. Calling it also renews the sender's
@@ -67,17 +68,18 @@ def prove(client: PeerClient, bodies: Sequence[Body], must_end: Callable[[], boo
         (sha256, size) for sha256, size in bodies if (client.address, sha256) not in _failures
     )
     while waiting:
-        group = _take_request(waiting)
+        batch = _take_batch(waiting)
         try:
-            accepted.update(_send_proofs(client, group, keep_lease=must_end))
+            # Each call of `must_end` renews the lease, which is all that `_send_proofs` needs.
+            accepted.update(_send_proofs(client, batch, keep_lease=must_end))
         except PeerRefused as error:
             logger.info("%s takes no proofs, and gets the bodies: %s", client.name, error)
-            _remember_failures(client, [*group, *waiting])
+            _remember_failures(client, [*batch, *waiting])
             break
         except PeerError:
-            _remember_failures(client, group)
+            _remember_failures(client, batch)
             raise
-        rejected = [(sha256, size) for sha256, size in group if sha256 not in accepted]
+        rejected = [(sha256, size) for sha256, size in batch if sha256 not in accepted]
         _remember_failures(client, rejected)
         if waiting and must_end():
             raise TransferInterrupted
@@ -85,9 +87,12 @@ def prove(client: PeerClient, bodies: Sequence[Body], must_end: Callable[[], boo
 
 
 def _send_proofs(
-    client: PeerClient, group: Sequence[Body], keep_lease: Callable[[], object]
+    client: PeerClient, batch: Sequence[Body], keep_lease: Callable[[], object]
 ) -> list[str]:
-    """Compute and send the proofs of one request; return the hashes that the region accepts."""
+    """Compute and send the proofs of one request; return the hashes that the region accepts.
+
+    A body that cannot be read here gets no proof. The request is sent even if that leaves it empty.
+    """
 
     def on_chunk() -> None:
         keep_lease()
@@ -95,12 +100,12 @@ def _send_proofs(
             raise TransferInterrupted
 
     proofs = []
-    for body in group:
+    for body in batch:
         proof = compute(settings.RS3GW_REGION, body, on_chunk)
         if proof:
             proofs.append(BodyProof(body=body, proof=proof))
     # The receiver must read all these bodies, so allow the time that a slow disk needs for that.
-    seconds = PROVE_BODIES.timeout_seconds + _total_bytes(group) / BYTES_PER_SECOND_MIN
+    seconds = PROVE_BODIES.timeout_seconds + _total_bytes(batch) / BYTES_PER_SECOND_MIN
     accepted: list[str] = call(client, PROVE_BODIES, proofs, timeout_seconds=seconds)
     return accepted
 
@@ -139,14 +144,14 @@ def compute(region: str, body: Body, on_chunk: Callable[[], None] = lambda: None
     return ""
 
 
-def _take_request(waiting: deque[Body]) -> list[Body]:
+def _take_batch(waiting: deque[Body]) -> list[Body]:
     """Remove and return the bodies of the next request; there is at least one."""
-    group = [waiting.popleft()]
-    while waiting and len(group) < REQUEST_BODIES_MAX:
-        if _total_bytes([*group, waiting[0]]) > REQUEST_BYTES_MAX:
+    batch = [waiting.popleft()]
+    while waiting and len(batch) < REQUEST_BODIES_MAX:
+        if _total_bytes([*batch, waiting[0]]) > REQUEST_BYTES_MAX:
             break
-        group.append(waiting.popleft())
-    return group
+        batch.append(waiting.popleft())
+    return batch
 
 
 def _total_bytes(bodies: Iterable[Body]) -> int:

@@ -26,9 +26,9 @@ OWN_FOLDER = ".rs3gw"
 # The setting that lists the drives to take over.
 SETTING = "RS3GW_MINIO_DRIVES"
 # MinIO's variables for the name and the password of its root user.
-ROOT_KEY = ("MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD")
+ROOT_KEY_VARIABLES = ("MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD")
 # MinIO's variable for the key with which it encrypts objects and settings.
-MASTER_KEY = "MINIO_KMS_SECRET_KEY"
+MASTER_KEY_VARIABLE = "MINIO_KMS_SECRET_KEY"
 # The folder of a container's secrets, where MinIO looks for a file that is named without a folder.
 SECRETS = Path("/run/secrets")
 # The most drives that one command may name. It keeps a mistyped range from giving millions of
@@ -50,7 +50,8 @@ def expand(words: Iterable[str]) -> list[str]:
 def _expanded(word: str) -> Iterator[str]:
     """Yield the names for one word, which may have several ranges. Leading zeros are kept.
 
-    A range that counts down is not expanded, and neither is the rest of the word.
+    Ranges are expanded from left to right. A range that counts down stays as it is, and so do all
+    ranges to its right.
     """
     match = RANGE.search(word)
     if match is None:
@@ -65,7 +66,7 @@ def _expanded(word: str) -> Iterator[str]:
         yield from _expanded(word.replace(match.group(), digits, 1))
 
 
-def may_be_of_minio(drive: Path) -> bool:
+def has_minio_or_own_folder(drive: Path) -> bool:
     """Return whether a drive has MinIO's system folder, or the hidden folder of a node."""
     return any(os.access(drive / name, os.F_OK) for name in (SYSTEM_FOLDER, OWN_FOLDER))
 

@@ -5,8 +5,6 @@ its root user. `resolve` applies both rules to `os.environ`, so that the rest of
 variable under its current name.
 
 A variable `NAME_FILE` names a secret file that contains the value of `NAME`.
-`minio_drives.ROOT_KEY` is the pair of variables for the root user and its password, and
-`minio_drives.MASTER_KEY` is the variable for MinIO's encryption key.
 """
 
 import os
@@ -93,7 +91,9 @@ def _apply(values: dict[str, str]) -> None:
     As in MinIO, the file's values replace the values from the environment and from secret files.
     If the file sets a root user or password, `REPLACED_ROOT_USER` is set first.
     """
-    sets_root_key = any(name in values for name in (*minio_drives.ROOT_KEY, *_OLDER_NAMES))
+    sets_root_key = any(
+        name in values for name in (*minio_drives.ROOT_KEY_VARIABLES, *_OLDER_NAMES)
+    )
     if sets_root_key:
         # `variable` reads the secret file if there is one, and else the variable itself.
         user = minio_drives.variable("MINIO_ROOT_USER") or os.environ.get("MINIO_ACCESS_KEY", "")
@@ -101,7 +101,7 @@ def _apply(values: dict[str, str]) -> None:
     for name, value in values.items():
         if name.startswith("MINIO_") and name not in _USED_BEFORE_FILE:
             os.environ[name] = value
-            if name in (*minio_drives.ROOT_KEY, minio_drives.MASTER_KEY):
+            if name in (*minio_drives.ROOT_KEY_VARIABLES, minio_drives.MASTER_KEY_VARIABLE):
                 # Otherwise the secret file would win over this value.
                 os.environ.pop(f"{name}_FILE", None)
 

@@ -56,9 +56,8 @@ def _write_mode_findings(nodes: Sequence[NodeFacts]) -> Iterator[Finding]:
     """
     writes_need_quorum = settings.RS3GW_REPLICATION_MODE != "async"
     if writes_need_quorum and not cluster.is_quorum_available():
-        # `counts` says whether a node counts for a majority. A suspect node has stopped answering,
-        # but is not regarded as down yet.
-        members = [node for node in nodes if node.counts]
+        members = [node for node in nodes if node.counts]  # Those that count for a majority.
+        # A suspect node has stopped answering, but is not regarded as down yet.
         answering_count = sum(node.is_up and not node.is_suspect for node in members)
         yield declared.NO_QUORUM.finding(
             headline="Too few nodes answer: this node refuses writes",
@@ -79,11 +78,13 @@ def _backpressure_findings() -> Iterator[Finding]:
     """Yield a finding if a member lags so far behind that writes may be delayed or refused."""
     backlog = member_backlog.current()
     decision = decide_backpressure(backlog, member_backlog.default_limits())
-    # Passing the soft limit only causes this finding. Writes are affected beyond a hard limit.
+    # Passing the soft limit only causes this finding. Writes are affected beyond a hard limit, and
+    # whenever they are, `exceeds_soft_limit` is set too.
     if not decision.exceeds_soft_limit:
         return
     effect = "Applications can still write."
     if decision.is_refused:
+        # The policy is `RS3GW_BACKPRESSURE_POLICY`, which a bucket may replace with its own.
         effect = "Writes to buckets that follow the cluster's policy are refused."
     elif decision.delay_seconds:
         effect = f"Writes are delayed by {decision.delay_seconds * 1000:.0f} ms."

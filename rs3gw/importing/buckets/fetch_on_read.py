@@ -159,7 +159,7 @@ def _find_exact_version(
     is_deleted_here = not all(map(version_comparison.is_imported, local))
     if is_deleted_here and (version_id or not bucket.versioning):
         return None
-    deletes = Deletes.KEEP if import_jobs.keeps_deleted(job) else Deletes.APPLY
+    deletes = Deletes.KEEP if import_jobs.keeps_copies_of_deleted(job) else Deletes.APPLY
     with _source_connection(job) as source:
         versions = source.versions_of(key)
         if is_stored:
@@ -169,7 +169,7 @@ def _find_exact_version(
             return selectors.find_version(bucket, key, version_id)
         wanted = [one for one in versions if version_id in (None, one.version_id)]
         merged = version_comparison.merged_versions(
-            wanted, entries, keeps_deleted=deletes is Deletes.KEEP
+            wanted, entries, keeps_unlisted_copies=deletes is Deletes.KEEP
         )
         newest = merged[-1] if merged else None
         if newest is None or isinstance(newest, Entry):

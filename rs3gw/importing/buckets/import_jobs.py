@@ -148,7 +148,7 @@ def has_held_deletes(job: CopyJob) -> bool:
     return HELD in job.tally and Options.from_json(job.options).deletes == Deletes.GUARDED
 
 
-def keeps_deleted(job: CopyJob) -> bool:
+def keeps_copies_of_deleted(job: CopyJob) -> bool:
     """Return whether clients can still read the copies of objects that the source has deleted."""
     return has_held_deletes(job) or job.options.get("deletes") == Deletes.KEEP
 

@@ -7,9 +7,9 @@ key that is copied meanwhile is neither missed nor listed twice.
 
 No key contains a NUL character, so a key with a NUL appended is the first position after a key.
 
-A `ListedVersion` is a version in the catalog, and variables named `listed` hold such versions. A
-*group* is a common prefix of an S3 listing. A page's `add_entry` and `add_group` return False if
-the page is full. The *source* reads the catalog.
+A `ListedVersion` is a version in the catalog, which the *source* reads. The entries here include
+*tombstones*, which record deleted versions and are never shown. A *group* is a common prefix of an
+S3 listing. A page's `add_entry` and `add_group` return False if the page is full.
 """
 
 from collections import defaultdict
@@ -106,21 +106,23 @@ class _Walk:
         first, is_inclusive = listing.first_position(self.prefix, delimiter, start_after)
         position: str | None = first if is_inclusive else first + "\0"
         while position is not None:
-            keys = self._keys_from(position)
-            # The walk ends with these keys, unless a group makes it jump past the group's keys.
-            position = None
-            for key, entries in keys:
-                if not entries:
-                    continue
-                group = common_prefix(key, self.prefix, delimiter)
-                if group is not None:
-                    if not page.add_group(group):
-                        return
-                    # The first position after all keys of the group, or None if there is none.
-                    position = successor(group)
-                    break
-                if not _add_entries(page, key, entries):
-                    return
+            position = self._fill_to_next_group(page, delimiter, position)
+
+    def _fill_to_next_group(self, page: Page[Entry], delimiter: str, first: str) -> str | None:
+        """Add the entries from `first` on to a page, up to and including the next group.
+
+        Return the position after all keys of that group, where the walk continues. Return None if
+        the page is full, or no key can follow.
+        """
+        for key, entries in self._keys_from(first):
+            if not entries:
+                continue
+            group = common_prefix(key, self.prefix, delimiter)
+            if group is not None:
+                return successor(group) if page.add_group(group) else None
+            if not _add_entries(page, key, entries):
+                return None
+        return None
 
     def older_than(self, key: str, version_id: str) -> list[Entry]:
         """Return the versions of a key that a listing shows after the marker `version_id`.
@@ -131,18 +133,18 @@ class _Walk:
         if not key.startswith(self.prefix):
             return []
         here = self._entries([key])[key]
-        listed = self.source.versions_of(key) if self.source else []
-        shown = self._shown(listed, here)
+        in_catalog = self.source.versions_of(key) if self.source else []
+        shown = self._shown(in_catalog, here)
         shown_ids = [entry.version_id for entry in shown]
         if version_id in shown_ids:
             return shown[shown_ids.index(version_id) + 1 :]
-        listed_ids = [version.version_id for version in listed]
-        if version_id in listed_ids:
+        catalog_ids = [version.version_id for version in in_catalog]
+        if version_id in catalog_ids:
             # The marker's version was deleted here. The catalog has the oldest version first.
-            older_ids = set(listed_ids[: listed_ids.index(version_id)])
+            older_ids = set(catalog_ids[: catalog_ids.index(version_id)])
             return [entry for entry in shown if entry.version_id in older_ids]
-        # The catalog cannot tell the marker's place. If the database knows the version, list all
-        # versions of the key rather than miss one.
+        # The marker's place is unknown. The database may still have the version as a tombstone, or
+        # as an entry that `is_visible` rejects. Then show all versions rather than miss one.
         return shown if any(entry.version_id == version_id for entry in here) else []
 
     def _keys_from(self, first: str) -> Iterator[tuple[str, list[Entry]]]:
@@ -151,11 +153,12 @@ class _Walk:
         while True:
             # The source returns one list of versions for each key.
             at_source = self.source.keys_from(first, count) if self.source else []
-            listed = {versions[0].key: versions for versions in at_source}
-            next_keys = sorted({*listed, *self._keys_here(first, count)})[:count]
+            catalog_by_key = {versions[0].key: versions for versions in at_source}
+            next_keys = sorted({*catalog_by_key, *self._keys_here(first, count)})[:count]
             keys = [key for key in next_keys if key.startswith(self.prefix)]
             here = self._entries(keys)
-            yield from ((key, self._shown(listed.get(key, []), here[key])) for key in keys)
+            for key in keys:
+                yield key, self._shown(catalog_by_key.get(key, []), here[key])
             if len(keys) < count:
                 # The batch has reached the end of the bucket, or of the prefix.
                 return
@@ -175,16 +178,17 @@ class _Walk:
             by_key[entry.key].append(entry)
         return by_key
 
-    def _shown(self, listed: Sequence[ListedVersion], here: Sequence[Entry]) -> list[Entry]:
+    def _shown(self, in_catalog: Sequence[ListedVersion], here: Sequence[Entry]) -> list[Entry]:
         """Merge one key's versions from the catalog and from here into entries, the newest first.
 
         A version that cannot be read from the drives has no id in the catalog, and is left out.
         Without `has_versions`, the result has only the newest version, unless that is a delete
         marker. Entries that `is_visible` rejects are left out too.
         """
-        readable = [version for version in listed if version.version_id]
-        # `keeps_deleted` keeps the imported versions that the catalog does not list.
-        oldest_first = merged_versions(readable, here, keeps_deleted=True)
+        readable = [version for version in in_catalog if version.version_id]
+        # In the merge, a client's tombstone hides the catalog's version with the same id. A version
+        # that was already copied is shown even if the catalog does not have it.
+        oldest_first = merged_versions(readable, here, keeps_unlisted_copies=True)
         newest_first = oldest_first[::-1]
         entries = [
             replace(self._as_entry(version), is_latest=place == 0)

@@ -68,9 +68,13 @@ def is_missing(listed: ListedVersion, local: Mapping[str, Entry]) -> bool:
 
 
 def merged_versions(
-    listed: Sequence[ListedVersion], entries: Sequence[Entry], *, keeps_deleted: bool
+    listed: Sequence[ListedVersion], entries: Sequence[Entry], *, keeps_unlisted_copies: bool
 ) -> list[Entry | ListedVersion]:
-    """Return the versions that a key has once it is imported, the oldest first."""
+    """Return the versions that a key has once it is imported, the oldest first.
+
+    Args:
+        keeps_unlisted_copies: Whether an imported version stays although `listed` lacks it.
+    """
     local = entries_by_version_id(entries)
     places = {one.version_id: place for place, one in enumerate(listed)}
     missing = {one.version_id: one for one in listed if is_missing(one, local)}
@@ -78,7 +82,7 @@ def merged_versions(
         entry
         for entry in ordered_live_versions(entries)
         if entry.version_id not in missing
-        and (keeps_deleted or not is_imported(entry) or entry.version_id in places)
+        and (keeps_unlisted_copies or not is_imported(entry) or entry.version_id in places)
     ]
 
     def order(one: Entry | ListedVersion) -> tuple[bool, int, int]:

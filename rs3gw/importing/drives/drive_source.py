@@ -5,9 +5,9 @@ has written. Headers and bytes come from the drives, where `VersionReader` rebui
 MinIO's erasure-coded shards. Both the import job and clients that ask for an object before it is
 copied read through this class. "Here" means in this region, where the copies are stored.
 
-A version "can be refuted" if MinIO recorded something that would reveal wrong bytes: an MD5 as its
+A version is *verifiable* if MinIO recorded something that would reveal wrong bytes: an MD5 as its
 entity tag, an additional checksum, or a cipher's authentication tags. Other versions are read with
-`is_strict`, which verifies each block by a spare shard or by the shards' slow checksums.
+`is_strict`, which checks each block by a spare shard or by the shards' slow checksums.
 
 A `ListedVersion` is a version as the catalog lists it, and `reader.opened` is the same version as
 the drives describe it. `reader.opened.object_key` is its encryption key (not its name), and is set
@@ -90,8 +90,10 @@ class DriveSource:
     def without_deleted(self, keys: list[list[ListedVersion]]) -> list[list[ListedVersion]]:
         """Return the versions of these keys, without those that clients may have deleted here.
 
-        A version stays if it has a row here (the version itself, or a tombstone that records its
-        deletion), or is known never to have arrived. A key with no remaining version is dropped.
+        A version is left out only if it may have arrived here and vanished without a trace, since
+        offering it could bring it back. So it stays if it is known never to have arrived, or if it
+        has a row here. That row may be a tombstone: callers compare the result with the rows, and
+        see that deletion for themselves. A key with no remaining version is dropped.
         """
         names = [_key_of(versions) for versions in keys]
         # The import records what has become of each version. Without such records, and without an
@@ -162,13 +164,13 @@ class DriveSource:
         """Yield a range of a version for the import job, which verifies the bytes afterwards."""
         with _reading(listed.key):
             reader = self._reader_if_unchanged(listed)
-            yield from reader.read(start, length, is_strict=not reader.can_be_refuted)
+            yield from reader.read(start, length, is_strict=not reader.is_verifiable)
 
     def verify(self, found: SourceObject, parts: Sequence[PartDigest], pace: Pace) -> bool:
         """Verify fetched bytes that do not match their entity tag; see `Source.verify`.
 
         Return True if something else verifies the bytes, and False if nothing can. An encrypted
-        object is already verified by its cipher. Any other object that can be refuted is read again
+        object is already verified by its cipher. Any other verifiable object is read again
         and compared with its additional checksum.
 
         Args:
@@ -182,42 +184,48 @@ class DriveSource:
             is_encrypted = bool(reader.opened.object_key)
             if is_encrypted:
                 return True
-            if not reader.can_be_refuted:
+            if not reader.is_verifiable:
                 return False
             verdict = reader.verify(pace)
             if list(verdict.digests) != list(parts):
                 raise Mismatch("two reads have given different bytes")
             return verdict.is_verified
 
-    def judge(self, listed: ListedVersion, pace: Pace) -> Verdict:
-        """Read a whole version; return its digests, and whether a record of MinIO verifies it."""
+    def verify_on_drives(self, listed: ListedVersion, pace: Pace) -> Verdict:
+        """Read a whole version; return its digests, and whether a record of MinIO verifies it.
+
+        Unlike `verify`, this needs no fetched bytes. `stored_copies` calls it to learn what a copy
+        that is already stored here should contain.
+        """
         with _reading(listed.key):
             return self._reader_if_unchanged(listed).verify(pace)
 
     def read_for_client(self, listed: ListedVersion, start: int, length: int) -> Iterator[bytes]:
         """Yield a range of an object for a client, with the best check that is affordable.
 
-        The first of these cases that applies decides:
-
-        1. The object is encrypted, or cannot be refuted: the range is read with `is_strict`.
-        2. The whole object is requested, and it has one block or more than `WHOLE_BYTES_MAX` bytes:
-           it is verified while it streams.
-        3. The object has at most `VERIFIED_FIRST_BYTES_MAX` bytes: all of it is verified first.
-        4. Otherwise the range is read with `is_strict`, unless the import has failed to copy it.
+        Verifying an object before its first byte is sent is best, but makes the client wait for a
+        read of the whole object. The cases below avoid that wait where it is needless or too long.
         """
         with _reading(listed.key):
             reader = self._reader_if_unchanged(listed)
             is_one_block = listed.size_bytes <= reader.opened.stored.block_bytes
             is_whole_object = length == listed.size_bytes
+            is_long_download = length > WHOLE_BYTES_MAX
             is_encrypted = bool(reader.opened.object_key)
-            if is_encrypted or not reader.can_be_refuted:
+            if is_encrypted or not reader.is_verifiable:
+                # Reading more than the range gains nothing: decryption verifies any range by
+                # itself, and an unverifiable object has no record to compare with.
                 yield from reader.read(start, length, is_strict=True)
-            elif is_whole_object and (is_one_block or length > WHOLE_BYTES_MAX):
+            elif is_whole_object and (is_one_block or is_long_download):
+                # This holds the last block back until all is verified. So a single block is still
+                # verified before it is sent, and a long download with wrong bytes breaks off.
                 yield from reader.read_and_verify()
             elif listed.size_bytes <= VERIFIED_FIRST_BYTES_MAX:
+                # Verify the whole object, and then check that the range still has the same bytes.
                 block_sums = self._verify_once(reader)
                 yield from reader.read_again(start, length, block_sums)
             else:
+                # The object is too large to verify for the sake of a range.
                 self._require_no_failed_copy(listed)
                 yield from reader.read(start, length, is_strict=True)
 

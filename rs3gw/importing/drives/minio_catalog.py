@@ -26,6 +26,7 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
 from itertools import groupby
 from pathlib import Path
+from typing import NamedTuple
 
 import msgspec
 from django.conf import settings
@@ -99,18 +100,19 @@ class State:
     """The facts about a scan and its import that the catalog keeps besides the versions.
 
     Attributes:
-        traces: For each drive, the time of MinIO's last use in nanoseconds, read at the start of
-            the scan. If a drive shows another time later, MinIO has run again.
+        traces: The traces that MinIO has left: for each drive, the time of MinIO's last use in
+            nanoseconds, read at the start of the scan. If a drive shows another time later, MinIO
+            has run again.
         scanned_ms: When the scan began.
         format: The `FORMAT` with which the catalog was written; 0 for a catalog of 0.5.0.
-        buckets: The folders that are buckets to MinIO. Once `report` is set, only those that should
-            exist in this region (the cluster to which this node belongs).
-        outdated_buckets: The buckets that got versions in MinIO after their import had begun, and
-            whose import could not be started again, for example because they were deleted here.
+        buckets: The names of the buckets. The scan enters all that MinIO has. By the time that
+            `report` is set, only those are left that should exist in this region (this cluster).
+        outdated_buckets: The buckets whose import lacks versions. MinIO wrote to them after their
+            import had begun, and the import could not be restarted, as for a bucket deleted here.
         report: The report on the import of buckets and users, as JSON; "" until that is complete.
         parity: How many drives could fail under MinIO.
-        hiding_drives: The drives that were missing during the scan. The list is empty unless their
-            absence may have hidden objects from the scan.
+        hiding_drives: The drives that were missing during the scan, and so may hide objects from
+            it. The list is empty if the missing drives were too few for that.
         total_keys, total_bytes: The totals of all buckets. They are kept here because an import job
             knows its own totals only once it has begun.
         are_files_removed: Whether a removal has deleted all removable files since this scan.
@@ -140,6 +142,15 @@ class Named:
         unnamed = self.count - len(self.names)
         more = f", and {unnamed:,} more" if unnamed > 0 else ""
         return ", ".join(name if name.isprintable() else ascii(name) for name in self.names) + more
+
+
+class Sizes(NamedTuple):
+    """The number of versions in the catalog, and their bytes by the way they will be stored."""
+
+    versions: int
+    inline_bytes: int
+    small_bytes: int
+    large_bytes: int
 
 
 def path() -> Path:
@@ -258,7 +269,7 @@ def was_listed_earlier(bucket: str, version: ListedVersion, scanned_ms: int) -> 
         return None
 
 
-def sizes() -> tuple[int, ...]:
+def sizes() -> Sizes:
     """Return the number of versions, and the bytes of inline, small and large objects.
 
     This region stores inline objects in its database, small objects as whole copies, and large
@@ -266,7 +277,7 @@ def sizes() -> tuple[int, ...]:
     """
     parameters = (settings.RS3GW_INLINE_BODY_MAX_BYTES, CODED_BYTES_MIN, BLOCK_BYTES)
     with _opened() as database:
-        return tuple(map(int, database.execute(_SIZES, parameters).fetchone()))
+        return Sizes(*map(int, database.execute(_SIZES, parameters).fetchone()))
 
 
 def totals() -> tuple[int, int]:

@@ -144,7 +144,7 @@ def _judge_original(copy: StoredCopy, transfer: Transfer) -> _Original | None:
     for bucket_name, version in copy.originals:
         source = DriveSource(bucket_name)
         with suppress(EventRefused):
-            return _Original(source, version, source.judge(version, transfer.read))
+            return _Original(source, version, source.verify_on_drives(version, transfer.read))
     return None
 
 

@@ -85,11 +85,11 @@ class VersionReader:
     found: Found
 
     @property
-    def can_be_refuted(self) -> bool:
+    def is_verifiable(self) -> bool:
         """Whether `verify` would notice wrong bytes. If not, only the shards' checksums can."""
         # The setting says that MinIO's entity tags are not MD5s, and so prove nothing.
         has_random_etags = settings.RS3GW_MINIO_RANDOM_ETAGS
-        return verification.can_be_refuted(self.opened, has_random_etags=has_random_etags)
+        return verification.is_verifiable(self.opened, has_random_etags=has_random_etags)
 
     def read(self, start: int, length: int, *, is_strict: bool) -> Iterator[bytes]:
         """Yield a range of the object's decrypted bytes.
@@ -126,7 +126,7 @@ class VersionReader:
         start, held_back = 0, b""
         for size in self.opened.part_sizes:
             comparison.begin_part()
-            for block in self.read(start, size, is_strict=not self.can_be_refuted):
+            for block in self.read(start, size, is_strict=not self.is_verifiable):
                 comparison.update(block)
                 if held_back:
                     yield held_back

@@ -224,12 +224,12 @@ def _read_drive(drive: str) -> tuple[bytes, bool]:
 
 def _master_key() -> MasterKey | None:
     """Return MinIO's master key from its environment variable, or None if that is not set."""
-    text = minio_drives.variable(minio_drives.MASTER_KEY)
+    text = minio_drives.variable(minio_drives.MASTER_KEY_VARIABLE)
     try:
         return MasterKey.parse(text) if text else None
     except ValueError:
         raise VolumeUnusable(
-            f"{minio_drives.MASTER_KEY} must be a name, a colon, and 32 bytes in base64."
+            f"{minio_drives.MASTER_KEY_VARIABLE} must be a name, a colon, and 32 bytes in base64."
         ) from None
 
 

@@ -43,7 +43,7 @@ from rs3gw.storage import selectors
 
 # The name that a new node gives its first key, which is MinIO's root user after a takeover.
 FIRST_KEY = "first"
-_ROOT_USER_VARIABLE, _ROOT_PASSWORD_VARIABLE = minio_drives.ROOT_KEY
+_ROOT_USER_VARIABLE, _ROOT_PASSWORD_VARIABLE = minio_drives.ROOT_KEY_VARIABLES
 _ONLY_SOME_VARIABLES = (
     "The setup of that release kept only some of MinIO's variables. Look in MinIO's file of "
     "variables, usually /etc/default/minio, for MINIO_API_ROOT_ACCESS, MINIO_POLICY_PLUGIN_URL and "

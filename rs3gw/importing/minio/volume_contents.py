@@ -2,9 +2,12 @@
 
 This is the writing step of a "takeover", in which a node starts on the drives of a stopped MinIO.
 `volume_survey` has read the drives into a `Survey`. This module passes that to the same import code
-that serves a running MinIO, with the account `root` as the owner. It also records the access keys
-that MinIO may have locked out, so that an admin can review them. Such a key is called *restricted*,
-and is imported turned off.
+that serves a running MinIO, with this node's account `ROOT` as the owner. MinIO's *root key* is the
+access key whose name is MinIO's root user.
+
+An access key that MinIO may have locked out is called *restricted*, and is imported turned off. The
+*review* is the automatic search for such keys. It leaves a record for each, on which an admin
+decides later.
 
 In a `Survey`, `config` is MinIO's server configuration, and `contents.iam` has its users, access
 keys and policies. `AUTHOR` is the name under which the takeover's changes are recorded. `say`
@@ -33,15 +36,15 @@ __all__ = ["AUTHOR", "create", "log_notes", "review_earlier_takeover"]
 def create(survey: Survey) -> Report:
     """Create the buckets, users and keys that the survey found, and start to copy the objects."""
     # MinIO's root key is read from its environment variables.
-    user_variable, password_variable = minio_drives.ROOT_KEY
-    access_key = minio_drives.variable(user_variable)
-    secret_key = minio_drives.variable(password_variable)
+    user_variable, password_variable = minio_drives.ROOT_KEY_VARIABLES
+    root_user = minio_drives.variable(user_variable)
+    root_password = minio_drives.variable(password_variable)
     # No running MinIO is asked, so there is no endpoint and no export. `scanned_ms`, the time at
     # which the drives were listed, tells the import that the objects come from the drives.
     spec = ImportRequest(
         endpoint="",
-        access_key=access_key,
-        secret_key=secret_key,
+        access_key=root_user,
+        secret_key=root_password,
         bucket_export=b"",
         name=ROOT,
         with_root_key=True,
@@ -55,7 +58,7 @@ def create(survey: Survey) -> Report:
     report = Report(is_dry_run=False)
     with report.item("drives", ", ".join(settings.RS3GW_MINIO_DRIVES)) as drives_item:
         drives_item.notes += survey.notes
-    _record_restricted_keys(survey, access_key)
+    _record_restricted_keys(survey, root_user)
     services.import_contents(
         spec,
         report,
@@ -78,6 +81,8 @@ def _bucket_defaults(survey: Survey) -> dict[str, bytes]:
     origins = survey.config.get("api", "cors_allow_origin")
     minio_limits_origins = origins not in ("", "*")
     node_allows_any_origin = "*" in settings.RS3GW_CORS_ORIGINS
+    # A bucket without a rule follows the node's setting. So it needs a rule of its own only if that
+    # setting would let in every origin, where MinIO did not.
     if minio_limits_origins and node_allows_any_origin:
         defaults["cors.xml"] = server_defaults.cors_rule(origins)
     return defaults
@@ -104,15 +109,17 @@ def _record_restricted_keys(survey: Survey, root_user: str) -> None:
     for name, restriction in restricted.items():
         if (Subject.KEY, name) not in stored_records:
             existing_key = access_keys.find_key(name)
+            # A key starts turned off if this takeover creates it, or has turned it off above. A key
+            # that a former takeover created may have started turned on, and be in use.
+            starts_turned_off = is_first_takeover or existing_key is None
             records[Subject.KEY, name] = Record(
                 reason=restriction.reason,
                 is_certain=restriction.is_certain,
-                # A key from a former takeover may have been imported turned on, and be in use.
-                has_arrived_off=is_first_takeover or existing_key is None,
+                has_arrived_off=starts_turned_off,
             )
     if is_first_takeover and WHOLE_REVIEW not in stored_records:
-        # An empty record for the review as a whole says that the review is complete.
-        records[WHOLE_REVIEW] = Record()
+        # Record that the review is complete. A `reason` here would say why it is not.
+        records[WHOLE_REVIEW] = Record(reason="")
     key_records.save(records, author=AUTHOR)
 
 

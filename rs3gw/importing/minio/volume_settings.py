@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 
 from rs3gw.common.environment import minio_drives, minio_variables
-from rs3gw.common.environment.minio_drives import MASTER_KEY, SYSTEM_FOLDER
+from rs3gw.common.environment.minio_drives import MASTER_KEY_VARIABLE, SYSTEM_FOLDER
 from rs3gw.importing.core import minio_formats
 from rs3gw.importing.drives import scan
 from rs3gw.importing.drives.core import sealed_data, stored_objects
@@ -150,12 +150,12 @@ class StoredSettings:
         # "Sealed" means encrypted with the master key or by KES.
         if sealed_data.is_sealed_file(data):
             if self.volume.master_key is None:
-                raise ValueError(f"it is encrypted by KES, or {MASTER_KEY} is not set")
+                raise ValueError(f"it is encrypted by KES, or {MASTER_KEY_VARIABLE} is not set")
             return self.volume.master_key.open_file(data, SYSTEM_FOLDER, name)
         is_plain_json = data.startswith(b"{") and data.rstrip().endswith(b"}")
         if is_plain_json or not data:
             return data
-        root_user, root_password = map(minio_drives.variable, minio_drives.ROOT_KEY)
+        root_user, root_password = map(minio_drives.variable, minio_drives.ROOT_KEY_VARIABLES)
         return minio_formats.decrypt_with_password(data, f"{root_user}:{root_password}")
 
 

@@ -217,7 +217,7 @@ def obstacles(survey: Survey) -> Iterator[str]:
     for name in survey.contents.buckets:
         if problem := check_new_bucket_name(name):
             yield f"The bucket {name} cannot keep its name. {problem}"
-    has_root_user_and_password = all(map(minio_drives.variable, minio_drives.ROOT_KEY))
+    has_root_user_and_password = all(map(minio_drives.variable, minio_drives.ROOT_KEY_VARIABLES))
     if not has_root_user_and_password:
         yield "Set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD. MinIO's default for both is minioadmin."
     if settings.RS3GW_CLUSTER_ENABLED:

@@ -67,7 +67,7 @@ def folder_on(path: str) -> str:
         return hidden
     folders = known or {str(settings.RS3GW_DATA_DIR)}
     was_taken_over = any(Path(one).name == minio_drives.OWN_FOLDER for one in folders)
-    is_drive = os.path.ismount(plain) or minio_drives.may_be_of_minio(Path(plain))
+    is_drive = os.path.ismount(plain) or minio_drives.has_minio_or_own_folder(Path(plain))
     return hidden if was_taken_over and is_drive else path
 
 

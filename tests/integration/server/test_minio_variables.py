@@ -43,7 +43,7 @@ def variables(tmp_path, monkeypatch):
 def test_defaults_of_minios_image_need_no_files():
     minio_command.translate(["server", "drive"])
     assert minio_root_key.read() == ("minioadmin", "minioadmin")
-    assert minio_drives.variable(minio_drives.MASTER_KEY) == ""
+    assert minio_drives.variable(minio_drives.MASTER_KEY_VARIABLE) == ""
 
 
 def test_server_prefers_the_file_to_the_environment(variables, tmp_path):
@@ -51,7 +51,7 @@ def test_server_prefers_the_file_to_the_environment(variables, tmp_path):
     (tmp_path / "access_key").write_text("from-a-secret")
     for _ in range(2):
         minio_command.translate(["silo", "server"])
-        assert tuple(map(minio_drives.variable, minio_drives.ROOT_KEY)) == (
+        assert tuple(map(minio_drives.variable, minio_drives.ROOT_KEY_VARIABLES)) == (
             "real-root",
             "pa$$ # word",
         )

@@ -39,20 +39,23 @@ class Verdict(NamedTuple):
     digests: Sequence[PartDigest]
 
 
-def can_be_refuted(opened: OpenedObject, *, has_random_etags: bool) -> bool:
+def is_verifiable(opened: OpenedObject, *, has_random_etags: bool) -> bool:
     """Return whether MinIO has a record of a version that would reveal wrong bytes.
 
     `has_random_etags` says that MinIO ran with `--no-compat`, where entity tags look like MD5s but
     are random.
     """
     is_encrypted = bool(opened.object_key)
-    # A comparable entity tag looks like an MD5 over as many parts as the object has.
+    # A tag is comparable if it has the form of an MD5, and its part count fits the object.
     has_digest_as_etag = opened.has_comparable_etag and not has_random_etags
     return is_encrypted or has_digest_as_etag or opened.checksum is not None
 
 
 class _Hashed(NamedTuple):
-    """The result of `Digests.finish`: hashes in hex, and checksums in base64 by their algorithm."""
+    """The result of `Digests.finish`: hashes in hex, and checksums in base64 by their algorithm.
+
+    `sha256` is not requested or used here. It only takes its place in the tuple.
+    """
 
     size_bytes: int
     md5: str
@@ -69,14 +72,15 @@ class Comparison:
     def __init__(self, opened: OpenedObject, *, has_random_etags: bool) -> None:
         self._opened, self._has_random_etags = opened, has_random_etags
         checksum = opened.checksum
-        # The additional checksum covers either the whole object, or each part if it has a
-        # `part_count`. These two lists name the algorithms to compute for each case.
+        # Two records are compared, and each covers either the whole object or its single parts,
+        # independently of the other. The additional checksum covers parts if it has a `part_count`.
         whole_algorithms = [checksum.algorithm] if checksum and not checksum.part_count else []
         self._part_algorithms = [checksum.algorithm] if checksum and checksum.part_count else []
-        # The entity tag of a multipart upload is made from the MD5 of each part.
+        # The entity tag covers parts after a multipart upload: it is made from the MD5 of each.
         self._has_multipart_etag = bool(part_count_of(opened.listed.tag))
+        whole_hashes = () if self._has_multipart_etag else ("md5",)
         # `Digests` computes the given checksums, and in addition the hashes named in `also`.
-        self._whole = Digests(whole_algorithms, also=() if self._has_multipart_etag else ("md5",))
+        self._whole = Digests(whole_algorithms, also=whole_hashes)
         self._parts: list[Digests] = []
 
     def begin_part(self) -> None:
@@ -108,7 +112,7 @@ class Comparison:
         ):
             return Verdict(is_verified=True, digests=digests)
         # Nothing has matched. That is an error only if some record should have matched.
-        if can_be_refuted(opened, has_random_etags=self._has_random_etags):
+        if is_verifiable(opened, has_random_etags=self._has_random_etags):
             raise Mismatch("its bytes do not match its entity tag or its checksum")
         return Verdict(is_verified=False, digests=digests)
 

@@ -21,7 +21,7 @@ from rs3gw.importing.minio.core import known_settings
 from rs3gw.importing.minio.core.exports import SHAPE_ERRORS, Contents, Iam, Key
 from rs3gw.importing.minio.core.known_settings import Treatment
 from rs3gw.importing.minio.core.policy_conversion import as_list
-from rs3gw.importing.minio.core.restrictions import Restriction, Scope, because_unknown
+from rs3gw.importing.minio.core.restrictions import Restriction, Scope, restrictions_for_unknown
 from rs3gw.importing.minio.core.server_config import ServerConfig
 
 # The values with which a MinIO setting is switched off.
@@ -54,9 +54,9 @@ def find_restrictions(config: ServerConfig | None, contents: Contents) -> list[R
     restrictions = list(_server_restrictions(config)) if config else []
     restrictions += contents.iam.restrictions
     for bucket, files in sorted(contents.buckets.items()):
-        # `because_unknown` returns one restriction whose reason starts with `what` and lists the
-        # unknown names. It returns an empty list if there are no such names.
-        restrictions += because_unknown(
+        # This adds one restriction whose reason starts with `what` and lists the unknown names, or
+        # none if there are no such names.
+        restrictions += restrictions_for_unknown(
             Scope.BUCKET,
             name=bucket,
             what=f"The bucket {bucket} has settings",
@@ -92,8 +92,10 @@ def _server_restrictions(config: ServerConfig) -> Iterator[Restriction]:
     if config.get("etcd", "endpoints"):
         reason = "MinIO kept its users and keys in etcd, so those on its drives may be outdated."
         yield Restriction(Scope.ALL_KEYS, "", reason)
-    yield from because_unknown(Scope.EVERYONE, "", "MinIO has settings", _unknown_settings(config))
-    yield from because_unknown(
+    yield from restrictions_for_unknown(
+        Scope.EVERYONE, "", "MinIO has settings", _unknown_settings(config)
+    )
+    yield from restrictions_for_unknown(
         Scope.EVERYONE, "", "MinIO has variables", _unknown_variables(config)
     )
 

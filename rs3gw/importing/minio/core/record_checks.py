@@ -14,7 +14,8 @@ are the fields of the token that MinIO has issued for it.
 
 A restriction's scope and name say whose keys it affects, and `is_certain` says that MinIO is known
 to have refused them. `unknown_fields` lists the fields of a record that have a value and that a
-table does not know. `because_unknown` turns such a list into one restriction, unless it is empty.
+table does not know. `restrictions_for_unknown` turns such a list into one restriction, unless it is
+empty.
 """
 
 from collections.abc import Iterator, Mapping
@@ -22,7 +23,7 @@ from typing import Any
 
 from rs3gw.importing.minio.core import known_settings, silo_revocations
 from rs3gw.importing.minio.core.known_settings import Table, unknown_fields
-from rs3gw.importing.minio.core.restrictions import Restriction, Scope, because_unknown
+from rs3gw.importing.minio.core.restrictions import Restriction, Scope, restrictions_for_unknown
 
 Record = Mapping[str, Any]
 # For each file of an IAM export: the known fields of its records, the scope of a restriction that a
@@ -43,16 +44,18 @@ _KINDS_OF_POLICY = ("embedded-policy", "inherited-policy")
 def find_restrictions(files: Mapping[str, Any]) -> Iterator[Restriction]:
     """Yield a restriction for each record with content that is unknown, or that MinIO refuses."""
     unknown_files = unknown_fields(known_settings.EXPORT_FILES, files)
-    yield from because_unknown(Scope.EVERYONE, "", "The IAM export has files", unknown_files)
+    yield from restrictions_for_unknown(
+        Scope.EVERYONE, "", "The IAM export has files", unknown_files
+    )
     for file, (table, scope, noun) in _RECORDS.items():
         for name, record in sorted(files[file].items()):
             unknown = unknown_fields(table, record)
             if record.get("version", 1) not in _KNOWN_VERSIONS:
                 unknown.append("version")
-            yield from because_unknown(scope, name, f"{noun} {name} has fields", unknown)
+            yield from restrictions_for_unknown(scope, name, f"{noun} {name} has fields", unknown)
     for name, document in sorted(files["policies"].items()):
         lead = f"The policy {name} has elements"
-        yield from because_unknown(Scope.POLICY, name, lead, _unknown_elements(document))
+        yield from restrictions_for_unknown(Scope.POLICY, name, lead, _unknown_elements(document))
     for name, record in sorted(files["svcaccts"].items()):
         yield from _of_service_account(name, record, files)
 
@@ -62,7 +65,9 @@ def _of_service_account(name: str, record: Record, files: Record) -> Iterator[Re
     parent = record["parent"]
     lead = f"The service account {name} has"
     unknown_elements = _unknown_elements(record.get("sessionPolicy") or {})
-    yield from because_unknown(Scope.KEY, name, f"{lead} policy elements", unknown_elements)
+    yield from restrictions_for_unknown(
+        Scope.KEY, name, f"{lead} policy elements", unknown_elements
+    )
     # MinIO also applies the groups that the user was in when the key was made.
     for group in record.get("groups") or ():
         if group not in files["groups"]:
@@ -78,7 +83,7 @@ def _of_service_account(name: str, record: Record, files: Record) -> Iterator[Re
     unknown = unknown_fields(known_settings.CLAIMS, claims)
     if claims.get("sa-policy") not in _KINDS_OF_POLICY:
         unknown.append("sa-policy")
-    yield from because_unknown(Scope.KEY, name, f"{lead} claims", unknown)
+    yield from restrictions_for_unknown(Scope.KEY, name, f"{lead} claims", unknown)
     if claims.get("parent") != parent:
         reason = f"MinIO refused the service account {name}, whose token names another user."
         yield Restriction(Scope.KEY, name, reason, is_certain=True)

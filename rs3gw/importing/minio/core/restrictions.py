@@ -54,7 +54,7 @@ class Restriction:
     is_certain: bool = False
 
 
-def because_unknown(
+def restrictions_for_unknown(
     scope: Scope, name: str, what: str, unknown: Iterable[str]
 ) -> list[Restriction]:
     """Return a list with one restriction that names unknown settings, fields or files.

@@ -23,7 +23,7 @@ import msgspec
 
 from rs3gw.importing.minio.core import exports, known_settings, silo_revocations
 from rs3gw.importing.minio.core.known_settings import Treatment
-from rs3gw.importing.minio.core.restrictions import Restriction, Scope, because_unknown
+from rs3gw.importing.minio.core.restrictions import Restriction, Scope, restrictions_for_unknown
 from rs3gw.importing.minio.core.server_config import DEFAULT_ID, ServerConfig
 
 # The settings files that a bucket's old flag `LockEnabled` stands for.
@@ -33,8 +33,8 @@ _WITH_LOCK = {
     "object-lock.xml": b"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>"
     b"</ObjectLockConfiguration>",
 }
-# For each file of an IAM export, the paths below `config/iam` that hold its records. Each pattern
-# captures the record's name.
+# An IAM export has one file for each kind of record, whereas the drives have one for each record.
+# By kind, these patterns match such paths below `config/iam`, and capture the record's name.
 _IAM_FILES = {
     "users": re.compile(r"users/(.+)/identity\.json"),
     "svcaccts": re.compile(r"service-accounts/(.+)/identity\.json"),
@@ -70,8 +70,12 @@ DEFAULT_PARITY_MAX = 4
 def bucket_files(data: bytes) -> dict[str, bytes]:
     """Return the files that an export would have for a bucket's `.metadata.bin`.
 
-    An unknown field with a value becomes an empty file with the name of the field, so that the
-    import reports it as unknown.
+    Each field that has a setting which the import carries over becomes the file that
+    `BUCKET_FILES` names for it. Harmless fields, such as timestamps, are dropped.
+
+    The import also draws conclusions from the mere names of files, so two kinds of files may be
+    empty. A file that only Silo has shows that the source is Silo. A file that is named after an
+    unknown field makes the import report that field.
     """
     if not data.startswith(_BUCKET_HEADER):
         raise ValueError("it has a newer format than rs3gw knows")
@@ -79,9 +83,8 @@ def bucket_files(data: bytes) -> dict[str, bytes]:
     files = {}
     for field_name, value in fields.items():
         if file_name := known_settings.BUCKET_FILES.get(field_name):
-            # A file that only Silo has is kept even if it is empty, because the import recognises
-            # Silo by it.
-            if value or file_name in known_settings.NAMES_OF_SILO:
+            is_only_in_silo = file_name in known_settings.NAMES_OF_SILO
+            if value or is_only_in_silo:
                 files[file_name] = bytes(value or b"")
         elif value and _is_unknown_bucket_field(field_name):
             files[field_name] = b""
@@ -92,6 +95,7 @@ def bucket_files(data: bytes) -> dict[str, bytes]:
 
 
 def _is_unknown_bucket_field(name: str) -> bool:
+    """Return whether a field is neither carried over nor known to be harmless."""
     return known_settings.look_up(known_settings.BUCKET_FIELDS, name) is Treatment.UNKNOWN
 
 
@@ -149,42 +153,56 @@ def iam(stored: Mapping[str, bytes], unknown_files: Iterable[str] = ()) -> expor
         stored: The content of each file, by its name below `config/iam`.
         unknown_files: The names below `config` of the files that the import does not know.
     """
-    # For each file of an export, its records by their names.
-    files: dict[str, dict[str, Any]] = {kind: {} for kind in _IAM_FILES}
+    records, has_deleted_records = _records_by_kind(stored)
+    built_in = {name: _allow(actions) for name, actions in _BUILT_IN_ACTIONS.items()}
+    custom = {name: _policy(record) for name, record in records["policies"].items()}
+    # These three kinds must be converted. The others have the same form in an export.
+    export = dict(records)
+    # A custom policy wins over a built-in one with the same name.
+    export["policies"] = built_in | custom
+    export["users"] = {name: _user(record) for name, record in records["users"].items()}
+    export["svcaccts"] = {
+        name: _service_account(record) for name, record in records["svcaccts"].items()
+    }
+    parsed = exports.parse_iam(export)
+    return replace(
+        parsed,
+        restrictions=(*parsed.restrictions, *_restrictions_for_files(unknown_files)),
+        is_of_silo=parsed.is_of_silo or has_deleted_records,
+    )
+
+
+def _records_by_kind(stored: Mapping[str, bytes]) -> tuple[dict[str, dict[str, Any]], bool]:
+    """Parse the IAM files; return their records by kind and name, and whether any was deleted.
+
+    The kinds are the keys of `_IAM_FILES`. Only Silo leaves a record behind for a deleted entry,
+    and such records are left out.
+    """
+    records: dict[str, dict[str, Any]] = {kind: {} for kind in _IAM_FILES}
     has_deleted_records = False
     for path, data in stored.items():
         for kind, pattern in _IAM_FILES.items():
             if match := pattern.fullmatch(path):
                 record_name, record = match.group(1), json.loads(data)
-                # Only Silo leaves a record behind for a deleted entry.
                 if silo_revocations.is_deleted(record):
                     has_deleted_records = True
                 else:
-                    files[kind][record_name] = record
-    built_in = {name: _allow(actions) for name, actions in _BUILT_IN_ACTIONS.items()}
-    custom = {name: _policy(value) for name, value in files["policies"].items()}
-    users = {name: _user(value) for name, value in files["users"].items()}
-    keys = {name: _service_account(value) for name, value in files["svcaccts"].items()}
-    # Three kinds of records are replaced by their converted form. A stored policy wins over a
-    # built-in one with the same name.
-    export = files | {"policies": built_in | custom, "users": users, "svcaccts": keys}
-    parsed = exports.parse_iam(export)
-    return replace(
-        parsed,
-        restrictions=(*parsed.restrictions, *_of_unknown_files(unknown_files)),
-        is_of_silo=parsed.is_of_silo or has_deleted_records,
-    )
+                    records[kind][record_name] = record
+    return records, has_deleted_records
 
 
-def _of_unknown_files(names: Iterable[str]) -> Iterator[Restriction]:
+def _restrictions_for_files(unknown_files: Iterable[str]) -> Iterator[Restriction]:
     """Yield a restriction for each unknown file: for the file's owner, or else for everyone."""
-    for name in sorted(names):
+    for name in sorted(unknown_files):
         scope, owner = Scope.EVERYONE, ""
         for owner_scope, pattern in _OWNERS_OF_FILES.items():
             if match := pattern.fullmatch(name):
                 scope, owner = owner_scope, match.group(1)
         # The text begins the restriction's reason: "MinIO has files that rs3gw does not know, ...".
-        yield from because_unknown(scope, owner, "MinIO has files", [f"config/{name}"])
+        [restriction] = restrictions_for_unknown(
+            scope, owner, "MinIO has files", [f"config/{name}"]
+        )
+        yield restriction
 
 
 def _policy(record: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -228,11 +246,12 @@ def _service_account(record: Mapping[str, Any]) -> dict[str, Any]:
     On the drives, the account's own policy is a claim in its session token, which is a JWT.
     """
     fields = _flattened(record)
-    # A JWT is `header.claims.signature`, in Base64 without the padding that the decoder needs.
+    # A JWT is `header.claims.signature`, in URL-safe Base64 without the padding, so add that.
     encoded_claims = fields["sessionToken"].split(".")[1]
     claims = json.loads(base64.urlsafe_b64decode(encoded_claims + "=="))
-    # The policy is None if the account has none of its own.
-    policy = json.loads(base64.b64decode(claims.get("sessionPolicy", "")) or "null")
+    # Within the claims, the policy is JSON in standard Base64. An account may have none.
+    policy_json = base64.b64decode(claims.get("sessionPolicy", ""))
+    policy = json.loads(policy_json) if policy_json else None
     parent = fields["parentUser"]
     # "on" is only the default status.
     return {"status": "on", **fields, "parent": parent, "claims": claims, "sessionPolicy": policy}

@@ -13,15 +13,15 @@ from django.core.management.base import CommandParser, OutputWrapper
 from django.core.management.commands.check import Command as DjangosCheck
 
 from replication.regions.core.region_checks import Verdict as CheckResult
-from replication.regions.core.region_checks import worst_verdict
-from rs3gw.command_line.shared_reports import region_checks
+from replication.regions.core.region_checks import worst_verdict as worst_result
+from rs3gw.command_line.shared_reports import region_checks as format_checks
 from rs3gw.common.management_command import ReportCommand, add_json_option
 from rs3gw.server import upgrade
 from rs3gw.server.tls import Certificate
 from rs3gw.start import gathering
 from rs3gw.start.core import report
-from rs3gw.start.core.evidence import Contents, Way
-from rs3gw.start.core.verdict import CLUSTER_INCOMPLETE, NO_KEY, Action, decide
+from rs3gw.start.core.evidence import Contents, Evidence, Way
+from rs3gw.start.core.verdict import CLUSTER_INCOMPLETE, NO_KEY, Action, Verdict, decide
 
 
 class Command(ReportCommand, DjangosCheck):
@@ -67,11 +67,7 @@ class Command(ReportCommand, DjangosCheck):
 
     def _show_start(self) -> None:
         """Print the evidence and the verdict of a start; exit with 1 if it would be refused."""
-        # `rs3gw server DRIVES` puts the data directory on one of the drives for objects, which are
-        # `RS3GW_BODY_DIRS`. Assume that command if the settings look like it, and otherwise
-        # `rs3gw serve --init`.
-        is_on_drives = str(settings.RS3GW_DATA_DIR) in settings.RS3GW_BODY_DIRS
-        evidence = gathering.gather(Way.SERVE_DRIVES if is_on_drives else Way.CREATE_AND_SERVE)
+        evidence = gathering.gather(_likely_start_command())
         verdict = decide(evidence)
         facts = [
             *report.facts(evidence),
@@ -90,24 +86,42 @@ class Command(ReportCommand, DjangosCheck):
             printed.append("The node is running, so this is what a second start would do.")
         printed.append(f"verdict: {verdict.action}. {verdict.reason}")
         self.show(json_value, printed)
-        # A missing secret key or database does not fail the command, because scripts check settings
-        # on machines that have neither.
-        database = evidence.database
-        # `UNKNOWN` means that the database cannot be used.
-        lacks_database = database.contents is Contents.UNKNOWN and bool(database.problem)
-        # These two refusals are the texts for a missing secret key and a missing cluster secret.
-        lacks_key = not evidence.settings.has_key and verdict.reason in {NO_KEY, CLUSTER_INCOMPLETE}
-        is_excused = lacks_database or lacks_key
-        if verdict.action is Action.REFUSE and not is_excused:
+        if verdict.action is Action.REFUSE and not _is_refusal_excused(evidence, verdict):
             raise SystemExit(1)
 
     def _show_upgrade(self) -> None:
         """Print the checks before an upgrade; exit with 1 if the node should not be upgraded."""
         checks = [check.to_json() for check in upgrade.checks()]
-        is_safe = worst_verdict(check["verdict"] for check in checks) is not CheckResult.FAILED
+        # The JSON of a check calls its result "verdict". That is not the verdict of a start.
+        is_safe = worst_result(check["verdict"] for check in checks) is not CheckResult.FAILED
         advice = "can be upgraded now" if is_safe else "should not be upgraded now"
-        # `region_checks` only formats checks as lines, so it serves for those of an upgrade too.
-        lines = [*region_checks(checks), f"\nThis node {advice}. Nothing was changed."]
+        lines = [*format_checks(checks), f"\nThis node {advice}. Nothing was changed."]
         self.show({"is_safe": is_safe, "checks": checks}, lines)
         if not is_safe:
             raise SystemExit(1)
+
+
+def _likely_start_command() -> Way:
+    """Return the command that probably starts this node: `rs3gw server` or `rs3gw serve --init`.
+
+    The verdict depends on it, because only `server` may recover a lost database from the drives.
+    """
+    # `rs3gw server DRIVES` puts the data directory on one of the drives for objects.
+    is_on_drives = str(settings.RS3GW_DATA_DIR) in settings.RS3GW_BODY_DIRS
+    return Way.SERVE_DRIVES if is_on_drives else Way.CREATE_AND_SERVE
+
+
+def _is_refusal_excused(evidence: Evidence, verdict: Verdict) -> bool:
+    """Return whether the command succeeds although the start would be refused.
+
+    Scripts check settings on machines that have neither the database nor the secrets. So any
+    refusal is excused if the database cannot be used. A refusal for a missing secret key or cluster
+    secret is excused if the machine has no secret key.
+    """
+    database = evidence.database
+    # `UNKNOWN` without a `problem` means only that the database was not looked at.
+    is_database_unusable = database.contents is Contents.UNKNOWN and bool(database.problem)
+    # A machine that has the secret key is a real node, which must have the cluster secret too.
+    has_secret_key = evidence.settings.has_key
+    is_refused_for_secret = verdict.reason in {NO_KEY, CLUSTER_INCOMPLETE}
+    return is_database_unusable or (is_refused_for_secret and not has_secret_key)

@@ -53,7 +53,7 @@ def test_body_waits_for_the_event_that_a_running_member_has(
         region.settle()
     object_writes.delete_object(bucket=bucket, key="a")
     region.settle()
-    other.referenced = own_files.lasting_among([name])
+    other.referenced = own_files.keep_reliable_files([name])
     assert stays()
     other.referenced, other.is_down = set(), True
     assert stays()
