@@ -68,7 +68,7 @@ def name_at(address: str) -> str | None:
 
 
 def url_of(reference: str) -> str:
-    """Return the admin's URL for a file's name with an optional anchor, as in `docs/a.md#part`.
+    """Return the admin's URL for a file's name, such as `docs/alerts.md`; an anchor may follow.
 
     The result is "" if this installation does not have the file.
     """

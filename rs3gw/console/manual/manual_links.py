@@ -17,7 +17,7 @@ ALL_CONDITIONS = "docs/reference/conditions.md#all-conditions"
 
 # Messages also contain text of users, such as an object's key, which may look like the name of a
 # page. So only a name that follows the word "see" counts as a reference to the manual. It may
-# have an anchor. The last group rejects the start of a longer name, such as "docs/a.md.bak", but
+# have an anchor. The last group rejects the start of a longer name, such as "alerts.md.bak", but
 # allows the full stop of a sentence.
 _REFERENCE = re.compile(r"(?<=\b[Ss]ee )(docs/[\w/-]+\.md(?:#[\w-]+)?)(?![\w/-]|\.\w)")
 _ALERT_NAME = re.compile(r"\bRs3gw[A-Z]\w+")
