@@ -142,7 +142,9 @@ PARTS = (
         "Each package works with its database, its pages and its REST routes, in one process.",
         When.IN_CI,
         paths=("integration",),
-        command='$PYTEST --ignore-glob="tests/integration/s3/test_*.py"',
+        # The parts `quick` and `minio-drives` run the tests that are left out here.
+        command='$PYTEST --ignore-glob="tests/integration/s3/test_*.py" '
+        "--ignore=tests/integration/importing/minio",
         lane=Lane.COMPUTING,
     ),
     Part(
@@ -207,12 +209,6 @@ PARTS = (
         paths=("real_nodes/shared_cluster",),
     ),
     Part(
-        "two-sites",
-        "Two mirrored sites keep their objects through an upgrade and the loss of each site.",
-        When.IN_CI,
-        paths=("real_nodes/two_sites",),
-    ),
-    Part(
         "browser-short",
         "The main tasks of the admin work in a browser.",
         When.IN_CI,
@@ -229,23 +225,6 @@ PARTS = (
         "The S3 clients from Debian, npm and conda-forge behave as the manual's table says.",
         When.IN_CI,
         paths=("clients/from_elsewhere",),
-    ),
-    Part(
-        "own-sql",
-        "The code that has SQL of its own works on PostgreSQL.",
-        When.IN_CI,
-        paths=_in(
-            "integration",
-            """replication/clocks replication/jobs replication/log replication/repair storage
-            backup/test_backup.py backup/test_incremental.py console/test_overview.py
-            monitoring/test_metrics.py replication/regions/copying/test_copy_jobs.py
-            replication/regions/test_concurrent_definitions.py s3/test_versions.py
-            s3/lifecycle/test_lifecycle_schedule.py s3/lifecycle/test_lifecycle_walk.py
-            server/test_check.py server/test_commit_markers.py server/test_direct_statements.py
-            server/test_traffic_tables.py""",
-        ),
-        command="$PYTEST --database postgres "
-        "--ignore=tests/integration/storage/{disks,s3_bodies,test_storage_classes.py}",
     ),
     # One of these in each CI run.
     Part(
@@ -308,6 +287,13 @@ PARTS = (
         guards=("replication/repair", "replication/clocks", "rs3gw/bodies"),
     ),
     Part(
+        "minio-drives",
+        "A node that starts on the drives of a real MinIO answers as MinIO did.",
+        When.IN_TURN,
+        paths=("integration/importing/minio",),
+        guards=("rs3gw/importing",),
+    ),
+    Part(
         "overview",
         "Real nodes report the truth when they fail and when they are idle.",
         When.IN_TURN,
@@ -317,6 +303,29 @@ PARTS = (
             "rs3gw/monitoring",
             "replication/regions/sync_status",
             "rs3gw/common/background_tasks",
+        ),
+    ),
+    Part(
+        "own-sql",
+        "The code that has SQL of its own works on PostgreSQL.",
+        When.IN_TURN,
+        paths=_in(
+            "integration",
+            """replication/clocks replication/jobs replication/log replication/repair storage
+            backup/test_backup.py backup/test_incremental.py console/test_overview.py
+            monitoring/test_metrics.py replication/regions/copying/test_copy_jobs.py
+            replication/regions/test_concurrent_definitions.py s3/test_versions.py
+            s3/lifecycle/test_lifecycle_schedule.py s3/lifecycle/test_lifecycle_walk.py
+            server/test_check.py server/test_commit_markers.py server/test_direct_statements.py
+            server/test_traffic_tables.py""",
+        ),
+        command="$PYTEST --database postgres "
+        "--ignore=tests/integration/storage/{disks,s3_bodies,test_storage_classes.py}",
+        guards=(
+            "rs3gw/storage",
+            "rs3gw/common/database.py",
+            "replication/models",
+            "replication/migrations",
         ),
     ),
     Part(
@@ -340,6 +349,18 @@ PARTS = (
             "cluster/member_sockets.py",
             "cluster/signing_keys.py",
             "rs3gw/server/tls.py",
+        ),
+    ),
+    Part(
+        "two-sites",
+        "Two mirrored sites keep their objects through an upgrade and the loss of each site.",
+        When.IN_TURN,
+        paths=("real_nodes/two_sites",),
+        guards=(
+            "replication/regions/mirrors",
+            "replication/regions/standby",
+            "replication/regions/gate",
+            "docs/guide/two-sites.md",
         ),
     ),
     Part(
