@@ -5,7 +5,7 @@ PYTHON ?= python3
 BIN := $(VENV)/bin
 DEMO := .demo
 RUN_PARTS := $(BIN)/python -m tests.tools.run_parts
-COMPILE := $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --no-emit-index-url --custom-compile-command "make lock"
+COMPILE := $(BIN)/uv pip compile --quiet --universal --python-version 3.15 --no-emit-index-url --custom-compile-command "make lock"
 # Static checks import the settings; they need a key that nobody uses and no database of a node.
 LINT_ENV := env RS3GW_DATA_DIR=$(CURDIR)/.mypy_cache/data RS3GW_SECRET_KEY=for-static-checks-only-0123456789abcdef RS3GW_DATABASE_URL=sqlite:///$(CURDIR)/.mypy_cache/lint.sqlite3
 
@@ -62,7 +62,7 @@ test-all: setup ## run all that a release needs, in hours; goes on where it stop
 test-tools: setup ## install the servers, clients and the browser that the other tests need; needs root and micromamba
 	bash .ci/apt.sh
 	$(INSTALL_PROGRAMS)
-	@$(MAKE) --no-print-directory --silent .venv-clients/.installed .clients/.installed .venv-3.14/.installed .venv-site/.installed
+	@$(MAKE) --no-print-directory --silent .venv-clients/.installed .clients/.installed .venv-site/.installed
 
 life: setup ## live the whole product for MINUTES=10; SEED=7 replays, ON=sqlite or postgresql uses real processes, WORDS=--help
 	$(if $(ON),bash .ci/apt.sh)

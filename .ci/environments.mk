@@ -2,7 +2,7 @@
 # records that an environment is as new as the files that describe it.
 
 define INSTALL_PROGRAMS
-bash .ci/conda.sh caddy kubernetes-helm minio-client minio-server opentofu rclone s5cmd terraform-provider-aws traefik vault python=3.14 actionlint
+bash .ci/conda.sh caddy kubernetes-helm minio-client minio-server opentofu rclone s5cmd terraform-provider-aws traefik vault actionlint
 PROGRAMS_DIR=.programs/oldest bash .ci/conda.sh minio-server=2023.08
 endef
 
@@ -10,17 +10,13 @@ $(VENV)/.installed: requirements.txt requirements-dev.txt
 	@PYTHON=$(PYTHON) bash .ci/install.sh $(VENV) $^
 	@touch $@
 
-# `make test-tools` installs this Python, npm and the programs that make Debian's file systems.
-.venv-3.14/.installed: requirements.txt requirements-dev.txt
-	@PYTHON=.programs/bin/python3.14 bash .ci/install.sh .venv-3.14 $^
-	@touch $@
-
+# `make test-tools` installs npm and the programs that make Debian's file systems.
 .clients/.installed: tests/clients/js/package.json
 	install -D -m 644 $< .clients/package.json
 	npm install --prefix .clients --no-audit --no-fund --no-package-lock --loglevel=error
 	@touch $@
 
-.machines/.installed: .ci/debian.sh requirements.txt | .venv-3.14/.installed
+.machines/.installed: .ci/debian.sh requirements.txt | $(VENV)/.installed
 	@bash $<
 	@touch $@
 

@@ -20,10 +20,14 @@ fail() {
     exit 1
 }
 
+is_new_enough() {
+    "$1" -c 'import sys; sys.exit(sys.version_info < (3, 15))'
+}
+
 # Debian's Python lacks ensurepip until python3-venv is installed. Any pip or uv can stand in for it.
 create_environment() {
-    "$base" -c 'import sys; sys.exit(sys.version_info < (3, 11))' ||
-        fail "rs3gw needs Python 3.11 or newer, and $base is not. Name another one: make PYTHON=python3.12"
+    is_new_enough "$base" ||
+        fail "rs3gw needs Python 3.15 or newer, and $base is not. Name another one: make PYTHON=python3.15"
     if "$base" -c 'import ensurepip' 2>/dev/null; then
         "$base" -m venv "$directory"
     elif "$base" -m pip --version >/dev/null 2>&1; then
@@ -38,6 +42,8 @@ create_environment() {
 
 echo "Installing $* into $directory ..."
 test -x "$directory/bin/pip" || create_environment
+is_new_enough "$python" ||
+    fail "$directory was made with a Python before 3.15. Delete that folder, and run this again."
 
 pip=("$python" -m pip install --quiet --disable-pip-version-check)
 uv=.venv/bin/uv

@@ -17,7 +17,6 @@ from tests.tools import changed_parts, lanes
 from tests.tools.lanes import Job, say
 
 FOLDER = ROOT / ".test-all"
-NEWEST_PYTHON = ".venv-3.14/bin/python"
 BEFORE_RELEASE = (When.ALWAYS, When.IN_CI, When.IN_TURN, When.BEFORE_RELEASE)
 
 
@@ -37,10 +36,8 @@ def script_of(part, temporary_folder, words=""):
 
 
 def _python_of(part):
-    """Return the Python of the image if it is installed; `make test` covers the other one."""
-    if Need.LOWEST_VERSIONS in part.needs:
-        return ".venv-lowest/bin/python"
-    return NEWEST_PYTHON if (ROOT / NEWEST_PYTHON).exists() else ".venv/bin/python"
+    """Return the Python of the virtual environment in which a part runs."""
+    return ".venv-lowest/bin/python" if Need.LOWEST_VERSIONS in part.needs else ".venv/bin/python"
 
 
 def _split(part):
