@@ -47,7 +47,7 @@ def _is_fresh(uri: str, now: datetime) -> bool:
         ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(path(), password="")
         found = x509.load_pem_x509_certificate(path().read_bytes())
         names = found.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except (OSError, ValueError, x509.ExtensionNotFound):
+    except OSError, ValueError, x509.ExtensionNotFound:
         return False
     is_own = names.get_values_for_type(x509.UniformResourceIdentifier) == [uri]
     return is_own and found.not_valid_before_utc <= now < found.not_valid_after_utc - RENEW_BEFORE

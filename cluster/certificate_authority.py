@@ -104,7 +104,7 @@ class Authority:
             expires_at=certificate.not_valid_after_utc,
         )
 
-    def rotated(self, now: datetime) -> "Authority":
+    def rotated(self, now: datetime) -> Authority:
         """Return the next authority; this one stays trusted for now."""
         successor = create(now)
         builder = (
@@ -117,7 +117,7 @@ class Authority:
         introduction = _sign_ca_certificate(builder, self.key, depth=0)
         return replace(successor, former=self.certificate, introduction=introduction)
 
-    def without_former(self) -> "Authority":
+    def without_former(self) -> Authority:
         """Return this authority without the previous one."""
         return Authority(self.key, self.certificate)
 

@@ -88,7 +88,7 @@ def _is_forwarded(advertised: Address) -> bool:
     """
     try:
         socket.create_connection((advertised.host, advertised.port), CONNECT_SECONDS_MAX).close()
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return False
     return True
 
@@ -133,7 +133,7 @@ def _resolve(host: str) -> list[str]:
         return [host]
     try:
         answers = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return []
     return [str(ip_address) for *_, (ip_address, *_) in answers]
 

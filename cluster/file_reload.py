@@ -8,18 +8,16 @@ import logging
 import threading
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Generic, TypeVar
 
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 
 logger = logging.getLogger(__name__)
 CHECK_SECONDS = 5.0
-T = TypeVar("T")
 _FileSignatures = tuple[tuple[int, int, int], ...]
 
 
-class ReloadingValue(Generic[T]):
+class ReloadingValue[T]:
     """A value that `make` loads from files; `make` raises an `Rs3gwError` for unusable ones."""
 
     def __init__(self, paths: Sequence[Path], make: Callable[[], T]) -> None:

@@ -71,7 +71,7 @@ class ResponseReader:
                 # Chunk headers are not counted as body.
                 if received_bytes > HEAD_BYTES_MAX + 2 * self._body_bytes:
                     raise http.client.HTTPException("its headers are too long")
-        except (httptools.HttpParserError, httptools.HttpParserUpgrade):
+        except httptools.HttpParserError, httptools.HttpParserUpgrade:
             raise http.client.BadStatusLine("its response is not valid HTTP") from None
         finally:
             # The parser refers to this object; without the cycle, both are freed at once.

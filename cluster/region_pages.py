@@ -12,7 +12,6 @@ it would for the page itself.
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import wraps
-from typing import Generic, TypeVar
 
 from django.contrib import messages
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect, JsonResponse
@@ -23,7 +22,6 @@ from rs3gw.common import identity, json_codec
 from rs3gw.common.web.node_urls import at_node
 from rs3gw.common.web.pages import View
 
-T = TypeVar("T")
 # With this query parameter, a page answers with the node's value as JSON instead of HTML.
 VALUE_PARAMETER = "node-value"
 NO_NODE_NAMED = (
@@ -33,7 +31,7 @@ NO_NODE_NAMED = (
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class NodeValues(Generic[T]):
+class NodeValues[T]:
     """The value that each node has reported for one admin page, such as its disks or its settings.
 
     Attributes:
@@ -87,7 +85,7 @@ def page_url(name: str, *args: object, node_id: str = "") -> str:
     return at_node(url, node_id or identity.load().node_id)
 
 
-def with_node_values(shape: type[T], read: Callable[[HttpRequest], T]) -> Callable[[View], View]:
+def with_node_values[T](shape: type[T], read: Callable[[HttpRequest], T]) -> Callable[[View], View]:
     """Return a decorator that passes a view the `NodeValues` of its page as a second argument.
 
     The decorated view also answers the requests in which other nodes ask for this node's value. Put
@@ -111,7 +109,7 @@ def with_node_values(shape: type[T], read: Callable[[HttpRequest], T]) -> Callab
     return decorate
 
 
-def gather(
+def gather[T](
     request: HttpRequest, path: str, shape: type[T], read: Callable[[HttpRequest], T]
 ) -> NodeValues[T]:
     """Collect the values of the page at `path`: from this node only, or from all nodes.
@@ -133,7 +131,7 @@ def gather(
             continue
         try:
             known[answer.node_id] = json_codec.decode(shape, answer.json()["value"])
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             unknown[answer.node_id] = (
                 f"The answer of {answer.node_id} cannot be read. Check that all nodes run the "
                 "same release."

@@ -16,7 +16,7 @@ import logging
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import KW_ONLY, dataclass
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from django.db import OperationalError
 
@@ -26,7 +26,6 @@ from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.common.commit_detection import cached_while_quiet
 
 logger = logging.getLogger(__name__)
-T = TypeVar("T")
 # A received value counts as unknown if its sender has not repeated it for this many seconds.
 UNKNOWN_AFTER_SECONDS = 180.0
 # The names of the sections whose last production failed. With this set, a failure is logged once
@@ -35,7 +34,7 @@ _failing: set[str] = process_state.resettable(set())
 
 
 @dataclass(frozen=True, slots=True)
-class Codec(Generic[T]):
+class Codec[T]:
     """A pair of functions that convert a section's value from and to JSON values.
 
     A section needs its own codec if its JSON differs from the fields of its type. `decode` must
@@ -47,7 +46,7 @@ class Codec(Generic[T]):
 
 
 @dataclass(frozen=True, slots=True)
-class Received(Generic[T]):
+class Received[T]:
     """The value that a sender last reported in a section, and how long ago it arrived.
 
     `value` is None if nothing has arrived, or if the value is older than `UNKNOWN_AFTER_SECONDS`.
@@ -58,7 +57,7 @@ class Received(Generic[T]):
 
 
 @dataclass(eq=False)
-class Section(Generic[T]):
+class Section[T]:
     """One subject of the report: how its value is produced, encoded, received and kept.
 
     Exactly one of `for_members` and `for_region` must be given.

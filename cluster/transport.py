@@ -17,7 +17,6 @@ import ssl
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from http import HTTPStatus
-from typing import TypeVar
 
 from cluster import (
     certificate_proofs,
@@ -53,7 +52,6 @@ from rs3gw.common.releases import CURRENT
 from rs3gw.common.slots import Slot
 
 logger = logging.getLogger(__name__)
-T = TypeVar("T")
 
 __all__ = [
     "PeerClient",
@@ -184,7 +182,7 @@ class PeerClient:
         self._node_id = node_id
         self._receiver = ""
 
-    def for_receiver(self, node_id: str) -> "PeerClient":
+    def for_receiver(self, node_id: str) -> PeerClient:
         """Return a client whose requests the other region passes on to this node of its own."""
         client = copy.copy(self)
         client._receiver = node_id
@@ -337,7 +335,7 @@ class PeerClient:
         if announced_levels.is_refused(level, call.path):
             raise PeerTooOld.at(self.name, diagnoses.too_old(level))
 
-    def _exchange(
+    def _exchange[T](
         self,
         call: _Call,
         read: Callable[[http.client.HTTPConnection], T],
@@ -381,7 +379,7 @@ class PeerClient:
             member_sockets.discard_unsent(connection.sock)
         connection.close()
 
-    def _send(
+    def _send[T](
         self,
         connection: http.client.HTTPConnection,
         call: _Call,

@@ -49,7 +49,7 @@ class Link(StrEnum):
     REGION = "pair"
 
     @classmethod
-    def of_scope(cls, scope: str) -> "Link":
+    def of_scope(cls, scope: str) -> Link:
         """Return the role for a signature's scope, such as `pair:west`; `MEMBER` by default."""
         return next((link for link in cls if link == scope.partition(":")[0]), cls.MEMBER)
 
@@ -308,7 +308,7 @@ def _read_refusal(body: bytes) -> tuple[str, str, dict[str, object]]:
     try:
         answer = json.loads(body)
         code, text, facts = str(answer["code"]), str(answer["message"]), answer.get("facts")
-    except (ValueError, LookupError, TypeError, RecursionError):
+    except ValueError, LookupError, TypeError, RecursionError:
         code, text, facts = "", body[:TEXT_CHARS_MAX].decode(errors="replace"), None
     words = " ".join(text[: 2 * TEXT_CHARS_MAX].split())
     return code, "".join(filter(str.isprintable, words)), facts if isinstance(facts, dict) else {}

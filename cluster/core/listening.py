@@ -18,7 +18,7 @@ class Address:
     port: int
 
     @classmethod
-    def parse(cls, text: str) -> "Address":
+    def parse(cls, text: str) -> Address:
         """Parse `host:port` or `[IPv6 address]:port`."""
         host, _, port = text.rpartition(":")
         return cls(host.strip("[]"), int(port))

@@ -167,10 +167,10 @@ class Membership:
     def get(self, node_id: str) -> MemberRecord | None:
         return self._records.get(node_id)
 
-    def merge(self, view: "Membership") -> "Membership":
+    def merge(self, view: Membership) -> Membership:
         return Membership([*self, *view])
 
-    def newer_than(self, view: "Membership") -> tuple[MemberRecord, ...]:
+    def newer_than(self, view: Membership) -> tuple[MemberRecord, ...]:
         """Return the records that `view` lacks or has in an older state."""
         return tuple(
             record

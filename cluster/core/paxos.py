@@ -25,14 +25,14 @@ class Vote:
     accepted: Ballot = Ballot()
     value: str = ""
 
-    def promise(self, ballot: Ballot) -> "Vote | None":
+    def promise(self, ballot: Ballot) -> Vote | None:
         """Return the vote after promising to ignore earlier ballots; None if it is too late.
 
         A ballot is promised only once, so that a forgotten attempt is never resumed.
         """
         return replace(self, promised=ballot) if ballot > self.promised else None
 
-    def accept(self, ballot: Ballot, value: str) -> "Vote | None":
+    def accept(self, ballot: Ballot, value: str) -> Vote | None:
         """Return the vote after accepting a value; None if a later ballot was promised."""
         if ballot < self.promised:
             return None

@@ -24,13 +24,13 @@ class PeerHealth:
     failed_at: float = 0.0
     timeout_seconds: float = math.inf
 
-    def after_response(self, latency_seconds: float) -> "PeerHealth":
+    def after_response(self, latency_seconds: float) -> PeerHealth:
         """Record a response, even one that says that the member does not have the body."""
         old = self.latency_seconds or latency_seconds
         smoothed = (1 - SMOOTHING_FACTOR) * old + SMOOTHING_FACTOR * latency_seconds
         return replace(self, latency_seconds=smoothed, failures=0)
 
-    def after_failure(self, now: float, timeout_seconds: float = math.inf) -> "PeerHealth":
+    def after_failure(self, now: float, timeout_seconds: float = math.inf) -> PeerHealth:
         failures = self.failures + 1
         return replace(self, failures=failures, failed_at=now, timeout_seconds=timeout_seconds)
 

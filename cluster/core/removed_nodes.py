@@ -86,7 +86,7 @@ class Removals:
     def find(self, node_id: str, actor: int) -> Removal | None:
         return self._by_writer.get((node_id, actor))
 
-    def merge(self, other: "Removals") -> "Removals":
+    def merge(self, other: Removals) -> Removals:
         return Removals([*self, *other])
 
     def to_json(self) -> list[dict[str, object]]:

@@ -68,7 +68,7 @@ class SecretUsage:
         return f"{self.newest} {self.signing}"
 
     @classmethod
-    def from_label(cls, text: str) -> "SecretUsage":
+    def from_label(cls, text: str) -> SecretUsage:
         """Read what `to_label` wrote; any other text is empty."""
         newest, _, signing = text.partition(" ")
         return cls(newest, signing) if signing else cls()

@@ -95,7 +95,7 @@ class Frames:
         number = next(self._received).to_bytes(_NUMBER_BYTES)
         try:
             return json.loads(self._receiving.decrypt(number, self._sealed, body).decode()), body
-        except (InvalidTag, ValueError):
+        except InvalidTag, ValueError:
             raise BadFrame("a frame was changed, repeated or reordered") from None
 
 

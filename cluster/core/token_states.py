@@ -92,7 +92,7 @@ class JoinToken:
         """Return whether it expired before a node joined with it."""
         return self.state in UNDECIDED and now_ms >= self.expires_at_ms
 
-    def step(self, state: TokenState, *, by: str, now_ms: int) -> "JoinToken":
+    def step(self, state: TokenState, *, by: str, now_ms: int) -> JoinToken:
         return replace(self, state=state, changed_by=by, changed_at_ms=now_ms)
 
     def to_json(self) -> dict[str, object]:

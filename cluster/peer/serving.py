@@ -8,7 +8,7 @@ import contextlib
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from django.conf import settings
 from django.http import HttpResponse, HttpResponseNotAllowed, JsonResponse
@@ -20,8 +20,6 @@ from cluster.rpc import Endpoint
 from cluster.rpc.body_formats import PARSE_ERRORS, Query
 from rs3gw.common.errors import Rs3gwError
 
-Request = TypeVar("Request")
-Answer = TypeVar("Answer")
 PAIR_PREFIX = "pair:"
 PATH_PREFIX = "/_cluster/"
 
@@ -57,7 +55,7 @@ class Caller:
 
 
 @dataclass(frozen=True, slots=True)
-class Handler(Generic[Request, Answer]):
+class Handler[Request, Answer]:
     """A function and the endpoint that it responds."""
 
     endpoint: Endpoint[Request, Answer]
@@ -91,7 +89,7 @@ class Handler(Generic[Request, Answer]):
         return next((code for kind, code in statuses.items() if isinstance(error, kind)), None)
 
 
-def serve(
+def serve[Request, Answer](
     endpoint: Endpoint[Request, Answer],
     statuses: Mapping[type[Rs3gwError], int] | None = None,
     *,

@@ -5,7 +5,7 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Generic, TypeVar, cast, get_type_hints
+from typing import Any, cast, get_type_hints
 from urllib.parse import urlencode
 
 from django.core.serializers.json import DjangoJSONEncoder
@@ -13,8 +13,6 @@ from django.core.serializers.json import DjangoJSONEncoder
 from cluster.core.membership import MalformedMessage
 from rs3gw.common import json_codec
 
-T = TypeVar("T")
-U = TypeVar("U")
 JSON_TYPE = "application/json"
 # Errors that a parser raises on malformed input.
 PARSE_ERRORS = (
@@ -31,14 +29,14 @@ _NUMBER_MAX = 2**63 - 1
 
 
 @dataclass(frozen=True, slots=True)
-class Format(Generic[T]):
+class Format[T]:
     """A body. `decode` raises one of `PARSE_ERRORS` if it cannot read the bytes."""
 
     encode: Callable[[T], bytes]
     decode: Callable[[bytes], T]
     content_type: str = JSON_TYPE
 
-    def converted(self, parse: Callable[[T], U], dump: Callable[[U], T]) -> "Format[U]":
+    def converted[U](self, parse: Callable[[T], U], dump: Callable[[U], T]) -> Format[U]:
         """Return the same bytes as a format of another type, such as a dataclass."""
         return Format(
             lambda value: self.encode(dump(value)),
@@ -48,14 +46,14 @@ class Format(Generic[T]):
 
 
 @dataclass(frozen=True, slots=True)
-class Query(Generic[T]):
+class Query[T]:
     """A request without a body, whose fields are in the query string."""
 
     encode: Callable[[T], str]
     decode: Callable[[Mapping[str, Any]], T]
 
 
-def json_of(shape: type[T], *, is_compact: bool = False) -> Format[T]:
+def json_of[T](shape: type[T], *, is_compact: bool = False) -> Format[T]:
     """Return JSON of a shape, usually a `TypedDict`; see `json_codec`."""
     json_codec.check_shape(shape)
     check = partial(json_codec.decode, shape)
@@ -63,7 +61,7 @@ def json_of(shape: type[T], *, is_compact: bool = False) -> Format[T]:
     return Format(lambda value: encoder.encode(value).encode(), lambda d: check(json.loads(d)))
 
 
-def query_of(shape: type[T]) -> Query[T]:
+def query_of[T](shape: type[T]) -> Query[T]:
     """Return the query string of a `TypedDict` of `str` and `int`. A bad number is left out."""
     hints = get_type_hints(shape)
 

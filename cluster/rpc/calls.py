@@ -21,7 +21,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from cluster import connection_failures, transport
 from cluster.core.diagnoses import NO_ANSWER_ADVICE, Cause, Diagnosis, Link
@@ -41,8 +41,6 @@ from cluster.rpc.peer_threads import release_database, threads
 from rs3gw.common import clock
 
 logger = logging.getLogger(__name__)
-Request = TypeVar("Request")
-Answer = TypeVar("Answer")
 # An encoded request: its path with the query, its body, and its content type.
 _Encoded = tuple[str, bytes, str]
 # `start_calls` sends a frame of up to this many bytes in the caller's thread, because it fits into
@@ -73,7 +71,7 @@ Peer = NodeInfo | transport.PeerClient | PeerGroup
 
 
 @dataclass(frozen=True, slots=True)
-class Replies(Generic[Answer]):
+class Replies[Answer]:
     """The results of calls, by the peer's name: its node ID, its address, or the group's name.
 
     A peer is in neither `answers` nor `errors` if the wait ended before it answered.
@@ -92,7 +90,7 @@ class Replies(Generic[Answer]):
         ]
 
 
-def call(
+def call[Request, Answer](
     peer: Peer,
     endpoint: Endpoint[Request, Answer],
     request: Request,
@@ -104,7 +102,7 @@ def call(
     return _call(peer, endpoint, endpoint.encode(request), timeout)
 
 
-def call_with_headers(
+def call_with_headers[Request, Answer](
     client: transport.PeerClient,
     endpoint: Endpoint[Request, Answer],
     request: Request,
@@ -115,7 +113,7 @@ def call_with_headers(
     return _decode(client.name, endpoint, response.body), response.headers
 
 
-def call_many(
+def call_many[Request, Answer](
     peers: Iterable[Peer],
     endpoint: Endpoint[Request, Answer],
     request: Request,
@@ -134,7 +132,7 @@ def call_many(
     return start_calls(endpoint, requests, timeout_seconds=timeout_seconds).wait(until=until)
 
 
-class PendingCalls(Generic[Answer]):
+class PendingCalls[Answer]:
     """Calls that run in the background, whether or not a caller waits."""
 
     def __init__(
@@ -217,7 +215,7 @@ class PendingCalls(Generic[Answer]):
             self._changed.notify_all()
 
 
-def start_calls(
+def start_calls[Request, Answer](
     endpoint: Endpoint[Request, Answer],
     requests: Iterable[tuple[Peer, Request]],
     *,
@@ -257,7 +255,9 @@ def _peer_name(peer: Peer) -> str:
     return peer.node_id if isinstance(peer, NodeInfo) else peer.name
 
 
-def _call(peer: Peer, endpoint: Endpoint[Any, Answer], encoded: _Encoded, timeout: float) -> Answer:
+def _call[Answer](
+    peer: Peer, endpoint: Endpoint[Any, Answer], encoded: _Encoded, timeout: float
+) -> Answer:
     """Send an encoded request to a node, or to any node of a group, and decode the answer."""
     if isinstance(peer, PeerGroup):
         return _call_any(peer, endpoint, encoded, timeout)
@@ -265,7 +265,7 @@ def _call(peer: Peer, endpoint: Endpoint[Any, Answer], encoded: _Encoded, timeou
     return _Exchange(client, endpoint, encoded, timeout, _peer_name(peer)).answer()
 
 
-def _call_any(
+def _call_any[Answer](
     group: PeerGroup, endpoint: Endpoint[Any, Answer], encoded: _Encoded, timeout: float
 ) -> Answer:
     """Try the nodes of a group in turn, and return the first answer or raise the best error."""
@@ -284,7 +284,7 @@ def _call_any(
     raise failure
 
 
-class _Exchange(Generic[Answer]):
+class _Exchange[Answer]:
     """One request to one node: a frame if a stream is free and does not break, and else HTTP."""
 
     def __init__(
@@ -386,7 +386,7 @@ class _Exchange(Generic[Answer]):
         self._stream = None
 
 
-def _decode(name: str, endpoint: Endpoint[Any, Answer], body: bytes) -> Answer:
+def _decode[Answer](name: str, endpoint: Endpoint[Any, Answer], body: bytes) -> Answer:
     """Parse the body of a peer's response. Raises `BrokenAnswer` if it has another format."""
     try:
         return endpoint.answer.decode(body)

@@ -2,20 +2,17 @@
 
 from collections.abc import Callable
 from dataclasses import KW_ONLY, dataclass, replace
-from typing import Any, Generic, NoReturn, TypeVar, cast
+from typing import Any, NoReturn, cast
 from urllib.parse import quote
 
 from cluster.rpc.body_formats import Format, Query
 from cluster.transport import REQUEST_TIMEOUT_SECONDS
 
-Request = TypeVar("Request")
-Answer = TypeVar("Answer")
-Parsed = TypeVar("Parsed")
 MEMBERS_AND_REGIONS = ("cluster", "pair")
 
 
 @dataclass(frozen=True, slots=True)
-class Endpoint(Generic[Request, Answer]):
+class Endpoint[Request, Answer]:
     """An operation that one node offers to others.
 
     Attributes:
@@ -38,11 +35,11 @@ class Endpoint(Generic[Request, Answer]):
     is_idempotent: bool = True
     path_argument: str = ""
 
-    def at(self, argument: str) -> "Endpoint[Request, Answer]":
+    def at(self, argument: str) -> Endpoint[Request, Answer]:
         """Return this endpoint with a value for the `<name>` at the end of its path."""
         return replace(self, path_argument=argument)
 
-    def parsed_by(self, parse: Callable[[Answer], Parsed]) -> "Endpoint[Request, Parsed]":
+    def parsed_by[Parsed](self, parse: Callable[[Answer], Parsed]) -> Endpoint[Request, Parsed]:
         """Return this endpoint for a caller that parses further; an error is a broken response."""
         untyped = cast("Endpoint[Request, Any]", self)
         return replace(untyped, answer=self.answer.converted(parse, _fail_if_served))

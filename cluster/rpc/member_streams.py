@@ -47,7 +47,7 @@ enabled = process_state.resettable(threading.Event())
 class Stream:
     """An open stream, which one thread uses at a time. After an error, it must be closed."""
 
-    def __init__(self, pool: "_Pool", sock: socket.socket, frames: Frames) -> None:
+    def __init__(self, pool: _Pool, sock: socket.socket, frames: Frames) -> None:
         self._pool, self._socket, self._frames = pool, sock, frames
         self._sent_at = 0.0
         self.ends_at = clock.monotonic() + LIFETIME_SECONDS

@@ -10,7 +10,6 @@ from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextvars import Context, ContextVar, copy_context
-from typing import TypeVar
 
 from django.db import connection
 
@@ -21,7 +20,6 @@ THREADS_MAX = 16
 WAITING_MAX = 1000
 IDLE_SECONDS = 30.0
 Key = tuple[str, str, str]
-T = TypeVar("T")
 _is_background = ContextVar("is_background", default=False)
 
 
@@ -85,7 +83,7 @@ threads = PeerThreads()
 os.register_at_fork(after_in_child=threads.reset)
 
 
-def start(key: Key, work: Callable[[], T]) -> Future[T]:
+def start[T](key: Key, work: Callable[[], T]) -> Future[T]:
     """Begin work in a thread of this key, with the caller's context variables.
 
     Within a transaction the caller does it at once, because other threads would not see its rows.

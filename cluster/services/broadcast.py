@@ -1,7 +1,6 @@
 """Broadcasts this node's updates to all peers."""
 
 from collections.abc import Iterable, Mapping
-from typing import TypeVar
 
 from cluster import selectors
 from cluster.core.gossip import GossipMessage
@@ -14,9 +13,6 @@ from cluster.services import removal
 from cluster.transport import PeerClient
 
 TIMEOUT_SECONDS = 1.0
-Request = TypeVar("Request")
-Answer = TypeVar("Answer")
-Value = TypeVar("Value")
 
 
 def broadcast_record(node_id: str = "") -> None:
@@ -28,7 +24,7 @@ def broadcast_record(node_id: str = "") -> None:
     _gossip_to_all((record,), removals if len(snapshot.removals) else {})
 
 
-def send_gossip_section(section: Section[Value], value: Value) -> None:
+def send_gossip_section[Value](section: Section[Value], value: Value) -> None:
     """Send a section of the gossip now. Peers that are down get it in a later round."""
     _gossip_to_all((), {section.wire_name: section.codec.encode(value)})
 
@@ -41,7 +37,7 @@ def _gossip_to_all(records: tuple[MemberRecord, ...], sections: Mapping[str, obj
     call_nodes(snapshot.peers, GOSSIP, message)
 
 
-def call_nodes(
+def call_nodes[Request, Answer](
     nodes: Iterable[NodeInfo],
     endpoint: Endpoint[Request, Answer],
     request: Request,

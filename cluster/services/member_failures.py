@@ -28,7 +28,7 @@ def read_all() -> dict[str, Failure]:
     try:
         stored = json.loads(unchanged_files.read_bytes(_path()))
         return {node_id: Failure(*fields) for node_id, fields in stored.items()}
-    except (OSError, ValueError, TypeError, AttributeError):
+    except OSError, ValueError, TypeError, AttributeError:
         return {}
 
 

@@ -111,7 +111,7 @@ def handle_removed_response(body: bytes) -> None:
         if not isinstance(notice, Mapping) or notice.get("code") != "removed":
             return
         removal = removal_from_json(notice.get("removal"))
-    except (ValueError, MalformedMessage):
+    except ValueError, MalformedMessage:
         return
     # A delayed response may name the writer id from before this node joined again.
     if removal.node_id == identity.load().node_id:

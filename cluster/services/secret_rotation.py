@@ -217,7 +217,7 @@ def import_secrets(text: str) -> Progress:
     """Import what `rs3gw cluster-secret export` printed on a member, and sign with it."""
     try:
         received = signing_secrets.secrets_from_json(json.loads(text))
-    except (ValueError, MalformedMessage):
+    except ValueError, MalformedMessage:
         received = ()
     if not any(map(signing_keys.decrypt_secret, received)):
         raise ClusterConflict(

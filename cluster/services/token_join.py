@@ -119,7 +119,7 @@ def _load_or_create_credentials(token_id: str, token_key: str) -> _JoinCredentia
     try:
         stored = json.loads(path.read_text(encoding="utf-8"))
         private_key = stored["private_key"] if stored["token_id"] == token_id else ""
-    except (OSError, ValueError, LookupError, TypeError):
+    except OSError, ValueError, LookupError, TypeError:
         private_key = ""
     if not private_key:
         private_key = secret_handover.new_private_key()
@@ -204,7 +204,7 @@ def _send_join_request(
 def _message_of(error: PeerRefused) -> str:
     try:
         return str(json.loads(error.body)["message"])
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         return f"{error.message} Is this the cluster port of a member?"
 
 
@@ -221,7 +221,7 @@ def _decrypt_grant(
         secret, region = str(fields["cluster_secret"]), str(fields["region"])
         shared = {str(name): str(value) for name, value in fields.get("settings", {}).items()}
         signing = str(fields.get("signing_secret", secret))
-    except (SealError, ValueError, LookupError, AttributeError):
+    except SealError, ValueError, LookupError, AttributeError:
         raise TokenRefused(
             "The answer was not encrypted by a member that knows the token."
         ) from None

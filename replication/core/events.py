@@ -153,7 +153,7 @@ class ReplicationEvent:
         size: int,
         content_type: str = "binary/octet-stream",
         metadata: Mapping[str, str] | None = None,
-    ) -> "ReplicationEvent":
+    ) -> ReplicationEvent:
         payload = {
             "etag": etag,
             "size": size,
@@ -164,36 +164,36 @@ class ReplicationEvent:
         return cls(kind=kind, bucket=bucket, key=key, payload=payload, body_size_bytes=size)
 
     @classmethod
-    def delete_object(cls, *, bucket: str, key: str) -> "ReplicationEvent":
+    def delete_object(cls, *, bucket: str, key: str) -> ReplicationEvent:
         return cls(kind=EventKind.DELETE_OBJECT, bucket=bucket, key=key)
 
     @classmethod
-    def create_bucket(cls, *, bucket: str) -> "ReplicationEvent":
+    def create_bucket(cls, *, bucket: str) -> ReplicationEvent:
         return cls(kind=EventKind.CREATE_BUCKET, bucket=bucket)
 
     @classmethod
-    def delete_bucket(cls, *, bucket: str) -> "ReplicationEvent":
+    def delete_bucket(cls, *, bucket: str) -> ReplicationEvent:
         return cls(kind=EventKind.DELETE_BUCKET, bucket=bucket)
 
     @classmethod
-    def put_bucket_policy(cls, *, bucket: str, policy: str) -> "ReplicationEvent":
+    def put_bucket_policy(cls, *, bucket: str, policy: str) -> ReplicationEvent:
         return cls(kind=EventKind.PUT_BUCKET_POLICY, bucket=bucket, payload={"policy": policy})
 
     @classmethod
-    def delete_bucket_policy(cls, *, bucket: str) -> "ReplicationEvent":
+    def delete_bucket_policy(cls, *, bucket: str) -> ReplicationEvent:
         return cls(kind=EventKind.DELETE_BUCKET_POLICY, bucket=bucket)
 
     @classmethod
-    def put_bucket_tagging(cls, *, bucket: str, tags: str) -> "ReplicationEvent":
+    def put_bucket_tagging(cls, *, bucket: str, tags: str) -> ReplicationEvent:
         return cls(kind=EventKind.PUT_BUCKET_TAGGING, bucket=bucket, payload={"tags": tags})
 
     @classmethod
-    def delete_bucket_tagging(cls, *, bucket: str) -> "ReplicationEvent":
+    def delete_bucket_tagging(cls, *, bucket: str) -> ReplicationEvent:
         return cls(kind=EventKind.DELETE_BUCKET_TAGGING, bucket=bucket)
 
     def stamped(
         self, *, actor: int, seq: int, hlc: int, context: VectorClock, event_id: str = ""
-    ) -> "ReplicationEvent":
+    ) -> ReplicationEvent:
         """Return the event with its dot (`seq` >= 1), its time and its context."""
         return replace(
             self,
@@ -205,7 +205,7 @@ class ReplicationEvent:
             created_at_ms=physical_ms(hlc),
         )
 
-    def forwarded(self, node_id: str) -> "ReplicationEvent":
+    def forwarded(self, node_id: str) -> ReplicationEvent:
         """Return the event as a node passes it on: with the same dot, and that node in `via`."""
         return replace(self, via=(*self.via, node_id)[-VIA_MAX:])
 
@@ -237,7 +237,7 @@ class ReplicationEvent:
         return wire
 
     @classmethod
-    def from_wire(cls, wire: Mapping[str, Any]) -> "ReplicationEvent":
+    def from_wire(cls, wire: Mapping[str, Any]) -> ReplicationEvent:
         """Read the event that `to_wire` wrote.
 
         Raises:
@@ -337,5 +337,5 @@ def _parse_via(wire: Mapping[str, Any]) -> tuple[str, ...]:
 def _parse_context(wire: Mapping[str, Any]) -> VectorClock:
     try:
         return VectorClock.from_json(_object_field(wire, "ctx"))
-    except (TypeError, ValueError, OverflowError):
+    except TypeError, ValueError, OverflowError:
         raise MalformedEvent("ctx is not an object of whole numbers") from None

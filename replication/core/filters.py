@@ -49,9 +49,9 @@ class ReplicationFilter:
 
     key_prefix: str = ""
     required_tags: tuple[tuple[str, str], ...] = ()
-    parts: tuple["ReplicationFilter", ...] = ()
-    any_of: tuple["ReplicationFilter", ...] = ()
-    none_of: tuple["ReplicationFilter", ...] = ()
+    parts: tuple[ReplicationFilter, ...] = ()
+    any_of: tuple[ReplicationFilter, ...] = ()
+    none_of: tuple[ReplicationFilter, ...] = ()
     size_min_bytes: int = 0
     size_max_bytes: int | None = None
     content_types: tuple[str, ...] = ()
@@ -59,40 +59,40 @@ class ReplicationFilter:
     skips_sse_kms: bool = False
 
     @classmethod
-    def prefix(cls, key_prefix: str) -> "ReplicationFilter":
+    def prefix(cls, key_prefix: str) -> ReplicationFilter:
         return cls(key_prefix=key_prefix)
 
     @classmethod
-    def tags(cls, required: Iterable[tuple[str, str]]) -> "ReplicationFilter":
+    def tags(cls, required: Iterable[tuple[str, str]]) -> ReplicationFilter:
         return cls(required_tags=tuple(sorted(required)))
 
     @classmethod
-    def size(cls, min_bytes: int = 0, max_bytes: int | None = None) -> "ReplicationFilter":
+    def size(cls, min_bytes: int = 0, max_bytes: int | None = None) -> ReplicationFilter:
         return cls(size_min_bytes=min_bytes, size_max_bytes=max_bytes)
 
     @classmethod
-    def content_type(cls, *patterns: str) -> "ReplicationFilter":
+    def content_type(cls, *patterns: str) -> ReplicationFilter:
         """Select objects of one of these media types, such as `image/*`."""
         return cls(content_types=tuple(sorted(pattern.lower() for pattern in patterns)))
 
     @classmethod
-    def metadata(cls, required: Iterable[tuple[str, str]]) -> "ReplicationFilter":
+    def metadata(cls, required: Iterable[tuple[str, str]]) -> ReplicationFilter:
         pairs = ((name.lower(), text) for name, text in required)
         return cls(required_metadata=tuple(sorted(pairs)))
 
     @classmethod
-    def and_(cls, filters: Sequence["ReplicationFilter"]) -> "ReplicationFilter":
+    def and_(cls, filters: Sequence[ReplicationFilter]) -> ReplicationFilter:
         return cls(parts=tuple(filters))
 
     @classmethod
-    def or_(cls, filters: Sequence["ReplicationFilter"]) -> "ReplicationFilter":
+    def or_(cls, filters: Sequence[ReplicationFilter]) -> ReplicationFilter:
         """Select what at least one of `filters` selects."""
         if not filters:
             raise ValueError('"or" needs at least one filter')
         return cls(any_of=tuple(filters))
 
     @classmethod
-    def not_(cls, excluded: "ReplicationFilter") -> "ReplicationFilter":
+    def not_(cls, excluded: ReplicationFilter) -> ReplicationFilter:
         return cls(none_of=(excluded,))
 
     def matches(self, key: str, tags: Mapping[str, str]) -> bool:
@@ -180,7 +180,7 @@ class ReplicationFilter:
         return value if self.size_max_bytes is None else value | {"size_max": self.size_max_bytes}
 
     @classmethod
-    def from_json(cls, value: Mapping[str, Any], *, depth: int = 0) -> "ReplicationFilter":
+    def from_json(cls, value: Mapping[str, Any], *, depth: int = 0) -> ReplicationFilter:
         """Read the filter that `to_json` wrote.
 
         Raises:

@@ -88,7 +88,7 @@ class AgeHistogram:
         age_seconds = max(_MIN_AGE_SECONDS, age_seconds)
         self._counts[math.ceil(math.log(age_seconds / _MIN_AGE_SECONDS, _CLASS_FACTOR))] += 1
 
-    def add_all(self, others: "AgeHistogram") -> None:
+    def add_all(self, others: AgeHistogram) -> None:
         self._counts += others._counts
 
     def percentile(self, share: float) -> float | None:

@@ -17,14 +17,14 @@ class Pause:
     reason: str = ""
 
     @classmethod
-    def from_json(cls, value: Any) -> "Pause":
+    def from_json(cls, value: Any) -> Pause:
         try:
             since, until = (
                 datetime.fromisoformat(value[name]).astimezone(UTC) if value[name] else None
                 for name in ("since", "until")
             )
             return cls(str(value["author"]), since, until, str(value["reason"])[:REASON_CHARS_MAX])
-        except (LookupError, TypeError, ValueError, OverflowError):
+        except LookupError, TypeError, ValueError, OverflowError:
             return cls()
 
     def to_json(self) -> dict[str, str | None]:

@@ -156,7 +156,7 @@ class ByField:
                 whole_hlc = min(int(changes["whole_hlc"]), hlc)
                 deleted_hlc = min(int(changes.get("deleted_hlc", 0)), whole_hlc)
                 return _State(self._parts(value), whole_hlc, times, deleted_hlc)
-        except (LookupError, TypeError, ValueError):
+        except LookupError, TypeError, ValueError:
             pass
         return _State(self._parts(value), hlc, {})
 

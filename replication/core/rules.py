@@ -77,7 +77,7 @@ class Rule(RuleOptions):
         """Return the destination's key for objects with a named key; "" if they keep theirs."""
         return next((str(one["name"]) for one in self.transforms if one.get("kind") == "key"), "")
 
-    def shares_route_with(self, other: "Rule") -> bool:
+    def shares_route_with(self, other: Rule) -> bool:
         """Return whether both rules replicate the same owner's bucket to the same region."""
         is_same_owner = self.owner == other.owner or not (self.owner and other.owner)
         return is_same_owner and (self.bucket, self.region) == (other.bucket, other.region)
@@ -105,7 +105,7 @@ class Rule(RuleOptions):
         return {name: option.to_json(getattr(self, name)) for name, option in OPTIONS.items()}
 
     @classmethod
-    def from_json(cls, name: str, value: Mapping[str, Any]) -> "Rule":
+    def from_json(cls, name: str, value: Mapping[str, Any]) -> Rule:
         """Read a rule from its register; missing options have their defaults.
 
         Raises:

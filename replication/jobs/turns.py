@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from django.core.exceptions import ObjectDoesNotExist
 from django.db.models import Q
@@ -23,14 +23,13 @@ from rs3gw.common import clock, database, identity, stopping
 from rs3gw.common.errors import Rs3gwError
 
 logger = logging.getLogger(__name__)
-J = TypeVar("J", bound=Job)
 TURN_SECONDS_MAX = 25.0
 ROUND_SECONDS_MAX = 120.0
 POLL_SECONDS = 0.5
 PROBLEM_CHARS_MAX = 2000
 
 
-class Turn(Generic[J]):
+class Turn[J: Job]:
     """A time slice of one process on one job. It ends early if the job is paused or cancelled.
 
     Change the fields of `job`, such as its cursor, and call `save`.
@@ -46,7 +45,7 @@ class Turn(Generic[J]):
             job.node = identity.load().node_id
 
     @classmethod
-    def take(cls, job: J, seconds_max: float = TURN_SECONDS_MAX) -> "Turn[J] | None":
+    def take(cls, job: J, seconds_max: float = TURN_SECONDS_MAX) -> Turn[J] | None:
         """Begin a turn; return None when the job does not run, or another process works on it."""
         now = clock.utcnow()
         is_free = Q(lease_until=None) | Q(lease_until__lt=now)
@@ -58,7 +57,7 @@ class Turn(Generic[J]):
         return cls(job, seconds_max) if taken else None
 
     @classmethod
-    def take_over(cls, job: J) -> "Turn[J] | None":
+    def take_over(cls, job: J) -> Turn[J] | None:
         """End the turn of another process, and begin one without a time limit.
 
         Returns None when the job does not run. Raises `ControlError` if its lease does not end.

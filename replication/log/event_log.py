@@ -158,7 +158,7 @@ def confirmed_position(shard: int, cursor: int, actor: int, frontier: int) -> in
 def _entries_from_rows(found: Sequence[database.Row]) -> list[LogEntry]:
     # Parsing one long text takes half the time of many short ones.
     payloads = json.loads(f"[{','.join([row[18] for row in found])}]")
-    return list(map(_entry_from_row, found, payloads))
+    return list(map(_entry_from_row, found, payloads, strict=False))
 
 
 def _entry_from_row(row: database.Row, payload: Mapping[str, Any]) -> LogEntry:

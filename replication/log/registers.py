@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, replace
 from datetime import datetime
 from functools import cached_property
-from typing import Any, Generic, TypedDict, TypeVar, cast, is_typeddict
+from typing import Any, TypedDict, cast, is_typeddict
 
 from django.db.models import Q, QuerySet
 
@@ -26,7 +26,6 @@ from rs3gw.storage.models import Bucket
 ACCOUNT_SCOPE = "s3_user"
 REVISIONS_KEPT = 100
 Value = Mapping[str, object] | None
-T = TypeVar("T")
 logger = logging.getLogger(__name__)
 BY_STAMP = ("hlc", "actor", "seq")
 BY_ARRIVAL = ("pk",)
@@ -42,7 +41,7 @@ _LAST_DELETE = (
 
 
 @dataclass(frozen=True, slots=True)
-class Write(Generic[T]):
+class Write[T]:
     """A write of a register: its current one, or one of its history.
 
     Attributes:
@@ -51,7 +50,7 @@ class Write(Generic[T]):
         is_winner: False if a later write had arrived before it.
     """
 
-    kind: "Kind[T]"
+    kind: Kind[T]
     scope: str
     name: str
     json: Value
@@ -82,7 +81,7 @@ class Write(Generic[T]):
 
 
 @dataclass(frozen=True)
-class Kind(Generic[T]):
+class Kind[T]:
     """The declaration of a scope, and the only way to read it. `rs3gw.wiring` lists all of them.
 
     A package that lies below the one with `apply` declares only scope and shape. The higher one
@@ -119,7 +118,7 @@ class Kind(Generic[T]):
     encode: Callable[[T], Mapping[str, object]] = json_codec.encode
     _scopes: tuple[str, ...] | None = None
 
-    def within(self, *parts: object) -> "Kind[T]":
+    def within(self, *parts: object) -> Kind[T]:
         """Return this kind for some parts only. Of a name in several, the newest write counts."""
         return replace(self, _scopes=tuple(f"{self.scope}:{part}" for part in parts))
 

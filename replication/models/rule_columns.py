@@ -17,12 +17,12 @@ from replication.core.rule_options import OPTIONS, Option
 _SMALL_INTEGER_MAX = 2**15 - 1
 
 
-def option_columns() -> dict[str, "models.Field[Any, Any]"]:
+def option_columns() -> dict[str, models.Field[Any, Any]]:
     """Return a model field for each option, by the option's name."""
     return {name: _column(name, option) for name, option in OPTIONS.items()}
 
 
-def _column(name: str, option: Option) -> "models.Field[Any, Any]":
+def _column(name: str, option: Option) -> models.Field[Any, Any]:
     """Return the model field for one option. The type of the option's default selects the class."""
     # `default` is the stored form of `option.default`: a tuple becomes a list, a filter a dict, and
     # an enum its text.
@@ -63,7 +63,7 @@ def _choices(option: Option) -> list[tuple[str, str]]:
     return [(str(value), label) for value, label in labels.items()]
 
 
-def _integer_class(option: Option) -> "type[models.IntegerField[Any, Any]]":
+def _integer_class(option: Option) -> type[models.IntegerField[Any, Any]]:
     """Return the smallest class of integer field that can store all values of an option."""
     if option.needs_64_bits:
         return models.PositiveBigIntegerField

@@ -49,7 +49,7 @@ class RuleQuerySet(models.QuerySet["BucketReplicationConfig"]):
             _invalidate_rule_index()
         return deleted
 
-    def bulk_create(self, *args: Any, **options: Any) -> list["BucketReplicationConfig"]:
+    def bulk_create(self, *args: Any, **options: Any) -> list[BucketReplicationConfig]:
         created = super().bulk_create(*args, **options)
         _invalidate_rule_index()
         return created
@@ -61,7 +61,7 @@ class RulesInEffect(models.Manager["BucketReplicationConfig"]):
     Use it wherever a bucket's name leads to rules, or a rule to the bucket of that name.
     """
 
-    def get_queryset(self) -> models.QuerySet["BucketReplicationConfig"]:
+    def get_queryset(self) -> models.QuerySet[BucketReplicationConfig]:
         # SQLite uses the partial index of names only if the states are literals, as in the index.
         is_served = RawSQL("state IN ('live', 'delete_conflict')", (), models.BooleanField())
         served = Bucket.objects.filter(is_served, name=OuterRef("bucket"))

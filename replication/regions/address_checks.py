@@ -25,7 +25,7 @@ def resolve_and_check_host(
     """
     try:
         entries = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         if has_proxy:
             return []
         raise PeerUnreachable(f"{host} cannot be resolved. Check the name.") from None

@@ -220,7 +220,7 @@ def _quarantine(row: database.Row) -> None:
             found_at=clock.utcnow(),
         )
         commit.run(insert)
-    except (DatabaseError, OSError):
+    except DatabaseError, OSError:
         logger.exception(
             "row %s of the index is damaged, and the damage cannot be recorded", row[0]
         )

@@ -59,7 +59,7 @@ def _evaluate_even_without_database() -> None:
         rules, _, firing = _rules_channels_and_alerts()
         unstored_alerts.remember(rules, _channels_by_rule(), firing, _origin())
         _measure_and_evaluate()
-    except (DatabaseError, OSError):
+    except DatabaseError, OSError:
         write_failures.suspect()
         if unstored_alerts.KEY in measuring.measure_in_memory():
             unstored_alerts.send(clock.now())

@@ -85,7 +85,7 @@ def post(
 def _read_text(response: http.client.HTTPResponse) -> str:
     try:
         text = response.read(ANSWER_BYTES_MAX).decode(errors="replace")
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return ""  # The status has decided already.
     return WEB_PAGE if re.match(r"\s*<(!doctype html|html)", text, re.IGNORECASE) else text
 

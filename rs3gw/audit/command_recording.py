@@ -19,7 +19,7 @@ def system_user() -> str:
     """Return the OS user of this process; in a container, its uid may have no name."""
     try:
         return getpass.getuser()
-    except (KeyError, OSError):
+    except KeyError, OSError:
         return f"uid {os.getuid()}"
 
 

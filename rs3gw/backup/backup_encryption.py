@@ -38,13 +38,13 @@ class BackupKey:
     secret: str
     is_passphrase: bool
 
-    def bare(self) -> "BackupKey":
+    def bare(self) -> BackupKey:
         """Return the key for new backups: without the quotes or the label of a paste."""
         secret = pasted_text.secret(self.secret)
         is_kept = self.is_passphrase or len(secret) < KEY_BYTES_MIN
         return self if is_kept else replace(self, secret=secret)
 
-    def candidates(self) -> list["BackupKey"]:
+    def candidates(self) -> list[BackupKey]:
         """Return the keys to try on a backup. The exact text is first: any text can be a key."""
         bare = pasted_text.secret(self.secret)
         generated = re.findall(r"\b[0-9a-f]{64}\b", self.secret)[:1]

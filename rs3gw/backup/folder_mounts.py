@@ -36,7 +36,7 @@ def require_usual_disk(schedule: Schedule) -> None:
     path, folder = _record_path(schedule), schedule.destination
     try:
         last = json_codec.decode(_Place, json.loads(path.read_bytes()))
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         return
     if last.folder != folder or not Path(folder).is_dir() or Path(folder, last.file).exists():
         return

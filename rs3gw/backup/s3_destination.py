@@ -5,7 +5,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import replace
 from itertools import islice
-from typing import Any, TypeVar
+from typing import Any
 
 from botocore.exceptions import BotoCoreError, ClientError
 from botocore.parsers import ResponseParserError
@@ -22,7 +22,6 @@ from rs3gw.common.s3_client.client_factory import ClientOptions, make_client
 from rs3gw.common.s3_client.error_responses import code_of
 from rs3gw.common.s3_client.multipart_upload import MultipartUpload, upload_in_parts
 
-T = TypeVar("T")
 PATIENCE_SECONDS = 300.0
 TIMEOUT_SECONDS, SHORT_TIMEOUT_SECONDS = 120.0, 8.0
 LISTED_PAGES_MAX, WALKED_PAGES_MAX = 20_000, 200_000
@@ -144,7 +143,7 @@ class S3Destination:
                         while chunk := body.read(READ_BYTES):
                             offset, failures = offset + len(chunk), 0
                             yield chunk
-                except (BotoCoreError, HTTPError):
+                except BotoCoreError, HTTPError:
                     failures += 1
                     if failures == ATTEMPTS_MIN:
                         raise
@@ -220,7 +219,7 @@ class S3Destination:
     def _send(self, operation: str, **arguments: Any) -> Any:
         return self._in_either_style(lambda: getattr(self._client, operation)(**arguments))
 
-    def _in_either_style(self, request: Callable[[], T]) -> T:
+    def _in_either_style[T](self, request: Callable[[], T]) -> T:
         """Send what may be the first request; put the bucket into the host name if it must be."""
         try:
             return request()
@@ -265,7 +264,7 @@ class S3Destination:
             raise BackupError(
                 f"{self._description} cannot be reached: {failure_reason(error)}."
             ) from None
-        except (KeyError, ResponseParserError):
+        except KeyError, ResponseParserError:
             raise BackupError(
                 f"{self._description} does not answer as S3 does. Check its address and port."
             ) from None

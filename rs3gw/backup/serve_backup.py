@@ -75,7 +75,7 @@ def words_for(plan: Plan, file: str) -> list[str]:
 @contextmanager
 def serve_backup(
     file: Path | IO[bytes] | Restorable, key: BackupKey, *, port: int = 0, parent: str = ""
-) -> Iterator[tuple[OpenBackup, "subprocess.Popen[bytes]"]]:
+) -> Iterator[tuple[OpenBackup, subprocess.Popen[bytes]]]:
     """Restore and serve a backup; afterwards stop its process and remove its folder.
 
     Args:
@@ -200,7 +200,7 @@ def _child_process(
     folder: Path,
     environment: Mapping[str, str],
     stdin: int = subprocess.DEVNULL,
-) -> Iterator["subprocess.Popen[bytes]"]:
+) -> Iterator[subprocess.Popen[bytes]]:
     with (folder / "log").open("wb") as log:
         process = subprocess.Popen(  # noqa: S603  (this program, with its own arguments)
             [sys.executable, "-m", "rs3gw", *arguments],
@@ -221,7 +221,7 @@ def _child_process(
             process.wait()
 
 
-def _wait_until_listening(server: "subprocess.Popen[bytes]", port: int, folder: Path) -> None:
+def _wait_until_listening(server: subprocess.Popen[bytes], port: int, folder: Path) -> None:
     deadline = clock.monotonic() + START_SECONDS_MAX
     while server.poll() is None and clock.monotonic() < deadline:
         connection = HTTPConnection(HOST, port, timeout=PROBE_SECONDS)

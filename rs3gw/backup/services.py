@@ -142,12 +142,12 @@ class BackupStream:
         self.left_out = self._writer.left_out
         self.key, self.summary, self.needed_files = key, Summary(manifest, self._writer.totals), b""
 
-    def chunks(self) -> Generator[bytes, None, None]:
+    def chunks(self) -> Generator[bytes]:
         """Yield the encrypted file. Close the generator: it holds a snapshot and a lock."""
         with closing(self._records()) as records:
             yield from backup_encryption.seal(records, self.key)
 
-    def _records(self) -> Generator[bytes, None, None]:
+    def _records(self) -> Generator[bytes]:
         writer = self._writer
         # Bodies that are deleted meanwhile stay until they are written.
         with collector_lock.pause_collection():

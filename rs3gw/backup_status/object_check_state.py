@@ -64,7 +64,7 @@ def folder() -> Path:
 def load() -> Check:
     try:
         return json_codec.decode(Check, json.loads((folder() / "state.json").read_bytes()))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return Check()
 
 

@@ -109,12 +109,12 @@ class PlanInputs:
         nodes = backdate_given_up(nodes, self.stored, clock.now() - wait_seconds - 1)
         return nodes, make_plan(nodes, now=clock.now(), rebuild_after_seconds=wait_seconds)
 
-    def with_best_scheme(self) -> "PlanInputs":
+    def with_best_scheme(self) -> PlanInputs:
         """Return these inputs as they are once the region has found room for the best scheme."""
         scheme = self.piece_plan().best_scheme
         return replace(self, stored_pieces=replace(self.stored_pieces, scheme=scheme))
 
-    def by_size(self) -> "PlanInputs":
+    def by_size(self) -> PlanInputs:
         """Return these inputs with a map for the sizes that the nodes have now."""
         sizes = self.stored.sizes | resized(self.nodes, self.stored)
         return replace(self, stored=replace(self.stored, is_by_size=True, sizes=sizes))

@@ -126,7 +126,7 @@ def report_damage(sha256: str, size_bytes: int, why: str) -> None:
             .exists()
         ):
             request(ItemKind.CHECK, [(sha256, size_bytes)], why=why)
-    except (DatabaseError, OSError, StorageError):
+    except DatabaseError, OSError, StorageError:
         logger.exception("the damage to %s could not be recorded", sha256)
 
 

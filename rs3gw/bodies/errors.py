@@ -13,7 +13,7 @@ class TooFewHolders(StorageError):
     retryable = True
 
     @classmethod
-    def of(cls, *, needed: int, taken: int) -> "TooFewHolders":
+    def of(cls, *, needed: int, taken: int) -> TooFewHolders:
         """Build the error for a write that needed `needed` nodes, but got only `taken` nodes."""
         return cls(
             f"This write needs {needed} nodes with room for its body, but only {taken} have taken "

@@ -37,7 +37,7 @@ class Selection:
     groups: tuple[tuple[int, str, int], ...]
 
     @classmethod
-    def of(cls, tally: Tally, groups: Iterable[Nodes]) -> "Selection":
+    def of(cls, tally: Tally, groups: Iterable[Nodes]) -> Selection:
         until = {n: copy_counts.under_way_after_ms(tally, n) for n in tally.under_way}
         found = (
             (tally.copies_of(n), " ".join(sorted(n)), until.get(n, _ALWAYS_MS)) for n in groups

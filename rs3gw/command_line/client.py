@@ -164,7 +164,7 @@ def error_from_response(status: int, text: bytes) -> RemoteError:
     try:
         problem = json.loads(text)
         lines = [problem["message"], *_field_errors(problem.get("fields") or {})]
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return RemoteError(
             f"The server answered with status {status}, but not like an rs3gw node. {HINT}"
         )

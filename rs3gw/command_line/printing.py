@@ -16,7 +16,7 @@ def table(rows: Iterable[Mapping[str, Any]], columns: Sequence[str]) -> Iterator
     lines = [[format_cell(field_at(row, column)) for column in columns] for row in rows]
     widths = [max(map(len, column)) for column in zip(head, *lines, strict=True)]
     for line in (head, *lines):
-        yield "  ".join(map(str.ljust, line, widths)).rstrip()
+        yield "  ".join(map(str.ljust, line, widths, strict=False)).rstrip()
 
 
 def field_lines(response: Any) -> Iterator[str]:

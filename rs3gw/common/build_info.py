@@ -21,7 +21,7 @@ def commit() -> str:
         return ""
     try:
         result = subprocess.run(GIT, capture_output=True, text=True, timeout=5, check=False)  # noqa: S603
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return ""
     return result.stdout.strip()
 

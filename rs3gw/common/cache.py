@@ -8,7 +8,6 @@ next request. Values also expire after `FRESH_SECONDS`, in case a process dies r
 from collections.abc import Callable
 from contextlib import suppress
 from functools import update_wrapper
-from typing import Generic, TypeVar
 
 from django.db import OperationalError, transaction
 
@@ -18,10 +17,9 @@ FILE_NAME = "cache-version"
 FRESH_SECONDS = 1.0
 UNCHANGED_SECONDS = 300.0
 ENTRIES_MAX = 10_000
-T = TypeVar("T")
 
 
-class CachedByName(Generic[T]):
+class CachedByName[T]:
     """The results of a function, each with the version and the time at which it was read."""
 
     def __init__(self, read: Callable[[str], T], seconds: float | None) -> None:
@@ -55,17 +53,17 @@ class CachedByName(Generic[T]):
         return value
 
 
-def cached(read: Callable[[str], T], seconds: float | None = None) -> Callable[[str], T]:
+def cached[T](read: Callable[[str], T], seconds: float | None = None) -> Callable[[str], T]:
     """Cache a function that reads by name. Threads share its results and must not change them."""
     return CachedByName(read, seconds)
 
 
-def cached_until_changed(read: Callable[[str], T]) -> Callable[[str], T]:
+def cached_until_changed[T](read: Callable[[str], T]) -> Callable[[str], T]:
     """The same for a check that must add no query to requests: its values last for minutes."""
     return cached(read, UNCHANGED_SECONDS)
 
 
-class Expiring(Generic[T]):
+class Expiring[T]:
     """A single value that this process reads again after `seconds`; `invalidate` ignores it."""
 
     def __init__(self, read: Callable[[], T], seconds: float) -> None:

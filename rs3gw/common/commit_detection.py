@@ -8,14 +8,12 @@ import math
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 from functools import partial, update_wrapper
-from typing import Any, Generic, NamedTuple, ParamSpec, TypeVar
+from typing import Any, NamedTuple
 
 from rs3gw.common import clock, database, process_state, traffic_tables
 from rs3gw.common.postgresql import commit_markers
 from rs3gw.common.sqlite import lock_holds, wal_index
 
-P = ParamSpec("P")
-T = TypeVar("T")
 # Longer than other caches keep rows, and than reports of other nodes wait to be stored.
 QUIET_SECONDS = 6.0
 # Changes of settings by other programs are not counted, so any commit counts as one this often.
@@ -50,7 +48,7 @@ class Marks(NamedTuple):
     everything: object | None = None
     settings: object | None = None
 
-    def is_unchanged_at(self, now: "Marks") -> bool:
+    def is_unchanged_at(self, now: Marks) -> bool:
         """Return whether what was read under these markers is still current."""
         is_same = self.settings is not None and self.settings == now.settings
         return is_same or (self.everything is not None and self.everything == now.everything)
@@ -136,7 +134,7 @@ def known_marks() -> Marks:
     return Marks(commit_markers.EVERYTHING.known(), changes and (changes, rechecked))
 
 
-def cached_while_quiet(
+def cached_while_quiet[**P, T](
     read: Callable[P, T],
     *,
     is_lasting: Callable[[T], bool] = lambda _: True,
@@ -155,7 +153,7 @@ def cached_while_quiet(
     return CachedByMarks(read, is_lasting, marks)
 
 
-class CachedByMarks(Generic[P, T]):
+class CachedByMarks[**P, T]:
     """The results of a function, each with the marks under which it was read."""
 
     def __init__(

@@ -40,11 +40,11 @@ class Location:
     inode: int
     changed_ns: int
 
-    def has_files_of(self, other: "Location") -> bool:
+    def has_files_of(self, other: Location) -> bool:
         """`chown` changes the time, and some file systems renumber inodes at each mount."""
         return self.inode == other.inode or self.changed_ns == other.changed_ns
 
-    def is_on_machine_of(self, other: "Location") -> bool:
+    def is_on_machine_of(self, other: Location) -> bool:
         machine_ids = {self.machine_id, other.machine_id} - {""}
         return self.host == other.host and len(machine_ids) < 2
 
@@ -119,7 +119,7 @@ def _is_original_at_old_path(former: Location, now: Location) -> bool:
     except PermissionError:
         # The original belongs to another user.
         return os.access(there, os.F_OK) and not now.has_files_of(former)
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         return False
     if found.node_id != identity.load().node_id or _is_same_as_data_dir(there):
         return False
@@ -166,7 +166,7 @@ def _location_of(directory: Path) -> Location:
 def _recorded_location(directory: Path) -> Location | None:
     try:
         return Location(**json.loads((directory / FILE_NAME).read_text(encoding="utf-8")))
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         return None
 
 

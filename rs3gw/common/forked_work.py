@@ -9,18 +9,17 @@ import sys
 import traceback
 from collections.abc import Callable, Sequence
 from multiprocessing.connection import Connection, Pipe
-from typing import TypeVar
 
 from rs3gw.common import clock
 
 # How long to wait for a child to exit after it has sent its result, and how often to look.
 EXIT_SECONDS_MAX = 1.0
 POLL_SECONDS = 0.001
-Item = TypeVar("Item")
-Result = TypeVar("Result")
 
 
-def map_in_forks(work: Callable[[Item], Result], items: Sequence[Item]) -> list[Result]:
+def map_in_forks[Item, Result](
+    work: Callable[[Item], Result], items: Sequence[Item]
+) -> list[Result]:
     """Return `work(item)` for each item, in order, each computed in a process of its own.
 
     `work` must use neither the database nor a lock that another thread may hold at the fork. All
@@ -56,7 +55,7 @@ def _wait_briefly(pid: int) -> None:
         clock.sleep(POLL_SECONDS)
 
 
-def _start(work: Callable[[Item], Result], item: Item) -> tuple[int, Connection]:
+def _start[Item, Result](work: Callable[[Item], Result], item: Item) -> tuple[int, Connection]:
     """Fork a child that sends back `work(item)`; return its process ID and the pipe to read."""
     reader, writer = Pipe(duplex=False)
     pid = os.fork()

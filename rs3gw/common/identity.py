@@ -96,7 +96,7 @@ def load_proposed() -> Identity | None:
     """Return the identity that was to replace the present one, None when there is none."""
     try:
         return Identity(**json.loads(path().with_suffix(NEXT_SUFFIX).read_text(encoding="utf-8")))
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         return None
 
 
@@ -111,7 +111,7 @@ def former_actors() -> list[int]:
     """Return the writer ids that this data directory has replaced."""
     try:
         return list(map(int, path().with_name(FORMER_FILE_NAME).read_text("ascii").split()))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return []
 
 

@@ -4,11 +4,10 @@ A newer release may send fields that this one does not know. A dataclass ignores
 `TypedDict` keeps them, so that they survive a change of its other fields.
 """
 
-from typing import Annotated, Any, TypeVar, cast
+from typing import Annotated, Any, cast
 
 import msgspec
 
-T = TypeVar("T")
 # What every database can store.
 Text = Annotated[str, msgspec.Meta(pattern=r"\A[^\x00\ud800-\udfff]*\Z")]
 Count = Annotated[int, msgspec.Meta(ge=0, lt=2**53)]
@@ -20,7 +19,7 @@ def check_shape(shape: object) -> None:
     msgspec.json.Decoder(shape)
 
 
-def decode(shape: type[T], value: object) -> T:
+def decode[T](shape: type[T], value: object) -> T:
     """Return parsed JSON as a value of a type; raises `ValueError` that names the wrong field."""
     try:
         return cast("T", _with_unknown_fields(msgspec.convert(value, shape), value))
@@ -45,5 +44,5 @@ def _with_unknown_fields(typed: Any, sent: Any) -> Any:
     if isinstance(typed, dict):
         return {**sent, **{n: _with_unknown_fields(one, sent[n]) for n, one in typed.items()}}
     if isinstance(typed, list):
-        return list(map(_with_unknown_fields, typed, sent))
+        return list(map(_with_unknown_fields, typed, sent, strict=False))
     return typed

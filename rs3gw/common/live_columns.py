@@ -11,7 +11,7 @@ import logging
 import threading
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from django.apps import apps
 from django.db import DatabaseError, transaction
@@ -24,7 +24,6 @@ from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared_for_arguments
 
 logger = logging.getLogger(__name__)
-M = TypeVar("M", bound=Model)
 TIMEOUT_SECONDS = 0.3
 FRESH_SECONDS = 0.5
 COPY_SECONDS = 20.0
@@ -69,7 +68,7 @@ def find_values(prefix: str) -> list[Any]:
     return [value for name, (_, value) in kept.items() if name.startswith(_NO_TABLE + prefix)]
 
 
-class LiveColumns(Generic[M]):
+class LiveColumns[M: Model]:
     """The live columns of a table.
 
     Values in memory belong to the stored value of the first column, a time. So they end when any

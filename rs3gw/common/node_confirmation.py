@@ -127,7 +127,7 @@ def unconfirmed_mark() -> Mark | None:
         return Mark(cause=Cause.REHEARSAL, reason=rehearsal_mark.REASON, since=since)
     try:
         return Mark(**json.loads(_path().read_text(encoding="utf-8")))
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         if is_confirmed():
             return None
         return Mark(cause=Cause.RESTORED, reason="It was restored or copied.")

@@ -6,7 +6,7 @@ Django takes longer to write the SQL of a small query than the database takes to
 from collections.abc import Callable, Sequence
 from functools import cache, lru_cache, wraps
 from operator import itemgetter
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 from django.core.exceptions import EmptyResultSet
 from django.db import DEFAULT_DB_ALIAS, connections
@@ -20,13 +20,11 @@ from django.db.models.query import (
 
 from rs3gw.common.database import fetch_all
 
-P = ParamSpec("P")
-T = TypeVar("T")
 # For each function of `prepared_for_arguments`.
 STATEMENTS_MAX = 64
 
 
-def prepared(queryset: QuerySet[Any, T]) -> Callable[[], list[T]]:
+def prepared[T](queryset: QuerySet[Any, T]) -> Callable[[], list[T]]:
     """Return a function that reruns a query at each call; its SQL is written once.
 
     The query must return instances, or use `values_list`. It cannot prefetch.
@@ -41,7 +39,7 @@ def prepared_exists(queryset: QuerySet[Any, Any]) -> Callable[[], bool]:
     return lambda: bool(first())
 
 
-def prepared_for_arguments(build: Callable[P, QuerySet[Any, T]]) -> Callable[P, list[T]]:
+def prepared_for_arguments[**P, T](build: Callable[P, QuerySet[Any, T]]) -> Callable[P, list[T]]:
     """Like `prepared`, for a function that builds a query from its arguments and nothing else.
 
     The SQL is written once for equal arguments, so they should have few values, such as regions.
@@ -58,7 +56,7 @@ def prepared_for_arguments(build: Callable[P, QuerySet[Any, T]]) -> Callable[P, 
     return run
 
 
-def _compile(queryset: QuerySet[Any, T]) -> Callable[[], list[T]]:
+def _compile[T](queryset: QuerySet[Any, T]) -> Callable[[], list[T]]:
     compiler: Any = queryset.query.clone().get_compiler(DEFAULT_DB_ALIAS)
     try:
         statement, parameters = compiler.as_sql()

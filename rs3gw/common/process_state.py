@@ -4,7 +4,7 @@ State registers itself where it is declared. Tests call `reset` between two node
 """
 
 from collections.abc import Callable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 
 class _Container(Protocol):
@@ -15,15 +15,13 @@ class _CachedFunction(Protocol):
     def cache_clear(self) -> None: ...
 
 
-State = TypeVar("State", bound=_Container | _CachedFunction)
 Reset = Callable[[], object]
-Function = TypeVar("Function", bound=Reset)
 _resets: list[Reset] = []
 # For tests that run several nodes in one process, and keep the state of each.
 registered: list[object] = []
 
 
-def resettable(state: State) -> State:
+def resettable[State: _Container | _CachedFunction](state: State) -> State:
     """Register an `lru_cache` or anything with `clear`, such as a dict; return it unchanged."""
     # Look the method up late: on a proxy of `shared_state` it changes when the process forks.
     name = "cache_clear" if callable(state) else "clear"
@@ -32,7 +30,7 @@ def resettable(state: State) -> State:
     return state
 
 
-def on_reset(function: Function) -> Function:
+def on_reset[Function: Reset](function: Function) -> Function:
     """Register a function that resets other state; return it unchanged."""
     _resets.append(function)
     return function

@@ -9,9 +9,6 @@ Stored data knows no such window: what any release has written must open.
 
 from collections.abc import Callable
 from enum import IntEnum
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
 class Level(IntEnum):
@@ -37,6 +34,6 @@ CURRENT = max(Level)
 OLDEST_NEIGHBOUR = Level(CURRENT - 1)
 
 
-def fallback_for(level: Level) -> Callable[[T], T]:
+def fallback_for[T](level: Level) -> Callable[[T], T]:
     """Mark a function or a class that exists only for running nodes of this level."""
     return lambda marked: marked

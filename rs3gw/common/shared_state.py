@@ -16,11 +16,10 @@ from contextlib import contextmanager
 from functools import partial
 from multiprocessing.connection import Connection
 from pathlib import Path
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from rs3gw.common.errors import Rs3gwError
 
-T = TypeVar("T")
 CALL_SECONDS_MAX = 10.0
 _objects: dict[tuple[str, str], object] = {}
 
@@ -48,7 +47,7 @@ def has_supervisor() -> bool:
     return _Supervisor.pipe is not None
 
 
-def in_supervisor(module: str, value: T) -> T:
+def in_supervisor[T](module: str, value: T) -> T:
     """Return a proxy whose methods run on the supervisor's copy of `value`, one at a time.
 
     Call it at the top level of `module`, once for each class. The methods must be quick and must

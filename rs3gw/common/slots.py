@@ -1,13 +1,9 @@
 """Callbacks through which a package calls one above it. `rs3gw.wiring` connects all of them."""
 
 from collections.abc import Callable
-from typing import Generic, ParamSpec, TypeVar
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 
-class Slot(Generic[P, R]):
+class Slot[**P, R]:
     """A function whose signature is declared here and whose implementation is in a higher layer.
 
     Declare it as `name: Slot[[Argument], Result] = Slot()`, and call it like a function.

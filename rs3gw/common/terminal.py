@@ -59,7 +59,7 @@ def aligned(lines: Sequence[Sequence[str]]) -> Iterator[str]:
     """Yield rows of cells in aligned columns, however wide they get."""
     widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
     for line in lines:
-        yield GAP.join(map(str.ljust, line, widths)).rstrip()
+        yield GAP.join(map(str.ljust, line, widths, strict=False)).rstrip()
 
 
 def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> Iterator[str]:

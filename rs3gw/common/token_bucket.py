@@ -29,7 +29,7 @@ class TokenBucket:
         assert self.refill_bytes_per_second > 0
         assert self.level_bytes <= self.capacity_bytes
 
-    def take(self, size_bytes: int, *, now: float) -> tuple["TokenBucket", float]:
+    def take(self, size_bytes: int, *, now: float) -> tuple[TokenBucket, float]:
         """Return the bucket after `size_bytes` were taken, and how many seconds to wait first.
 
         Raises:

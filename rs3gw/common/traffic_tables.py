@@ -8,11 +8,9 @@ import re
 from collections.abc import Callable
 from contextvars import ContextVar
 from functools import lru_cache
-from typing import TypeVar
 
 from rs3gw.common.sql_statements import only_reads
 
-T = TypeVar("T")
 _MODELS = {
     "storage": """
         bodylocation bucketusage clockshard endedupload inlinebody multipartupload objectversion
@@ -51,7 +49,7 @@ def changes_settings(statement: str) -> bool:
     return target is None or target[1] not in TABLES
 
 
-def run_and_watch(work: Callable[[], T]) -> tuple[T, bool]:
+def run_and_watch[T](work: Callable[[], T]) -> tuple[T, bool]:
     """Return the result of some work, and whether it has used a traffic table."""
     uses: list[bool] = []
     token = _uses.set(uses)
@@ -63,7 +61,7 @@ def run_and_watch(work: Callable[[], T]) -> tuple[T, bool]:
             record_use()
 
 
-def run_unwatched(work: Callable[[], T]) -> T:
+def run_unwatched[T](work: Callable[[], T]) -> T:
     """Run work that uses only such columns of traffic tables as change together with settings."""
     token = _uses.set(None)
     try:

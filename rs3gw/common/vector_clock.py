@@ -52,15 +52,15 @@ class VectorClock(Mapping[int, int]):
         """Return whether this clock includes the event (actor, seq)."""
         return seq <= self._entries.get(actor, 0)
 
-    def increment(self, actor: int) -> "VectorClock":
+    def increment(self, actor: int) -> VectorClock:
         """Return the clock after one more event of `actor`."""
         return self.with_dot(actor, self._entries.get(actor, 0) + 1)
 
-    def with_dot(self, actor: int, seq: int) -> "VectorClock":
+    def with_dot(self, actor: int, seq: int) -> VectorClock:
         """Return the clock that has also seen (actor, seq) and all before it."""
         return VectorClock({**self._entries, actor: max(seq, self._entries.get(actor, 0))})
 
-    def merge(self, other: Mapping[int, int]) -> "VectorClock":
+    def merge(self, other: Mapping[int, int]) -> VectorClock:
         """Return the least upper bound of the two clocks."""
         merged = dict(self._entries)
         for actor, seq in other.items():
@@ -72,7 +72,7 @@ class VectorClock(Mapping[int, int]):
         """Return whether this clock includes every event of `other`."""
         return all(seq <= self._entries.get(actor, 0) for actor, seq in other.items())
 
-    def compare(self, other: "VectorClock") -> Causality:
+    def compare(self, other: VectorClock) -> Causality:
         """Return whether this clock equals, precedes, follows or is concurrent with `other`."""
         ahead, behind = self.dominates(other), other.dominates(self)
         if ahead and behind:
@@ -93,7 +93,7 @@ class VectorClock(Mapping[int, int]):
         return "{" + ", ".join(sorted(pairs, key=methodcaller("index", ":"))) + "}"
 
     @classmethod
-    def from_json(cls, value: Mapping[str, int]) -> "VectorClock":
+    def from_json(cls, value: Mapping[str, int]) -> VectorClock:
         """Return the clock that `to_json` wrote.
 
         Raises:

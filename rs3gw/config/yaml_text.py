@@ -81,7 +81,7 @@ class _Loader(yaml.SafeLoader):
         """Return the value of a node; refuse one that does not fit its tag, such as `!!int x`."""
         try:
             return super().construct_object(node, deep)
-        except (ValueError, LookupError):
+        except ValueError, LookupError:
             problem = "this is not valid YAML: the value does not fit its tag"
             raise ComposerError(None, None, problem, node.start_mark) from None
 

@@ -29,7 +29,7 @@ def read() -> dict[str, Attempt]:
             name: Attempt(int(at_ms), str(why), *map(int, more))
             for name, (at_ms, why, *more) in stored.items()
         }
-    except (OSError, ValueError, TypeError, AttributeError):
+    except OSError, ValueError, TypeError, AttributeError:
         # Without them, no key is erased sooner.
         return {}
 

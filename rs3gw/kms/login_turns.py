@@ -133,7 +133,7 @@ def _stored() -> list[Attempt]:
         return _unwritten.copy() or json_codec.decode(
             list[Attempt], json.loads((settings.RS3GW_DATA_DIR / FILE_NAME).read_bytes())
         )
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return []
 
 

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
 from functools import cached_property
-from typing import TypeVar
 
 from django.db import connection
 
@@ -16,8 +15,6 @@ from rs3gw.common import cache, clock, hlc
 from rs3gw.kms.core import key_names
 from rs3gw.kms.key_registers import KEYS, SECRETS, KeyValue, SecretValue
 from rs3gw.s3.core.policies.account_numbers import derive_number
-
-T = TypeVar("T")
 
 
 class KeyState(StrEnum):
@@ -68,7 +65,7 @@ class Key:
         return max(one.get("number", 0) for one in self.versions[version].values())
 
 
-def _cached(read: Callable[[str], T]) -> Callable[[str], T]:
+def _cached[T](read: Callable[[str], T]) -> Callable[[str], T]:
     """A transaction may be undone, and no other thread may then have encrypted with its keys."""
     cached = cache.cached_until_changed(read)
     return lambda name: read(name) if connection.in_atomic_block else cached(name)

@@ -40,5 +40,5 @@ def _transit(action: str, key: str, body: dict[str, str], field: str) -> str:
     answer = vault_tokens.request_with_token(path, body)
     try:
         return str(answer["data"][field])
-    except (LookupError, TypeError):
+    except LookupError, TypeError:
         raise KeyUnavailable(f"{NOT_LIKE_VAULT}.") from None

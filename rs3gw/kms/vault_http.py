@@ -121,7 +121,7 @@ def _answer_in(response: _Response) -> Any:
         if status == 200:
             return answer
         said = " ".join(" ".join(answer["errors"]).split()).removeprefix("1 error occurred: * ")
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         # The 403 of a proxy revokes no key.
         kind = VaultAway if status > 500 else KeyUnavailable
         raise kind(f"{NOT_LIKE_VAULT} (status {status}).") from None
@@ -134,6 +134,6 @@ def _retry_after_seconds(response: _Response) -> float:
         seconds = (
             int(text) if text.isdigit() else parsedate_to_datetime(text).timestamp() - clock.now()
         )
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return 0.0
     return max(0.0, min(seconds, RETRY_AFTER_SECONDS_MAX))

@@ -140,7 +140,7 @@ def _token_in(answer: Any) -> _Token:
     try:
         seconds = answer["auth"]["lease_duration"] or math.inf
         return _Token(str(answer["auth"]["client_token"]), clock.monotonic() + seconds / 2)
-    except (LookupError, TypeError):
+    except LookupError, TypeError:
         raise VaultAway(f"{vault_http.NOT_LIKE_VAULT}.") from None
 
 

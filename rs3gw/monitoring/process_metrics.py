@@ -71,7 +71,7 @@ def start_reporting(number: int) -> None:
         while os.eventfd_read(_wakeup_fds[number]):
             try:
                 _reports.add(number, os.getpid(), clock.monotonic(), list(REGISTRY.collect()))
-            except (shared_state.SupervisorTimeout, OSError):
+            except shared_state.SupervisorTimeout, OSError:
                 logger.exception("web process %d cannot report its metrics", number)
 
     with contextlib.suppress(shared_state.SupervisorTimeout):

@@ -64,5 +64,5 @@ def is_worker_down(node_id: str) -> bool:
     """Return whether a member answers, and reports that nothing runs its scheduled tasks."""
     try:
         return task_states.is_scheduler_stopped(tasks_of_node(node_id))
-    except (NoSuchNode, NodeUnavailable):
+    except NoSuchNode, NodeUnavailable:
         return False

@@ -56,7 +56,7 @@ class PasswordAuthentication(BaseAuthentication):
         try:
             name, _, password = base64.b64decode(given, validate=True).decode().partition(":")
             return _check_password(request, name, password), None
-        except (binascii.Error, UnicodeDecodeError):
+        except binascii.Error, UnicodeDecodeError:
             raise exceptions.AuthenticationFailed("The credentials are malformed.") from None
         except services.LoginRefusedError as error:
             raise exceptions.AuthenticationFailed(error.message) from None
@@ -96,7 +96,7 @@ def _check_password(request: Request, name: str, password: str) -> User:
 class RolePermission(BasePermission):
     """Admits people who have the permission that the view declares as its `access`."""
 
-    def has_permission(self, request: Request, view: "APIView") -> bool:
+    def has_permission(self, request: Request, view: APIView) -> bool:
         if public_status.is_open(view, request.method):
             return True
         user = request.user
@@ -122,14 +122,14 @@ class RolePermission(BasePermission):
         return request.method in SAFE_METHODS or not is_limited
 
 
-def _admit_member(request: Request, view: "APIView") -> None:
+def _admit_member(request: Request, view: APIView) -> None:
     access: Access = view.access  # type: ignore[attr-defined]
     if access.members is None or request.method == "OPTIONS":
         raise members.NotForMember("Members of teams cannot use this operation. Ask an admin.")
     members.grant_for_request(request.user, access.members(request, **view.kwargs))
 
 
-def declared_permission(view: "APIView", method: str) -> str:
+def declared_permission(view: APIView, method: str) -> str:
     """Return the permission that a view declares for an HTTP method; "" if it declares none."""
     access: Access | None = getattr(view, "access", None)
     if access is None:

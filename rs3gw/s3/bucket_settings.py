@@ -9,7 +9,7 @@ import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
-from typing import TypeVar, cast
+from typing import cast
 
 from replication.log.core.backpressure import BackpressureLimits, limits_from_json
 from replication.log.status import selectors
@@ -40,7 +40,6 @@ CACHED_MAX = 10_000
 PRELOADED_AT_ONCE = 500
 DENY_ALL = '{"Statement": {"Effect": "Deny", "Principal": "*", "Action": "s3:*", "Resource": "*"}}'
 logger = logging.getLogger(__name__)
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -68,7 +67,7 @@ class BucketSettings:
     is_open: bool = True
     read_through_from: tuple[str, ...] = ()
 
-    def parsed(self, name: str, parse: Callable[[str], T]) -> T:
+    def parsed[T](self, name: str, parse: Callable[[str], T]) -> T:
         """Return an existing setting, parsed by `parse` the first time."""
         if name not in self._parsed:
             self._parsed[name] = parse(self.texts[name])

@@ -158,7 +158,7 @@ class S3Request:
     form_key: str = ""
     stored_bytes: int | None = None
     _versions: dict[tuple[int, str, str | None], Entry | None] = field(default_factory=dict)
-    outer: "S3Request | None" = field(default=None, init=False)
+    outer: S3Request | None = field(default=None, init=False)
     document: tuple[bytes, RequestDocument] | None = field(default=None, init=False)
     upload: MultipartUpload | None = field(default=None, init=False)
     on_question: Callable[[AccessQuery], AccessQuery] | None = field(default=None, init=False)
@@ -182,7 +182,7 @@ class S3Request:
             self.declared_sha256 = bound
 
     @classmethod
-    def of(cls, request: HttpRequest, request_id: str = "") -> "S3Request":
+    def of(cls, request: HttpRequest, request_id: str = "") -> S3Request:
         environ: Mapping[str, Any] = request.META
         raw = environ.get("RAW_URI")
         if raw is None:
@@ -206,7 +206,7 @@ class S3Request:
                 headers[name] = value
         return cls(request.method or "GET", path or "/", query, headers, environ, request_id)
 
-    def as_put(self, bucket: Bucket, key: str, headers: Mapping[str, str]) -> "S3Request":
+    def as_put(self, bucket: Bucket, key: str, headers: Mapping[str, str]) -> S3Request:
         """Return the equivalent PutObject for a file in this request's body."""
         put = S3Request("PUT", "", "", headers, self.environ, self.request_id)
         put.caller, put.bucket, put.target = (

@@ -58,7 +58,7 @@ class EmbeddedBroker:
             probe.settimeout(1.0)
             return probe.connect_ex(str(self._socket)) == 0
 
-    def _launch(self) -> "subprocess.Popen[bytes]":
+    def _launch(self) -> subprocess.Popen[bytes]:
         self._socket.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
         self._pid_file.parent.mkdir(parents=True, exist_ok=True)
         self._socket.unlink(missing_ok=True)
@@ -79,7 +79,7 @@ class EmbeddedBroker:
         self._pid_file.write_text(str(self._process.pid))
         return self._process
 
-    def _wait_for(self, process: "subprocess.Popen[bytes]") -> None:
+    def _wait_for(self, process: subprocess.Popen[bytes]) -> None:
         """Wait until the broker exits, and log what it prints."""
         assert process.stdout is not None
         self._last_lines.clear()
@@ -98,7 +98,7 @@ class EmbeddedBroker:
             logger.debug("Redis says: %s", line)
             self._last_lines.append(line)
 
-    def _wait_for_exit(self, process: "subprocess.Popen[bytes]", output: IO[bytes]) -> None:
+    def _wait_for_exit(self, process: subprocess.Popen[bytes], output: IO[bytes]) -> None:
         """Wait until the broker exits; terminate it if its socket file was deleted."""
         must_listen_at = clock.monotonic() + START_SECONDS
         while process.poll() is None:

@@ -92,7 +92,7 @@ def _load_urls() -> None:
     gc.enable()
 
 
-def _open_local_api(command: str, *, is_demo_shell: bool) -> "LocalNode":
+def _open_local_api(command: str, *, is_demo_shell: bool) -> LocalNode:
     import click
     import django
     from django.conf import settings

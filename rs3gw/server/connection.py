@@ -60,7 +60,7 @@ class ListenerState:
     """
 
     admission: Admission | None = None
-    ready: "queue.SimpleQueue[Any]"
+    ready: queue.SimpleQueue[Any]
     transfers: Transfers
     is_closing = False
     answered_count = 0

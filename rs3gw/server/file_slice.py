@@ -72,7 +72,7 @@ def file_wrapper(file: Any, block_bytes: int = READ_BYTES) -> FileSlice | _Block
     try:
         status = os.fstat(file.fileno())
         position = file.tell()
-    except (AttributeError, OSError, ValueError):
+    except AttributeError, OSError, ValueError:
         return _Blocks(file, block_bytes)
     if not stat.S_ISREG(status.st_mode):
         return _Blocks(file, block_bytes)

@@ -326,7 +326,7 @@ class Listener(ListenerState):
         """Accept one connection; return False if none waits."""
         try:
             sock, peer = self._socket.accept()
-        except (BlockingIOError, InterruptedError, ConnectionAbortedError):
+        except BlockingIOError, InterruptedError, ConnectionAbortedError:
             return False
         except OSError:
             # Usually the process is out of file descriptors; retry in a moment.
@@ -356,7 +356,7 @@ class Listener(ListenerState):
         if self._close_idle(selector):
             return True
         self._idle_counts[self._process] = 0
-        idle_count = sum(map(min, self._idle_counts, self._open_counts))
+        idle_count = sum(map(min, self._idle_counts, self._open_counts, strict=False))
         return sum(self._open_counts) - idle_count < self._config.limits.connections_max
 
     def _close_idle(self, selector: selectors.BaseSelector) -> bool:

@@ -43,7 +43,7 @@ def check_at_start() -> bool:
         # Waiting for the database's sync is what resumes the journal.
         database.wait_for_sync()
         return _is_index_elsewhere()
-    except (OSError, OperationalError):
+    except OSError, OperationalError:
         return False
 
 

@@ -67,7 +67,7 @@ def _completing_query(model: type[Model], existing_tables: set[str]) -> str:
     return f"SELECT *, {default_columns} FROM {real_table}"  # noqa: S608
 
 
-def _column(field: "Field[Any, Any]", value: object) -> str:
+def _column(field: Field[Any, Any], value: object) -> str:
     """Return the SQL for a constant `value` with the type and the name of a field's column."""
     literal = connection.schema_editor().quote_value(field.get_db_prep_save(value, connection))
     return f'CAST({literal} AS {field.cast_db_type(connection)}) AS "{field.column}"'

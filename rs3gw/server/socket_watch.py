@@ -48,7 +48,7 @@ class SocketWatch:
                 epoll.modify(descriptor, event | select.EPOLLONESHOT)
             except FileNotFoundError:
                 epoll.register(descriptor, event | select.EPOLLONESHOT)
-        except (OSError, RuntimeError):
+        except OSError, RuntimeError:
             self._waits.pop(descriptor, None)
             return False
         return True

@@ -144,7 +144,7 @@ class Supervisor:
             if child.pipe is not None and child.pipe in ready:
                 try:
                     shared_state.handle_call(child.pipe)
-                except (EOFError, OSError):
+                except EOFError, OSError:
                     child.pipe = None
         for number in os.read(self._signals, 256) if self._signals in ready else b"":
             if number == signal.SIGCHLD:

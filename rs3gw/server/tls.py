@@ -82,7 +82,7 @@ class Certificate:
             raise SettingError(KEY, named_key, why) from None
         self._context = context
 
-    def channel(self, sock: socket.socket, send_timeout_seconds: float) -> "TlsChannel":
+    def channel(self, sock: socket.socket, send_timeout_seconds: float) -> TlsChannel:
         return TlsChannel(sock, send_timeout_seconds, self._context)
 
 

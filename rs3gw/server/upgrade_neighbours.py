@@ -73,7 +73,7 @@ def _region_check(region: ReplicationRegion) -> Check:
     try:
         clients = event_transport.peer_clients(region_routes.region_destination(region))
         replies = call_many(clients, PING, None)
-    except (DatabaseError, Rs3gwError):
+    except DatabaseError, Rs3gwError:
         replies = call_many([], PING, None)
     verdict, found, advice = Verdict.OK, f"{oldest} or newer", ""
     if any(isinstance(error, PeerTooOld) for error in replies.errors.values()):

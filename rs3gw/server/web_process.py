@@ -215,7 +215,7 @@ def drain_and_stop(
         try:
             if notifies_peers:
                 joining.announce_stop()
-        except (DatabaseError, Rs3gwError):
+        except DatabaseError, Rs3gwError:
             logger.exception("cannot notify the other nodes that this one is stopping")
         signals.forced.wait(max(0.0, quiet_at - clock.monotonic()))
     server.stop(FINISH_SECONDS_MAX, signals.forced)

@@ -101,7 +101,7 @@ def stored_name(data_dir: Path) -> str:
         return str(json.loads(file.read_bytes())["node_id"])
     except FileNotFoundError:
         return ""
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         raise SetupError(f"{file} is damaged: see docs/guide/disasters.md.") from None
 
 

@@ -154,7 +154,7 @@ def _health_problem(values: Mapping[str, str], check: str) -> str:
             connection.request("GET", f"/healthz/{check}")
             response = connection.getresponse()
             text = response.read(500).decode(errors="replace") or response.reason
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return f"no answer at {address}"
     return "" if response.status == http.client.OK else text
 

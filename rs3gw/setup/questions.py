@@ -6,7 +6,6 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import TypeVar
 
 import click
 
@@ -23,8 +22,6 @@ from rs3gw.setup.core.choices import (
     name_after,
     region_for,
 )
-
-T = TypeVar("T")
 
 
 def complete(choices: Choices) -> Choices:
@@ -92,7 +89,7 @@ def _ask_region(choices: Choices) -> str:
     )
 
 
-def _ask(question: str, default: str, parse: Callable[[str], T]) -> T:
+def _ask[T](question: str, default: str, parse: Callable[[str], T]) -> T:
     while True:
         try:
             return parse(click.prompt(question, default, show_default=bool(default)).strip())

@@ -71,7 +71,7 @@ def _owner_of(disk: str) -> str:
     """Return the node that a disk's marker file names; "" without a readable marker."""
     try:
         return str(json.loads(Path(disk, MARKER_NAME).read_bytes())["node_id"])
-    except (OSError, ValueError, LookupError, TypeError):
+    except OSError, ValueError, LookupError, TypeError:
         return ""
 
 

@@ -58,7 +58,7 @@ def _try_create(name: str) -> bool:
         logger.info("bucket %s was not created: this region is a standby", name)
     except WriteRefused:
         return False
-    except (BucketAlreadyOwnedByYou, BucketAlreadyExists):
+    except BucketAlreadyOwnedByYou, BucketAlreadyExists:
         return True
     except WriteIndeterminate:
         logger.info("created bucket %s; other nodes confirm it later", name)

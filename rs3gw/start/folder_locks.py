@@ -228,5 +228,5 @@ def _other_holder(folder: Path) -> str:
     try:
         record = json.loads((folder / FILE_NAME).read_bytes())
         return "" if record["token"] == _locks.record.get("token") else str(record["holder"])
-    except (OSError, ValueError, TypeError, KeyError):
+    except OSError, ValueError, TypeError, KeyError:
         return "a running process"

@@ -15,7 +15,7 @@ drive. A folder's `holder` describes the process that has locked it, and is "" i
 import logging
 from collections.abc import Callable
 from functools import partial
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from django.conf import settings
 from django.db import DatabaseError, connections
@@ -34,7 +34,6 @@ POLL_SECONDS = 0.5
 # The most rounds of one start. An upgrade, a failed recovery and each lost race for the locks take
 # one more round; the limit only ends a start that would otherwise loop forever.
 ROUNDS_MAX = 20
-Result = TypeVar("Result")
 
 
 class StartRefused(Rs3gwError):
@@ -46,10 +45,10 @@ class StartRefused(Rs3gwError):
 class Runner(Protocol):
     """Runs work that uses the database or threads, and returns its result."""
 
-    def __call__(self, work: Callable[[], Result], /) -> Result: ...
+    def __call__[Result](self, work: Callable[[], Result], /) -> Result: ...
 
 
-def _run_here(work: Callable[[], Result]) -> Result:
+def _run_here[Result](work: Callable[[], Result]) -> Result:
     return work()
 
 

@@ -13,7 +13,7 @@ import threading
 from collections.abc import Callable
 from contextvars import copy_context
 from operator import attrgetter
-from typing import Any, TypeVar
+from typing import Any
 
 from django.db import DatabaseError, InternalError, OperationalError, transaction
 
@@ -24,7 +24,6 @@ from rs3gw.common.sqlite.wal_sync import HAS_FAILED, SYNCED, WalSync
 from rs3gw.storage.errors import NotSynced, StorageBusy
 
 logger = logging.getLogger(__name__)
-T = TypeVar("T")
 AfterCommit = Callable[[], None] | None
 GROUP_MAX = 256
 # No further change joins a transaction that has held the write lock for this long.
@@ -63,7 +62,7 @@ _threads_started = threading.Lock()
 returning_writers = ReturningWriters()
 
 
-def run(change: Callable[[], T], *, then: AfterCommit = None, may_wait: bool = False) -> T:
+def run[T](change: Callable[[], T], *, then: AfterCommit = None, may_wait: bool = False) -> T:
     """Run `change` in a transaction and return its result once it is durable.
 
     Args:
@@ -200,7 +199,7 @@ def _sync_forever() -> None:
 def _sync_group(wal: WalSync, commit: int, group: list[_Job]) -> None:
     try:
         wal.sync(commit)
-    except (OperationalError, OSError):
+    except OperationalError, OSError:
         logger.exception("a commit was not synced")
         _fail(group, NotSynced())
     else:
@@ -215,7 +214,7 @@ def _fail(group: list[_Job], error: Exception) -> None:
         job.done.release()
 
 
-def _run_in_own_transaction(change: Callable[[], T], *, tries_max: int) -> T:
+def _run_in_own_transaction[T](change: Callable[[], T], *, tries_max: int) -> T:
     for attempt in range(tries_max):
         try:
             with transaction.atomic():

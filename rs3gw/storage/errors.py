@@ -94,7 +94,7 @@ class StorageFull(StorageError):
     default_message = "This node's disk cannot store the body now. Free space there, then retry."
 
     @classmethod
-    def because(cls, problem: str, error: OSError) -> "StorageFull":
+    def because(cls, problem: str, error: OSError) -> StorageFull:
         advice = (
             " Add a disk or free some space. That of deleted versions is free within 3 minutes."
         )
@@ -119,7 +119,7 @@ class RegionFull(StorageFull):
     )
 
     @classmethod
-    def of(cls, *, needed: int, with_room: int, files: str = "copies") -> "RegionFull":
+    def of(cls, *, needed: int, with_room: int, files: str = "copies") -> RegionFull:
         return cls(
             f"This region is full: there is room for {with_room} of {needed} {files} of this "
             f"object. {cls._ADVICE}"

@@ -10,7 +10,7 @@ from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
-from typing import ClassVar, Generic, NamedTuple, TypeVar, cast
+from typing import ClassVar, NamedTuple, cast
 
 from rs3gw.common import clock, database
 from rs3gw.storage import conflict_strategies, past_versions, rows, usage
@@ -103,7 +103,7 @@ class ListingRow(NamedTuple):
     listed_sum: int | None
 
     @classmethod
-    def of(cls, entry: Entry) -> "ListingRow":
+    def of(cls, entry: Entry) -> ListingRow:
         return cls(
             entry.key,
             entry.etag,
@@ -118,7 +118,6 @@ class ListingRow(NamedTuple):
 
 # Faster than `ListingRow._make`, which is written in Python.
 _to_listing_row = cast(Callable[[database.Row], ListingRow], partial(tuple.__new__, ListingRow))
-E = TypeVar("E", Entry, ListingRow)
 # Whether the caller may learn of a version.
 Visible = Callable[[Entry | ListingRow], bool]
 
@@ -140,7 +139,7 @@ class VersionPage(Page[Entry]):
 
 
 @dataclass(frozen=True, slots=True)
-class _Scan(Generic[E]):
+class _Scan[E: (Entry, ListingRow)]:
     """Reads the keys under a prefix in batches, and converts their rows."""
 
     IS_BOUNDED: ClassVar[bool] = True
@@ -301,7 +300,9 @@ def _entries(batch: list[database.Row]) -> list[Entry]:
     return [rows.to_entry(row) for row in batch]
 
 
-def _list_page(scan: _Scan[E], delimiter: str, start_after: str, max_keys: int) -> Page[E]:
+def _list_page[E: (Entry, ListingRow)](
+    scan: _Scan[E], delimiter: str, start_after: str, max_keys: int
+) -> Page[E]:
     page: Page[E] = Page(keys_max=max_keys)
     if max_keys > 0 and delimiter:
         _fill_page(page, scan, delimiter, start_after)
@@ -428,7 +429,9 @@ def _is_visible_in_listing(entry: Entry) -> bool:
     )
 
 
-def _fill_page(page: Page[E], scan: _Scan[E], delimiter: str, start_after: str) -> None:
+def _fill_page[E: (Entry, ListingRow)](
+    page: Page[E], scan: _Scan[E], delimiter: str, start_after: str
+) -> None:
     """Add entries and groups to a page until it is full or the scan ends."""
     prefix = scan.prefix
     position, is_inclusive = first_position(prefix, delimiter, start_after)
@@ -461,7 +464,9 @@ def _fill_page(page: Page[E], scan: _Scan[E], delimiter: str, start_after: str) 
         position, is_inclusive = following
 
 
-def _finish_key(page: Page[E], scan: _Scan[E], delimiter: str, last: E) -> tuple[str, bool] | None:
+def _finish_key[E: (Entry, ListingRow)](
+    page: Page[E], scan: _Scan[E], delimiter: str, last: E
+) -> tuple[str, bool] | None:
     """Add the further rows of a batch's last key; return where to go on, or None to stop."""
     rest = scan.rest_of_key(last, page.keys_max + 1)
     # The key's group is still missing if the rows in the batch were hidden.

@@ -61,7 +61,7 @@ class PartRecord:
     copies: int | None = None
 
     @classmethod
-    def of(cls, row: UploadPart) -> "PartRecord":
+    def of(cls, row: UploadPart) -> PartRecord:
         info = PartInfo(
             number=row.number,
             size_bytes=row.size_bytes,
@@ -71,13 +71,13 @@ class PartRecord:
         )
         return cls(info, row.uploaded_at, row.copies)
 
-    def replaces(self, other: "PartRecord | None") -> bool:
+    def replaces(self, other: PartRecord | None) -> bool:
         """Return whether this one counts, of two parts with one number."""
         if other is None:
             return True
         return (self.uploaded_at, self.info.sha256) > (other.uploaded_at, other.info.sha256)
 
-    def later_than(self, moment: datetime) -> "PartRecord":
+    def later_than(self, moment: datetime) -> PartRecord:
         return replace(self, uploaded_at=max(self.uploaded_at, moment + _TICK))
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Sequence
 from contextvars import ContextVar
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from django.db.models import Exists, Model, OuterRef, QuerySet
 
@@ -11,9 +11,6 @@ from rs3gw.common import clock
 from rs3gw.common.database import thread_connection
 from rs3gw.storage import commit
 
-T = TypeVar("T")
-R = TypeVar("R")
-M = TypeVar("M", bound=Model)
 ITEMS_MAX = 100
 SECONDS_MAX = 0.025
 DELETE_ROWS = 500
@@ -28,7 +25,7 @@ class _NeedsPreparationError(Exception):
     """Rolls back a change that has called `prepare_first`."""
 
 
-def run_each(items: Sequence[T], change: Callable[[T], R]) -> list[R]:
+def run_each[T, R](items: Sequence[T], change: Callable[[T], R]) -> list[R]:
     """Run a change for each item, as `commit.run` does, and return the results in order.
 
     If one raises an error, those of earlier transactions stay.
@@ -36,7 +33,7 @@ def run_each(items: Sequence[T], change: Callable[[T], R]) -> list[R]:
     return run_in_batches(items, lambda some: ([change(item)] for item in some))
 
 
-def run_in_batches(
+def run_in_batches[T, R](
     items: Sequence[T], changes: Callable[[Sequence[T]], Iterable[list[R]]]
 ) -> list[R]:
     """Like `run_each`, for changes that share work within a transaction.
@@ -50,7 +47,7 @@ def run_in_batches(
     return results
 
 
-def _run_until_late(
+def _run_until_late[T, R](
     items: Sequence[T], changes: Callable[[Sequence[T]], Iterable[list[R]]]
 ) -> list[R]:
     results, ends_at = [], clock.monotonic() + SECONDS_MAX
@@ -79,7 +76,7 @@ def update_in_batches(rows: QuerySet[Any], **fields: object) -> int:
     return sum(commit.run(partial(still_matching(rows, some).update, **fields)) for some in batches)
 
 
-def still_matching(rows: QuerySet[M], ids: Sequence[int]) -> QuerySet[M]:
+def still_matching[M: Model](rows: QuerySet[M], ids: Sequence[int]) -> QuerySet[M]:
     """Return those rows of these ids that the query still selects; it ran without a lock."""
     if thread_connection().vendor != "sqlite":
         # After it has waited for a row, PostgreSQL checks the conditions again, but no subquery.
@@ -89,7 +86,7 @@ def still_matching(rows: QuerySet[M], ids: Sequence[int]) -> QuerySet[M]:
     return by_id.filter(Exists(rows.filter(pk=OuterRef("pk"))))
 
 
-def run_with_preparation(change: Callable[[], T]) -> T:
+def run_with_preparation[T](change: Callable[[], T]) -> T:
     """Run a change as `commit.run` does, and let it move its long work out by `prepare_first`."""
     for _ in range(PREPARATIONS_MAX):
         requested: list[Callable[[], int]] = []

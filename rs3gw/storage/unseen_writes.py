@@ -83,7 +83,7 @@ def _read() -> tuple[_Gap, ...]:
     """
     try:
         return _parse(unchanged_files.read_bytes(_path()))
-    except (FileNotFoundError, ValueError, TypeError):
+    except FileNotFoundError, ValueError, TypeError:
         return ()
 
 

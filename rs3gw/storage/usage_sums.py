@@ -43,7 +43,7 @@ def parse(text: str | None) -> Tally:
     """Return a stored tally. A damaged one is empty until it is counted again."""
     try:
         return [to_group(one) for one in json.loads(text or "[]")]
-    except (ValueError, TypeError, AttributeError, LookupError):
+    except ValueError, TypeError, AttributeError, LookupError:
         return []
 
 

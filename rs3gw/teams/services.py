@@ -61,7 +61,7 @@ class Team:
     account: str
     members: dict[str, str]
 
-    def rows(self) -> list["Membership"]:
+    def rows(self) -> list[Membership]:
         return memberships_in(self.account)
 
     @cached_property

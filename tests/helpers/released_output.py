@@ -57,7 +57,7 @@ def _released_part(now, released):
     if isinstance(now, dict) and isinstance(released, dict):
         return {key: _released_part(now[key], released[key]) for key in released if key in now}
     if isinstance(now, list) and isinstance(released, list) and len(now) == len(released):
-        return list(map(_released_part, now, released))
+        return list(map(_released_part, now, released, strict=False))
     return now
 
 

@@ -291,14 +291,14 @@ class Member(Replica):
         known = {*self.copied, *([self.node_id] if self.disk.notice else [])}
         return self.rules.awaited(self.node_id, [frozenset(self.disk.view)], known) is not None
 
-    def begin_copy(self, source: "Member") -> dict[int, int]:
+    def begin_copy(self, source: Member) -> dict[int, int]:
         """Introduce this node, and take over buckets; return the source's frontiers."""
         source.hear_of(self.node_id, self.record())
         for life in source.disk.lives.values():
             self._know(life)
         return dict(source.word().frontiers)
 
-    def copy_key(self, source: "Member", place: tuple[str, str]) -> None:
+    def copy_key(self, source: Member, place: tuple[str, str]) -> None:
         """Join what the source holds of one key."""
         for value in source.disk.keys.get(place, ()):
             self.disk.hlc = max(self.disk.hlc, value.stamp.hlc)
@@ -310,7 +310,7 @@ class Member(Replica):
             joined = [*others, *self.rules.join(same, value).siblings]
             self.disk.keys[place] = tuple(sorted(joined, key=lambda s: s.stamp.order_key()))
 
-    def end_copy(self, source: "Member", frontiers: dict[int, int]) -> None:
+    def end_copy(self, source: Member, frontiers: dict[int, int]) -> None:
         """Count as applied what a source had applied before it was copied."""
         for actor, frontier in frontiers.items():
             if actor != self.actor and frontier:
@@ -318,7 +318,7 @@ class Member(Replica):
                 self.disk.applied[actor] = ranges.add_through(1, frontier)
         self.copied[source.node_id] = source
 
-    def finish_joining(self, asked: list["Member"], now: float) -> None:
+    def finish_joining(self, asked: list[Member], now: float) -> None:
         """Review what only it holds, and become a member."""
         if self.disk.notice is not None:
             incarnation, old = self.disk.notice
@@ -327,7 +327,7 @@ class Member(Replica):
             self.disk.rejoined, self.disk.notice = incarnation, None
         self.change(is_member=True)
 
-    def _review(self, asked: list["Member"], old: int, now: float) -> None:
+    def _review(self, asked: list[Member], old: int, now: float) -> None:
         """Set aside, drop or write again what the others do not know."""
         sent: set[int] = set()
         for place, values in list(self.disk.keys.items()):

@@ -33,7 +33,7 @@ class Reading:
     newest_hlc: int
     is_set_back: bool = False
 
-    def jump_since(self, earlier: "Reading") -> int | None:
+    def jump_since(self, earlier: Reading) -> int | None:
         """Return by how many milliseconds the clock was set forward; None after a reboot."""
         if self.boot_id != earlier.boot_id or self.uptime_ms < earlier.uptime_ms:
             return None

@@ -31,19 +31,19 @@ class AppliedRanges:
         following = bisect_left(self.islands, (seq + 1,))
         return following > 0 and seq <= self.islands[following - 1][1]
 
-    def add(self, seq: int) -> tuple["AppliedRanges", bool]:
+    def add(self, seq: int) -> tuple[AppliedRanges, bool]:
         """Return the set with `seq`, and whether it was new."""
         return self.add_all([seq]), not self.contains(seq)
 
-    def add_all(self, seqs: Iterable[int]) -> "AppliedRanges":
+    def add_all(self, seqs: Iterable[int]) -> AppliedRanges:
         return self._merged([(seq, seq) for seq in seqs])
 
-    def add_through(self, low: int, high: int) -> "AppliedRanges":
+    def add_through(self, low: int, high: int) -> AppliedRanges:
         """Return the set with all of low..high; 1 <= low <= high."""
         assert 1 <= low <= high
         return self._merged([(low, high)])
 
-    def _merged(self, added: list[Island]) -> "AppliedRanges":
+    def _merged(self, added: list[Island]) -> AppliedRanges:
         if not added:
             return self
         untouched = bisect_left(self.islands, min(added))
@@ -59,5 +59,5 @@ class AppliedRanges:
         return {"frontier": self.frontier, "islands": [list(island) for island in self.islands]}
 
     @classmethod
-    def from_json(cls, value: Mapping[str, Any]) -> "AppliedRanges":
+    def from_json(cls, value: Mapping[str, Any]) -> AppliedRanges:
         return cls(value["frontier"], tuple((low, high) for low, high in value["islands"]))

@@ -95,7 +95,7 @@ def parse(text: str) -> Consistency:
         is_default = value["read"] == ReadMode.LOCAL and not value.get("only_local")
         read = ReadMode.LATEST if is_default else str(value["read"])
         return make_consistency(str(value["write"]), read, int(value["degrade_after_seconds"]))
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         raise BadConsistency("The consistency of a bucket must be a JSON object.") from None
 
 

@@ -83,7 +83,7 @@ class _Contents:
             len(inline) < len(events),
         )
 
-    def may_overlap(self, other: "_Contents") -> bool:
+    def may_overlap(self, other: _Contents) -> bool:
         return self.keys is not None and other.keys is not None and self.keys.isdisjoint(other.keys)
 
 

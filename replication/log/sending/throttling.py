@@ -17,7 +17,7 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import Any, TypeVar
+from typing import Any
 
 from django.conf import settings
 from django.db.models import QuerySet
@@ -64,7 +64,6 @@ REFRESH_SECONDS = 1.0
 logger = logging.getLogger(__name__)
 # After the shared state has failed, a process counts locally for this many seconds.
 STORE_RETRY_SECONDS = 5.0
-T = TypeVar("T")
 # A body is sent in pieces. A piece is what the lowest limit allows in this many seconds, but within
 # the two sizes below.
 PIECE_SECONDS = 0.1
@@ -246,7 +245,7 @@ class Meter:
         with self._lock:
             self._levels, self._store, self._retry_at = {}, None, 0.0
 
-    def _in_store(self, work: Callable[[Store], T]) -> T | None:
+    def _in_store[T](self, work: Callable[[Store], T]) -> T | None:
         """Run `work` on the shared state and return its result; None if that is unavailable."""
         if clock.monotonic() < self._retry_at:
             return None
@@ -320,7 +319,7 @@ class Flow:
                 start += len(piece)
                 self.checkpoint()
 
-    def send(self, send: Callable[[], tuple[int, T]]) -> tuple[int, T]:
+    def send[T](self, send: Callable[[], tuple[int, T]]) -> tuple[int, T]:
         """Call `send` with this flow as the current one, and count the bytes that it has sent.
 
         `send` returns the number of bytes and a result, and this method returns the same pair.

@@ -48,7 +48,7 @@ class RuleBacklog:
     size_bytes: int = 0
     since: datetime | None = None
 
-    def __add__(self, other: "RuleBacklog") -> "RuleBacklog":
+    def __add__(self, other: RuleBacklog) -> RuleBacklog:
         since = min(filter(None, (self.since, other.since)), default=None)
         return RuleBacklog(self.changes + other.changes, self.size_bytes + other.size_bytes, since)
 

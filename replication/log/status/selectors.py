@@ -109,7 +109,7 @@ class LagSummary:
     p95_seconds: float = 0.0
 
     @classmethod
-    def of(cls, ages_seconds: Sequence[float]) -> "LagSummary":
+    def of(cls, ages_seconds: Sequence[float]) -> LagSummary:
         """Return the summary of these ages; p95 by the nearest-rank method."""
         if not ages_seconds:
             return cls()

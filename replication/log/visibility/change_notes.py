@@ -11,7 +11,6 @@ from collections.abc import Callable, Collection, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import ParamSpec, TypeVar
 
 from django.db import transaction
 
@@ -38,8 +37,6 @@ from rs3gw.common.returning_writers import ReturningWriters
 from rs3gw.storage import commit
 from rs3gw.storage.models import ClockShard
 
-P = ParamSpec("P")
-T = TypeVar("T")
 # A client needs so many times as long for its next write as the members need for its notes.
 WAIT_PER_ROUND = 8
 
@@ -62,7 +59,7 @@ _under_way: set[_Unsent] = process_state.resettable(set())
 _unsent: ContextVar[list[_Unsent] | None] = ContextVar("unsent_notes", default=None)
 
 
-def for_clients(handle: Callable[P, T]) -> Callable[P, T]:
+def for_clients[**P, T](handle: Callable[P, T]) -> Callable[P, T]:
     """Wrap a handler of requests, so that the notes of its changes are sent before its response."""
 
     def handle_and_announce(*args: P.args, **kwargs: P.kwargs) -> T:

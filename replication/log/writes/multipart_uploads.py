@@ -485,6 +485,6 @@ def _retry_replication(ended: EndedUpload) -> bool:
         return False
     try:
         _replicate_object(ended)
-    except (WriteRefused, WriteIndeterminate):
+    except WriteRefused, WriteIndeterminate:
         return False
     return True

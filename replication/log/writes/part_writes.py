@@ -130,7 +130,7 @@ def _is_here(body: Body) -> bool:
     if not body_reads.is_inline(size_bytes):
         try:
             return body_locations.confirm(sha256, searches=False) == size_bytes
-        except (OSError, BodyStoreDown):
+        except OSError, BodyStoreDown:
             return False
     # A small body is part of the entry, so this node needs it even if it has missed the record.
     try:

@@ -78,7 +78,7 @@ class PendingWrite:
     counts_majorities: bool = False
     sent_at: float = 0.0
     failed_members: set[str] = field(default_factory=set)
-    spare: Collection["PeerPusher"] = ()
+    spare: Collection[PeerPusher] = ()
     _lock: threading.Lock = field(default_factory=threading.Lock)
     # Wakes the writer; a `Condition` costs ten times as much.
     _wakeups: queue.SimpleQueue[None] = field(default_factory=queue.SimpleQueue)

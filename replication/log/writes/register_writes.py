@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
-from typing import TypeVar
 
 from django.conf import settings
 
@@ -19,7 +18,6 @@ from rs3gw.storage import commit, rows
 from rs3gw.storage.clock_shards import CONTROL_SHARD
 from rs3gw.storage.core.siblings import Stamp
 
-T = TypeVar("T")
 _ValueOrMaker = registers.Value | Callable[[Stamp], registers.Value]
 
 
@@ -27,14 +25,14 @@ class DeletedMeanwhile(Rs3gwError):
     code = "Conflict"
 
 
-def write_register(
+def write_register[T](
     kind: registers.Kind[T], name: str, value: T | None, *, author: str = ""
 ) -> ReplicationEvent:
     """Set a register here at once, or delete it with None; return the event for other nodes."""
     return write_registers(kind, {name: value}, author=author)[0]
 
 
-def write_registers(
+def write_registers[T](
     kind: registers.Kind[T], values: Mapping[str, T | None], *, author: str = ""
 ) -> list[ReplicationEvent]:
     """Set a few registers of a kind in one transaction; `values` has them by name."""
@@ -42,7 +40,7 @@ def write_registers(
     return _put(kind.single_scope, encoded, author)
 
 
-def change_register(
+def change_register[T](
     kind: registers.Kind[T], name: str, before: T | None, after: T, *, author: str = ""
 ) -> ReplicationEvent | None:
     """Write only the fields that differ, if any, so that concurrent changes of others stay.
@@ -68,12 +66,12 @@ def change_register(
     return _put(kind.single_scope, {name: value_at}, author)[0] if old != new else None
 
 
-def repeat_write(write: registers.Write[T], *, author: str = "") -> None:
+def repeat_write[T](write: registers.Write[T], *, author: str = "") -> None:
     """Write a stored value again exactly as it is, so that lanes send it."""
     _put(write.scope, {write.name: write.json}, author)
 
 
-def resend_write(write: registers.Write[T], *, author: str = "") -> None:
+def resend_write[T](write: registers.Write[T], *, author: str = "") -> None:
     """Like `repeat_write`, but fields that merge keep their times, so they undo no other change."""
     kind, name, by_field = write.kind, write.name, write.kind.merge
     if write.is_deleted or not isinstance(by_field, ByField):
@@ -87,7 +85,7 @@ def resend_write(write: registers.Write[T], *, author: str = "") -> None:
     _put(write.scope, {name: value_at}, author)
 
 
-def write_local_register(
+def write_local_register[T](
     kind: registers.Kind[T], name: str, value: T | None, *, author: str = ""
 ) -> None:
     """Set a register on this node only."""

@@ -75,7 +75,7 @@ class WriteOrder:
                 # Without promises, nothing can show that a rival was concurrent.
                 return not rivals
             return _were_all_promised(self.bucket, rivals)
-        except (Rs3gwError, OperationalError):
+        except Rs3gwError, OperationalError:
             # The write is stored already. Raising would tell its client that it was refused.
             return False
 

@@ -152,7 +152,7 @@ def unseal_draft(sealed: str) -> RegionDraft | None:
     try:
         values = json.loads(secretbox.unseal_from_cluster(sealed, purpose=DRAFT_PURPOSE))
         lists = {name: tuple(values[name]) for name in ("endpoints", "checks")}
-    except (SealError, ValueError, KeyError):
+    except SealError, ValueError, KeyError:
         return None
     return RegionDraft(**{**values, **lists, "options": S3Options(**values["options"])})
 

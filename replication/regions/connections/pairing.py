@@ -176,7 +176,7 @@ def join_region(
     try:
         message = call(inviter_client(token), PAIR, ours)
         key = secretbox.unseal_with(token.secret, message["key"], purpose=PURPOSE).decode()
-    except (BrokenAnswer, ValueError):
+    except BrokenAnswer, ValueError:
         raise ControlError(f"{token.region} sent an unreadable answer.") from None
     except cluster_transport.PeerRefused as error:
         raise ControlError(f"{token.region} refuses: {error.message}") from None

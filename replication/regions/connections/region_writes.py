@@ -190,7 +190,7 @@ class S3Options:
     creates_buckets: bool = True
 
     @classmethod
-    def from_form_values(cls, values: Mapping[str, Any]) -> "S3Options":
+    def from_form_values(cls, values: Mapping[str, Any]) -> S3Options:
         """Build the options from the values of a form."""
         return cls(**{name: values[name] for name in cls.__slots__ if name in values})
 

@@ -74,7 +74,7 @@ class _PageComparison:
         """The last key that was compared; "" at the end of the bucket."""
         return self.answer.until or self.page.until
 
-    def followed_by(self, other: "_PageComparison") -> "_PageComparison":
+    def followed_by(self, other: _PageComparison) -> _PageComparison:
         page = replace(
             other.page,
             entries=[*self.page.entries, *other.page.entries],

@@ -6,7 +6,6 @@ were all found right keeps the difference of its two sums, and counts as equal w
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from django.conf import settings
 from django.db.models import F, QuerySet, Sum
@@ -38,8 +37,6 @@ from replication.repair.core.sum_arithmetic import (
 from rs3gw.common import clock, process_state
 from rs3gw.storage import commit
 
-Request = TypeVar("Request")
-Answer = TypeVar("Answer", bound=SumState)
 SECTIONS_PER_REQUEST = 8
 RECHECK_DELAY_SECONDS = 1.0
 # A reason may end while both sums stay the same, as when the copy begins to take ACLs.
@@ -228,7 +225,7 @@ def _not_ready(region: str) -> ControlError:
     return ControlError(f"{region} is still computing the sums of its index. The job waits for it.")
 
 
-def _call(
+def _call[Request, Answer: SumState](
     region: str, sender: Sender, endpoint: Endpoint[Request, Answer], request: Request
 ) -> Answer:
     answer = call(remote_index.peer_of(sender).client, endpoint, request)

@@ -52,7 +52,7 @@ class Card:
         return f"{self.instance} {self.begun_ms} {self.writer} {flags} {self.address or '-'}"
 
     @classmethod
-    def from_text(cls, text: str) -> "Card":
+    def from_text(cls, text: str) -> Card:
         """Parse the output of `to_text`, which later releases may extend; else the defaults."""
         found = _CARD.match(text)
         if found is None:
@@ -83,7 +83,7 @@ class Followed:
     former_keys: tuple[str, ...] = ()
     choice: str = ""
 
-    def replaced_by(self, card: Card, choice: str = "") -> "Followed":
+    def replaced_by(self, card: Card, choice: str = "") -> Followed:
         names = [one for one in (*self.replaced, self.instance) if one != card.instance]
         return Followed(
             instance=card.instance,
@@ -94,7 +94,7 @@ class Followed:
             choice=choice,
         )
 
-    def with_former_keys(self, sealed: Sequence[str]) -> "Followed":
+    def with_former_keys(self, sealed: Sequence[str]) -> Followed:
         return replace(self, former_keys=(*self.former_keys, *sealed)[-FORMER_KEYS_MAX:])
 
 

@@ -120,7 +120,7 @@ class Offer(Terms):
     def terms(self) -> Terms:
         return Terms(include=self.include, exclude=self.exclude, writes=self.writes)
 
-    def with_terms(self, terms: Terms) -> "Offer":
+    def with_terms(self, terms: Terms) -> Offer:
         return replace(self, include=terms.include, exclude=terms.exclude, writes=terms.writes)
 
 

@@ -81,33 +81,33 @@ class KnownAddresses:
         entered = [one for one in self.entered if not self.has_left(one)]
         return entered + [one for one in self.learnt if one in self.proven]
 
-    def for_endpoints(self, endpoints: Sequence[str]) -> "KnownAddresses":
+    def for_endpoints(self, endpoints: Sequence[str]) -> KnownAddresses:
         """Return what holds after a change of the entered addresses."""
         if list(endpoints) == list(self.entered):
             return self
         changed = replace(self, entered=list(endpoints), behind=None).with_members(self.members)
         return changed.with_route_decided(self.entered) if self.members else changed
 
-    def with_members(self, members: Iterable[str], left: Iterable[str] = ()) -> "KnownAddresses":
+    def with_members(self, members: Iterable[str], left: Iterable[str] = ()) -> KnownAddresses:
         valid = valid_addresses(members)
         nodes = set(map(host_and_port, (*valid, *left, *self.of_nodes)))
         of_nodes = [one for one in self.entered if host_and_port(one) in nodes]
         behind = [] if of_nodes else self.behind
         return replace(self, members=valid, of_nodes=of_nodes, behind=behind)
 
-    def with_route_decided(self, replaced: Sequence[str] = ()) -> "KnownAddresses":
+    def with_route_decided(self, replaced: Sequence[str] = ()) -> KnownAddresses:
         """Unless an entered address is a node's own, the present nodes are not called directly."""
         if self.behind is not None:
             return self
         return replace(self, behind=sorted(set(map(host_and_port, (*self.members, *replaced)))))
 
-    def after_calls(self, answered: Collection[str], failed: Collection[str]) -> "KnownAddresses":
+    def after_calls(self, answered: Collection[str], failed: Collection[str]) -> KnownAddresses:
         proven = {*self.proven, *answered} & {*self.entered, *self.learnt}
         silent = {*self.silent, *failed}.difference(answered) & {*self.entered, *proven}
         known = replace(self, proven=sorted(proven), silent=sorted(silent))
         return known if proven.isdisjoint(self.entered) else known.with_route_decided()
 
-    def without_proof(self, refused: Collection[str]) -> "KnownAddresses":
+    def without_proof(self, refused: Collection[str]) -> KnownAddresses:
         """Stop using learnt names that now lead to an address which is not allowed."""
         return replace(self, proven=[one for one in self.proven if one not in refused])
 

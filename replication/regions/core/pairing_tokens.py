@@ -42,7 +42,7 @@ class PairingToken:
         return PREFIX + base64.urlsafe_b64encode(packed).decode().rstrip("=")
 
     @classmethod
-    def from_text(cls, text: str) -> "PairingToken":
+    def from_text(cls, text: str) -> PairingToken:
         """Parse the output of `to_text`, as people paste it; raises `BadToken`."""
         text = pasted_text.token(text, PREFIX)
         if "rs3gw-join." in text:
@@ -53,7 +53,7 @@ class PairingToken:
                 raise ValueError
             fields = json.loads(base64.urlsafe_b64decode(packed + "=" * (-len(packed) % 4)))
             invite_id, secret, region, endpoint = map(str, fields)
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             raise BadToken("This is not a pairing token. Copy the whole text.") from None
         return cls(invite_id=invite_id, secret=secret, region=region, endpoint=endpoint)
 
@@ -78,6 +78,6 @@ class PairingKeys:
         signing = self.signing(now_ms)
         return tuple(dict.fromkeys(key for key in (signing, self.next, self.current) if key))
 
-    def rotated(self, key: str, now_ms: int, after_ms: int) -> "PairingKeys":
+    def rotated(self, key: str, now_ms: int, after_ms: int) -> PairingKeys:
         """Return the keys after a rotation; the key before the last is dropped."""
         return PairingKeys(self.signing(now_ms), key, now_ms + after_ms)

@@ -45,7 +45,7 @@ def read_waits() -> dict[str, Wait]:
         return {
             name: Wait(int(one["since_ms"]), list(one["peers"])) for name, one in stored.items()
         }
-    except (OSError, ValueError, LookupError, TypeError, AttributeError):
+    except OSError, ValueError, LookupError, TypeError, AttributeError:
         # The waits then begin again, which deletes nothing early.
         return {}
 

@@ -93,7 +93,7 @@ class ArrivalCheck:
             if _poll(has_arrived):
                 return True
             self._slow_regions.add(region)
-        except (PeerError, SealError):
+        except PeerError, SealError:
             self._silent_regions.add(region)
         return False
 

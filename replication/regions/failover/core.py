@@ -174,7 +174,7 @@ class BucketReport:
             return f"Changes of {self.subject} still wait to be copied."
         return "" if self.is_held else f"Not all nodes refuse writes to {self.subject}."
 
-    def blocked(self, fact: str, advice: str = "") -> "BucketReport":
+    def blocked(self, fact: str, advice: str = "") -> BucketReport:
         """Return the report with a blocker; `fact` is a sentence without its full stop."""
         blocker = f"{fact}: {advice}" if advice else f"{fact}."
         return replace(self, blocker=blocker, blocker_fact=fact)

@@ -4,7 +4,7 @@ import json
 from collections.abc import Mapping
 from dataclasses import asdict, replace
 from itertools import islice
-from typing import Any, TypeVar
+from typing import Any
 
 from django.conf import settings
 
@@ -41,7 +41,6 @@ from rs3gw.storage import usage
 from rs3gw.storage.core.copy_wanted import STAND_IN
 from rs3gw.storage.models import Bucket, ObjectVersion
 
-Request = TypeVar("Request")
 AHEAD_MS_MAX = 86_400_000
 NOT_AGREED = (
     "{own} has not agreed on fail-over with {other}. "
@@ -72,7 +71,7 @@ def require_partner(name: str = "") -> str:
     return matching[0]
 
 
-def call_region(
+def call_region[Request](
     region: str,
     endpoint: Endpoint[Request, dict[str, Any]],
     request: Request,
@@ -88,7 +87,7 @@ def call_region(
             return call(client, endpoint, request, timeout_seconds=seconds)
         except PeerRefused as error:
             raise PeerError(f"{region} refuses: {json.loads(error.body)['message']}") from None
-    except (BrokenAnswer, KeyError, TypeError, ValueError):
+    except BrokenAnswer, KeyError, TypeError, ValueError:
         raise BrokenAnswer(f"The answer of {region} is unreadable.") from None
 
 

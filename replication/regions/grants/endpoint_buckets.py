@@ -177,7 +177,7 @@ def _bucket_exists(region: ReplicationRegion, bucket: str) -> bool:
         with errors.translate_errors(access.endpoint), errors.ignoring(is_absent):
             client.head_bucket(Bucket=bucket)
             return True
-    except (PeerError, EventRefused):
+    except PeerError, EventRefused:
         # The reason would name the endpoint's address, which is not for accounts.
         raise EndpointUnavailable(
             f"{region} does not say whether the bucket {bucket} exists. Try again later, or ask "

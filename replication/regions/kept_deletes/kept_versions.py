@@ -69,7 +69,7 @@ class Deleted:
     mark: Mapping[str, Any]
 
     @classmethod
-    def of(cls, kept: Entry) -> "Deleted":
+    def of(cls, kept: Entry) -> Deleted:
         return cls(**{one.name: kept.headers.kept[one.name] for one in fields(cls)})
 
 

@@ -3,7 +3,7 @@
 import hashlib
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import TypedDict, TypeVar
+from typing import TypedDict
 
 from django.conf import settings
 from django.db.models import QuerySet, Sum
@@ -29,7 +29,6 @@ from rs3gw.storage.models import Bucket
 
 SCOPE = "delete-wave"
 EARLIER_MAX = 50
-Part = TypeVar("Part", Arrivals, Tally, DeletedBucket, Answer, Progress)
 _PARTS: Mapping[type, str] = {
     Arrivals: "arrivals",
     Tally: "tally",
@@ -51,11 +50,15 @@ def kept_bytes() -> int:
     return int(rows().aggregate(total=Sum("kept_bytes"))["total"] or 0)
 
 
-def _register(shape: type[Part], wave: str) -> tuple[registers.Kind[Part], str]:
+def _register[Part: (Arrivals, Tally, DeletedBucket, Answer, Progress)](
+    shape: type[Part], wave: str
+) -> tuple[registers.Kind[Part], str]:
     return registers.Kind(SCOPE, shape), f"{wave}/{_PARTS[shape]}"
 
 
-def _read_part(shape: type[Part], wave: str) -> Part | None:
+def _read_part[Part: (Arrivals, Tally, DeletedBucket, Answer, Progress)](
+    shape: type[Part], wave: str
+) -> Part | None:
     kind, name = _register(shape, wave)
     return kind.read(name)
 
@@ -77,7 +80,9 @@ def read(name: str) -> Wave | None:
     )
 
 
-def save(name: str, part: Part, *, author: str = "mirror") -> None:
+def save[Part: (Arrivals, Tally, DeletedBucket, Answer, Progress)](
+    name: str, part: Part, *, author: str = "mirror"
+) -> None:
     if _read_part(type(part), name) != part:
         write_register(*_register(type(part), name), part, author=author)
 

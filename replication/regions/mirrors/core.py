@@ -137,15 +137,15 @@ class State:
     def open_offer(self) -> Offer | None:
         return None if self.offer is None or self.offer.is_declined else self.offer
 
-    def without_offer(self) -> "State":
+    def without_offer(self) -> State:
         """Return the state after the offer was withdrawn, declined or replaced."""
         return replace(self, offer=None).with_ended(self.offer.offer_id) if self.offer else self
 
-    def without_mirror(self) -> "State":
+    def without_mirror(self) -> State:
         state = replace(self.without_offer(), mirror=None)
         return state.with_ended(self.mirror.mirror_id) if self.mirror else state
 
-    def with_ended(self, ended_id: str) -> "State":
+    def with_ended(self, ended_id: str) -> State:
         ended = tuple(dict.fromkeys((*self.ended, ended_id)))
         return replace(self, ended=ended[-ENDED_IDS_MAX:])
 

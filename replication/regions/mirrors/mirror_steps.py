@@ -3,7 +3,6 @@
 import secrets
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 from django.conf import settings
 
@@ -33,7 +32,6 @@ from rs3gw.people import current_login
 # The other nodes of a region learn a new pairing key a moment after the one that paired.
 NEW_KEY_WAIT_SECONDS = 5.0
 NEW_KEY_RETRY_SECONDS = 0.25
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -336,7 +334,7 @@ def _notify_region(region: str, author: str) -> str:
     return ""
 
 
-def _call_region(region: str, request: Callable[[ReplicationRegion], T]) -> T:
+def _call_region[T](region: str, request: Callable[[ReplicationRegion], T]) -> T:
     """Make a request to a paired region; raises `ControlError` if that fails."""
     row = preconditions.paired_regions().get(region)
     if row is None:

@@ -3,7 +3,7 @@
 import secrets
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from cluster.errors import PeerUnreachable
 from cluster.peer.serving import Caller, Handler, reject_parse_errors, serve
@@ -19,12 +19,10 @@ from rs3gw.bodies.transfers.stream_encoding import StreamEncoding
 # An unreachable address is skipped for this long, so that not every client waits for it.
 SKIP_SECONDS = 5.0
 PLAIN_BYTES_MAX = 16 * 2**20
-Request = TypeVar("Request", bound=Mapping[str, Any])
-Answer = TypeVar("Answer")
 _ENCRYPTED = bytes_of(event_transport.CONTENT_TYPE)
 
 
-def call_region(
+def call_region[Request: Mapping[str, Any], Answer](
     region: str,
     endpoint: Endpoint[Request, Answer],
     request: Request,
@@ -39,7 +37,7 @@ def call_region(
     )
 
 
-def start_call(
+def start_call[Request: Mapping[str, Any], Answer](
     region: str,
     endpoint: Endpoint[Request, Answer],
     request: Request,
@@ -59,7 +57,7 @@ def region_peer_group(region: str) -> PeerGroup:
     )
 
 
-def encrypted_endpoint(
+def encrypted_endpoint[Request: Mapping[str, Any], Answer](
     region: str, endpoint: Endpoint[Request, Answer]
 ) -> Endpoint[Request, Answer]:
     """Return an endpoint for one call: the response is bound to a nonce in the request."""
@@ -79,12 +77,14 @@ def encrypted_endpoint(
     )
 
 
-def _request_format(endpoint: Endpoint[Request, Any]) -> Format[Request]:
+def _request_format[Request: Mapping[str, Any]](
+    endpoint: Endpoint[Request, Any],
+) -> Format[Request]:
     assert isinstance(endpoint.request, Format), "A query string cannot be encrypted."
     return endpoint.request
 
 
-def serve_encrypted(
+def serve_encrypted[Request: Mapping[str, Any], Answer](
     endpoint: Endpoint[Request, Answer],
 ) -> Callable[[Callable[[str, Request], Answer]], Handler[bytes, bytes]]:
     """Declare the handler for `call_region`; it gets the calling region and the request."""

@@ -219,7 +219,7 @@ def _compression_ratio(samples: list[Entry], level: int) -> float:
         try:
             length = min(COMPRESSED_BYTES_MAX, entry.size_bytes)
             data = b"".join(body_reads.open_body(entry, 0, length)) if length else b""
-        except (BodyMissing, EncryptionKeyRequired, SealError):
+        except BodyMissing, EncryptionKeyRequired, SealError:
             continue
         plain += len(data)
         compressed += min(len(data), len(compressor.compress(data)))

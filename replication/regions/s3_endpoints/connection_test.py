@@ -138,7 +138,7 @@ class BucketChecks(FeatureTests):
         name: str,
         title: str,
         action: Callable[[], str | None],
-        otherwise: "FailureAdvice",
+        otherwise: FailureAdvice,
         outcome: str = "",
     ) -> bool:
         verdict, meaning, advice = otherwise

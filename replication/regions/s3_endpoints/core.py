@@ -62,7 +62,7 @@ class SourceIdentity:
         """Return the total order of writes."""
         return (self.hlc, self.actor, self.seq)
 
-    def is_same_copy(self, other: "SourceIdentity | None") -> bool:
+    def is_same_copy(self, other: SourceIdentity | None) -> bool:
         """Return whether both are the same version with the same transforms."""
         return other is not None and _copy_key(self) == _copy_key(other)
 

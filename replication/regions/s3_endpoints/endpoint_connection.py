@@ -6,7 +6,7 @@ import threading
 from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import urlsplit
 
 from botocore.exceptions import ClientError
@@ -27,7 +27,6 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.s3_client.error_responses import code_of, is_absent
 from rs3gw.storage.models import Bucket
 
-T = TypeVar("T")
 DEFAULT_REGION = "us-east-1"
 BUCKET_EXISTS_CODES = frozenset({"BucketAlreadyOwnedByYou", "BucketAlreadyExists"})
 LOCATION_CODES = frozenset({"IllegalLocationConstraintException", "InvalidLocationConstraint"})
@@ -122,7 +121,7 @@ def bucket_exists(connection: Connection, name: str) -> bool:
     return False
 
 
-def run_with_bucket_creation(remote: RemoteKey, source: Bucket, attempt: Callable[[], T]) -> T:
+def run_with_bucket_creation[T](remote: RemoteKey, source: Bucket, attempt: Callable[[], T]) -> T:
     """Run `attempt`; if the remote bucket is missing, create it and try again.
 
     Raises:

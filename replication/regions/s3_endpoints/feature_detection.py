@@ -11,7 +11,7 @@ import threading
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from botocore.exceptions import ClientError
 
@@ -35,7 +35,6 @@ LONG_METADATA_BYTES = 3000
 PART_BYTES = 5 * 2**20
 # With this encryption, Amazon S3 makes entity tags that are the MD5 of what was sent.
 PLAIN_ENCRYPTION = "AES256"
-T = TypeVar("T")
 # Detection is not repeated within this time, even if requests keep failing.
 PAUSE_SECONDS = 60.0
 _detection_locks: defaultdict[str, threading.Lock] = defaultdict(threading.Lock)
@@ -225,7 +224,7 @@ class KnownCapabilities:
                 undeletable_buckets=tuple(sorted({*self.known.undeletable_buckets} ^ {bucket}))
             )
 
-    def retry_with_detection(self, bucket: str, attempt: Callable[[], T]) -> T:
+    def retry_with_detection[T](self, bucket: str, attempt: Callable[[], T]) -> T:
         """Run `attempt`; if it is refused and the capabilities have changed, run it again."""
         seen = self.known
         try:
@@ -269,7 +268,7 @@ class KnownCapabilities:
             return False
         try:
             is_opaque = FeatureTests(self._client, bucket).has_opaque_etags(encryption)
-        except (CheckFailed, ClientError):
+        except CheckFailed, ClientError:
             return False
         if is_opaque:
             self.note_opaque_tags(bucket)

@@ -294,7 +294,7 @@ def _delete(remote: RemoteKey, found: DestinationState | None, mark: CopyMark) -
         client = open_client(replace(remote.connection.access, attempts=1))
         try:
             client.delete_object(**remote.named())
-        except (BotocoreConnectionError, HTTPClientError):
+        except BotocoreConnectionError, HTTPClientError:
             # The delete may have succeeded, and a second one would add a second delete marker.
             if head_or_none(remote) is not None:
                 client.delete_object(**remote.named())

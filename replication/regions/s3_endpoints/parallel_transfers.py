@@ -7,7 +7,6 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextvars import ContextVar
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 
 from django.conf import settings
 from django.db import connection
@@ -18,8 +17,6 @@ from replication.regions.core.endpoint_window import TRANSFERS_MIN, EndpointWind
 from rs3gw.common import clock, process_state
 from rs3gw.common.database import release_connections
 
-Item = TypeVar("Item")
-Result = TypeVar("Result")
 PARTS_AT_ONCE_MAX = 8
 POLL_SECONDS = 1.0
 # The parts of an object share the connections with the other objects of its batch.
@@ -41,7 +38,7 @@ class ParallelTransfers:
     limit: float = math.inf
     poll: Callable[[], None] | None = None
 
-    def run(
+    def run[Item, Result](
         self,
         transfer: Callable[[Item], Result],
         items: Sequence[Item],
@@ -82,7 +79,7 @@ class ParallelTransfers:
                     self.poll()
 
 
-class _Run(Generic[Item, Result]):
+class _Run[Item, Result]:
     def __init__(
         self,
         options: ParallelTransfers,

@@ -43,7 +43,7 @@ class RangeReader(io.RawIOBase):
             self._position, self._chunks, self._rest = position, None, memoryview(b"")
         return position
 
-    def prime(self) -> "RangeReader":
+    def prime(self) -> RangeReader:
         """Read the first bytes now, so that a body that cannot be read fails here."""
         if not self._rest and self._position < self._size_bytes:
             self._rest = memoryview(next(self._source(), b""))

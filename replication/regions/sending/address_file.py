@@ -24,7 +24,7 @@ ByRegion = Mapping[str, KnownAddresses]
 def read_all() -> ByRegion:
     try:
         return _parse(unchanged_files.read_bytes(_path()))
-    except (OSError, ValueError, TypeError, AttributeError):
+    except OSError, ValueError, TypeError, AttributeError:
         return {}
 
 

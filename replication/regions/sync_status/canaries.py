@@ -153,7 +153,7 @@ def _round_trip_ms(sender: Sender) -> float | None:
     started = clock.monotonic()
     try:
         sender.ping()
-    except (cluster_transport.PeerError, EventRefused):
+    except cluster_transport.PeerError, EventRefused:
         return None
     return round((clock.monotonic() - started) * 1000, 1)
 

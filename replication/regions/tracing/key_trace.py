@@ -416,7 +416,7 @@ def _parse_report(name: str, report: Json | str) -> KeyReport:
         return KeyReport(
             name=name, served=None if served is None else json_codec.decode(ServedVersion, served)
         )
-    except (ValueError, TypeError, KeyError, AttributeError):
+    except ValueError, TypeError, KeyError, AttributeError:
         return KeyReport(name=name, problem=UNREADABLE)
 
 

@@ -6,7 +6,7 @@ ignored and each difference is checked twice. Repairs resolve conflicts as event
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from django.conf import settings
 
@@ -35,8 +35,6 @@ from replication.repair.anti_entropy.index_queries import CONTROL, KEYS_MAX, RAN
 from replication.repair.core.sum_arithmetic import SPAN_ENTRIES, Range, differing_ranges
 from rs3gw.common import clock, hlc
 
-T = TypeVar("T")
-Answer = TypeVar("Answer")
 TIMEOUT_SECONDS = 120.0
 DOTS_PER_BATCH = 200
 SUSPECTS_PER_BATCH = 10_000
@@ -80,7 +78,7 @@ class _Comparer:
         self._compare_sections(self._differing_sections())
         job.done = job.total
 
-    def _call(self, endpoint: Endpoint[T, Answer], request: T) -> Answer:
+    def _call[T, Answer](self, endpoint: Endpoint[T, Answer], request: T) -> Answer:
         return call(self._node, endpoint, request, timeout_seconds=TIMEOUT_SECONDS)
 
     def _query_both_nodes(self, **fields: Any) -> tuple[Any, Any]:
@@ -205,5 +203,5 @@ class _Comparer:
             self._call(MERGE_ENTRIES, copy_on_join.encode_entries_by_dot(dots))
 
 
-def _chunks(values: Sequence[T], size: int) -> Iterator[Sequence[T]]:
+def _chunks[T](values: Sequence[T], size: int) -> Iterator[Sequence[T]]:
     return (values[start : start + size] for start in range(0, len(values), size))

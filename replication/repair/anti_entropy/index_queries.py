@@ -45,7 +45,7 @@ class IndexQuery:
     keys: Sequence[str] = ()
 
     @classmethod
-    def from_json(cls, value: Mapping[str, Any]) -> "IndexQuery":
+    def from_json(cls, value: Mapping[str, Any]) -> IndexQuery:
         """Parse a query; raises `ValueError`, `TypeError` or `KeyError` for a malformed one."""
         through = int(value["through"])
         if abs(through) >= 2**63:

@@ -57,6 +57,6 @@ def retry_after_seconds(header: str, body: str, now: float) -> float:
 def _fields(body: str) -> Mapping[str, Any]:
     try:
         found = json.loads(body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}
     return found if isinstance(found, dict) else {}

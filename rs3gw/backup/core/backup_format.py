@@ -246,7 +246,7 @@ def _dump_json(value: Mapping[str, Any]) -> bytes:
 def _parse_json_object(payload: bytes) -> dict[str, Any]:
     try:
         value = json.loads(payload)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         value = None
     if not isinstance(value, dict):
         raise BackupDamaged("a record cannot be read")

@@ -113,7 +113,7 @@ def unseal(record: Record, stored: bytes, key: bytes) -> Changes:
     nonce, encrypted = payload[:NONCE_BYTES], payload[NONCE_BYTES:]
     try:
         plain = AESGCM(key).decrypt(nonce, encrypted, header)
-    except (InvalidTag, ValueError):
+    except InvalidTag, ValueError:
         raise DamagedFile(record.file) from None
     return msgspec.msgpack.decode(plain, type=Changes)
 

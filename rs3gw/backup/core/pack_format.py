@@ -82,7 +82,7 @@ class PackCipher:
         # One buffer of the final size: joining the pieces would need the memory twice.
         stored = io.BytesIO(bytes(end))
         stored.write(len(table).to_bytes(_START_BYTES) + table)
-        stored.writelines(map(self._encrypt, offsets, contents))
+        stored.writelines(map(self._encrypt, offsets, contents, strict=False))
         return stored.getvalue(), Table(self._pack, end, pieces, offsets)
 
     def open_table(self, start: bytes) -> list[Place]:

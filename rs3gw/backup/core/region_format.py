@@ -161,7 +161,7 @@ class Head:
         """Whether the backup had all objects of the region when it was written."""
         return not (self.totals.damaged or self.importing_buckets)
 
-    def was_apart_from(self, other: "Head") -> bool:
+    def was_apart_from(self, other: Head) -> bool:
         """Return whether their nodes did not reach each other, so neither has all writes."""
         pairs = (self, other), (other, self)
         return all(one.manifest.get("node_id") in two.absent_nodes for one, two in pairs)

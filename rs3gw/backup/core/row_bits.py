@@ -2,11 +2,8 @@
 
 import base64
 from collections.abc import Iterable, Iterator
-from typing import TypeVar
 
 import zstandard
-
-T = TypeVar("T")
 
 
 def to_text(bits: int) -> str:
@@ -24,6 +21,6 @@ def positions(bits: int) -> Iterator[int]:
         yield position
 
 
-def without(rows: Iterable[T], bits: int) -> list[T]:
+def without[T](rows: Iterable[T], bits: int) -> list[T]:
     left_out = set(positions(bits))
     return [row for position, row in enumerate(rows) if position not in left_out]

@@ -2,18 +2,15 @@
 
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-def by_count(items: Iterable[T], count_max: int) -> Iterator[list[T]]:
+def by_count[T](items: Iterable[T], count_max: int) -> Iterator[list[T]]:
     rest = iter(items)
     while batch := list(islice(rest, count_max)):
         yield batch
 
 
-def by_size(
+def by_size[T](
     items: Iterable[T], size_of: Callable[[T], int], full_bytes: int, count_max: int
 ) -> Iterator[list[T]]:
     """A list ends with the item that fills it."""

@@ -173,7 +173,7 @@ class FoundJournal:
         self,
         records: Sequence[Record],
         pending: Mapping[str, set[Any]],
-        readers: Mapping[str, "_RowReader"],
+        readers: Mapping[str, _RowReader],
     ) -> Iterator[tuple[str, list[Any]]]:
         """Yield table and values for the newest state of each pending row, unless it was deleted.
 
@@ -244,5 +244,5 @@ def _from_json(stored: Any) -> Any:
     """Parse a JSON column. A value that cannot be parsed is returned as it is, as in Django."""
     try:
         return json.loads(stored)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return stored

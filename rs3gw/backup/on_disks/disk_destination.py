@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import islice
 from pathlib import Path
-from typing import TypeVar
 
 from rs3gw.backup.core.pack_format import PACK_BYTES
 from rs3gw.backup.destinations import FolderDestination
@@ -15,7 +14,6 @@ from rs3gw.storage.core.disk_states import Disk
 from rs3gw.storage.disks import disk_reserve
 from rs3gw.storage.disks.body_folders import disk_folder
 
-T = TypeVar("T")
 FILES_PER_CALL = 100
 
 
@@ -50,7 +48,7 @@ class DiskDestination(FolderDestination):
     def delete(self, name: str) -> None:
         self._run(partial(super().delete, name))
 
-    def _run(self, work: Callable[[], T]) -> T:
+    def _run[T](self, work: Callable[[], T]) -> T:
         with self._explained():
             return self._folder.run(work, size_bytes=PACK_BYTES)
 

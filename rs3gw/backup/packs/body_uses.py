@@ -246,7 +246,7 @@ class BodyUses:
             body_bytes += more * size_bytes
             if total == 1 and size_bytes <= small_bytes_max:
                 small_bytes += more * size_bytes
-        pack_bytes += sum(map(self._change_use, used, used.values()))
+        pack_bytes += sum(map(self._change_use, used, used.values(), strict=True))
         if (amounts := Amounts(bodies, body_bytes, small_bytes, pack_bytes)) != before:
             self._file.set_fact("amounts", amounts)
 

@@ -47,7 +47,7 @@ class KnownHeads:
                 if (found := (self._store.stamp_of(name), size_bytes)) != known.get(str(name)):
                     self._learn(name, *found)
                 known.pop(str(name), None)
-            except (DamagedFile, DamagedBackup):
+            except DamagedFile, DamagedBackup:
                 damaged.append(name)
         for gone in known:
             self._forget(gone)

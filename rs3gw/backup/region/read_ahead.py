@@ -3,16 +3,13 @@
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Executor, Future
-from typing import TypeVar
 
 from rs3gw.common import database
 
-T = TypeVar("T")
-R = TypeVar("R")
 BATCHES_MAX = 4
 
 
-def results(readers: Executor, read: Callable[[T], R], batches: Iterable[T]) -> Iterator[R]:
+def results[T, R](readers: Executor, read: Callable[[T], R], batches: Iterable[T]) -> Iterator[R]:
     """Like `readers.map`, but only a few batches ahead."""
     under_way: deque[Future[R]] = deque()
     for batch in batches:
@@ -23,7 +20,7 @@ def results(readers: Executor, read: Callable[[T], R], batches: Iterable[T]) -> 
         yield under_way.popleft().result()
 
 
-def _read(read: Callable[[T], R], batch: T) -> R:
+def _read[T, R](read: Callable[[T], R], batch: T) -> R:
     try:
         return read(batch)
     finally:

@@ -64,7 +64,7 @@ def take_turn(seconds: float = TURN_SECONDS) -> None:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             _Turn().run(clock.monotonic() + seconds)
-        except (BlockingIOError, _Halted):
+        except BlockingIOError, _Halted:
             return
 
 

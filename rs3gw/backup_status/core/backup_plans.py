@@ -106,9 +106,9 @@ class Plan:
         """Return how long the backups of that moment stay if nobody interferes."""
         return Promise(at=at, age_seconds=self.keep * self.interval_seconds, periods=self.periods)
 
-    def keeps_more_than(self, former: "Plan") -> bool:
+    def keeps_more_than(self, former: Plan) -> bool:
         """Return whether a change from `former` is meant to keep more, and not to make room."""
-        is_longer = any(map(gt, self.promise(0).ages, former.promise(0).ages))
+        is_longer = any(map(gt, self.promise(0).ages, former.promise(0).ages, strict=False))
         return self.keep > former.keep or (self.keep == former.keep and is_longer)
 
     def next_start(self, after: float) -> float:

@@ -67,14 +67,15 @@ def with_promise(promises: Iterable[Promise], new: Promise, now: float) -> list[
     kept = [
         one
         for one in promises
-        if now - one.at < max(one.ages) and (any(map(gt, one.ages, new.ages)) or one.at > new.at)
+        if now - one.at < max(one.ages)
+        and (any(map(gt, one.ages, new.ages, strict=False)) or one.at > new.at)
     ]
     if len(kept) >= PROMISES_MAX:
         last = kept.pop()
         new = Promise(
             at=max(last.at, new.at),
             age_seconds=max(last.age_seconds, new.age_seconds),
-            periods=tuple(map(max, last.periods, new.periods)),
+            periods=tuple(map(max, last.periods, new.periods, strict=False)),
         )
     return [*kept, new]
 

@@ -334,7 +334,9 @@ class _Changes:
         """Write all collected changes in one transaction; do nothing if there are none."""
         for nodes in sorted(self._joining.keys() | self._leaving.keys()):
             # The four totals of the joining bodies, minus those of the leaving bodies.
-            change = map(sub, _totals(self._joining[nodes]), _totals(self._leaving[nodes]))
+            change = map(
+                sub, _totals(self._joining[nodes]), _totals(self._leaving[nodes]), strict=True
+            )
             self._rows[_ADD_TO_GROUP].append((nodes, *change))
             self._rows[_DELETE_GROUP].append((nodes,))
         if self._done or any(self._rows.values()):

@@ -186,7 +186,7 @@ class Load:
     bodies: int = 0
     size_bytes: int = 0
 
-    def plus(self, other: "Load") -> "Load":
+    def plus(self, other: Load) -> Load:
         return Load(self.bodies + other.bodies, self.size_bytes + other.size_bytes)
 
 

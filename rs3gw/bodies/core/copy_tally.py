@@ -53,7 +53,7 @@ class Tally:
         """Whether no unread table can change that. One of a new member, say, only adds copies."""
         return not self.unknown or (self.own not in self.unknown and not self.short.bodies)
 
-    def without(self, nodes: Collection[str]) -> "Tally":
+    def without(self, nodes: Collection[str]) -> Tally:
         return replace(self, live=self.live.difference(nodes))
 
     def copies_of(self, group: Nodes) -> int:

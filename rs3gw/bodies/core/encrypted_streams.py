@@ -43,7 +43,7 @@ class LinkKey:
     secret: bytes
 
     @classmethod
-    def of(cls, pairing_key: str) -> "LinkKey":
+    def of(cls, pairing_key: str) -> LinkKey:
         """Derive the link's key from the pairing key of two regions."""
         key_id = hashlib.sha256(b"rs3gw link key " + pairing_key.encode()).digest()
         return cls(key_id[:KEY_ID_BYTES], pairing_key.encode())
@@ -131,7 +131,7 @@ def decode_each(
 
 
 def _decode_run(
-    reader: "_Reader", about: str, keys: Iterable[LinkKey], *, needs_key: bool
+    reader: _Reader, about: str, keys: Iterable[LinkKey], *, needs_key: bool
 ) -> Iterator[bytes]:
     magic, key_id, salt = _HEAD.unpack(reader.take(_HEAD.size))
     if magic != MAGIC:

@@ -70,7 +70,7 @@ SPOOL_READ_BYTES = 2**20
 # bodies get the same name, and so the same nodes and disks.
 NAMING_BYTES = 16 * 1024
 # The arrivals that count against `IN_MEMORY_MAX`.
-_in_memory: "WeakSet[Arrival]" = WeakSet()
+_in_memory: WeakSet[Arrival] = WeakSet()
 process_state.on_reset(_in_memory.clear)
 
 
@@ -462,7 +462,7 @@ class _Spool:
         self.file, self._size_bytes, self._sum = file, 0, 0
 
     @classmethod
-    def of(cls, stream: FileStream, own_id: str) -> "_Spool | None":
+    def of(cls, stream: FileStream, own_id: str) -> _Spool | None:
         """Open the spool that a stream writes; return None if it is not on a disk of this node."""
         [share] = stream.shares
         if share.node_id != own_id or not share.temporary:

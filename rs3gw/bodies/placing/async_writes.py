@@ -23,7 +23,6 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from concurrent.futures import Future, wait
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar
 
 from django.conf import settings
 
@@ -62,7 +61,6 @@ POLL_SECONDS = 1.0
 MEDIUM_COPIES_AT_ONCE, LARGE_COPIES_AT_ONCE = 8, 2
 # A function that passes chunks on, and delays them to keep within a bandwidth limit.
 Paced = Callable[[Iterable[bytes]], Iterable[bytes]]
-T = TypeVar("T")
 
 
 def place_at_member(
@@ -146,7 +144,7 @@ def _is_to_be_coded(body: Body) -> bool:
     return pieces_needed_to_read > 1
 
 
-def _results_of(started: Sequence[Future[T]], on_wait: Callable[[], object]) -> list[T]:
+def _results_of[T](started: Sequence[Future[T]], on_wait: Callable[[], object]) -> list[T]:
     """Wait for the results of futures; raise `TransferInterrupted` if the process stops."""
     running = set(started)
     while running and not stopping.is_stopping():

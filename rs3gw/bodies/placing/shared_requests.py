@@ -14,13 +14,11 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
-from typing import Generic, TypeVar
 
 from rs3gw.bodies.placing.file_endpoints import WRITES_MAX
 from rs3gw.common import clock
 from rs3gw.storage.core.file_segments import SEGMENT_BYTES
 
-Item = TypeVar("Item")
 # For how many seconds at most a request holds back the next request. Even a busy member answers
 # sooner. A request that takes longer is probably waiting for a slow disk, and the next bodies may
 # be meant for other disks.
@@ -28,7 +26,7 @@ HOLD_SECONDS_MAX = 0.1
 
 
 @dataclass(slots=True, eq=False)
-class Batch(Generic[Item]):
+class Batch[Item]:
     """The bodies that will go out in one request.
 
     Attributes:
@@ -52,7 +50,7 @@ class Batch(Generic[Item]):
         return len(self.items) < WRITES_MAX and self.size_bytes + size_bytes <= SEGMENT_BYTES
 
 
-class MemberQueue(Generic[Item]):
+class MemberQueue[Item]:
     """The bodies that wait for the next request to one member."""
 
     def __init__(self) -> None:

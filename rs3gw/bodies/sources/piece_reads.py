@@ -119,7 +119,7 @@ class _Reader:
             yield from window.chunks()
             window = following or next(windows, None)
 
-    def _windows(self, start: int, end: int, stripes_at_once: int) -> Iterator["_Window"]:
+    def _windows(self, start: int, end: int, stripes_at_once: int) -> Iterator[_Window]:
         left = self.layout.covering(start, end - start)
         while left:
             count = 1 if crowd.is_present() else stripes_at_once

@@ -40,7 +40,7 @@ def read(items: Sequence[HealingItem]) -> None:
             return
         try:
             problem = _check_files(item)
-        except (DiskTimeout, BodyStoreDown):
+        except DiskTimeout, BodyStoreDown:
             body_queue.postpone(items[index:], RETRY_SECONDS, NO_ANSWER)
             return
         except OSError as error:
@@ -112,7 +112,7 @@ def stat(items: Sequence[HealingItem]) -> None:
         while asked < len(items) and not stopping.is_stopping():
             damaged += max(_is_amiss(name, items[asked]) for name in _files_of(items[asked]))
             asked += 1
-    except (DiskTimeout, BodyStoreDown):
+    except DiskTimeout, BodyStoreDown:
         body_queue.postpone(items[asked:], RETRY_SECONDS, NO_ANSWER)
 
     def write() -> None:

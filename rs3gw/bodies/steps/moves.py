@@ -149,7 +149,7 @@ def rescue(item: HealingItem, paced: Paced) -> None:
 def _install(folder: Folder, temporary: Path, sha256: str) -> None:
     try:
         blobs.install_on_disk(folder, temporary, sha256)
-    except (OSError, StorageError):
+    except OSError, StorageError:
         folder.run_later(temporary.unlink)
         raise
 

@@ -47,7 +47,7 @@ class SentBytes:
     wire_bytes: int = 0
     plain_bytes: int = 0
 
-    def plus(self, other: "SentBytes") -> "SentBytes":
+    def plus(self, other: SentBytes) -> SentBytes:
         return SentBytes(self.wire_bytes + other.wire_bytes, self.plain_bytes + other.plain_bytes)
 
 

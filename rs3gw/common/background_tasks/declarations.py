@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from importlib import import_module
-from typing import TYPE_CHECKING, ParamSpec
+from typing import TYPE_CHECKING
 
 from celery import shared_task
 from django.conf import settings
@@ -14,7 +14,6 @@ from rs3gw.common.background_tasks.next_run import NextRun
 if TYPE_CHECKING:
     from celery import Task
 
-P = ParamSpec("P")
 HANGS_AFTER_SECONDS = 600.0
 
 
@@ -71,17 +70,17 @@ class Declaration:
 _declarations: dict[str, Declaration] = {}
 
 
-def background_task(
+def background_task[**P](
     name: str,
     *schedule: Every,
     queue: Queue = Queue.MAINTAIN,
     hangs_after_seconds: float = HANGS_AFTER_SECONDS,
     runs_unconfirmed: bool = False,
     copies_max: int = 1,
-) -> Callable[[Callable[P, NextRun]], "Task[P, NextRun]"]:
+) -> Callable[[Callable[P, NextRun]], Task[P, NextRun]]:
     """Make a function a Celery task. Operators read the first line of its docstring."""
 
-    def declare(function: Callable[P, NextRun]) -> "Task[P, NextRun]":
+    def declare(function: Callable[P, NextRun]) -> Task[P, NextRun]:
         declaration = _declarations[name] = Declaration(
             name=name,
             description=(function.__doc__ or "").partition("\n")[0],

@@ -9,14 +9,13 @@ import logging
 from collections.abc import Callable
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from contextvars import ContextVar, copy_context
-from typing import Any, TypeVar
+from typing import Any
 
 from rs3gw.common import process_state
 from rs3gw.common.background_tasks.declarations import Declaration
 from rs3gw.common.database import release_connections
 
 logger = logging.getLogger(__name__)
-T = TypeVar("T")
 # Twice what the settings allow. Threads start on demand.
 THREADS_MAX = 256
 _threads = ThreadPoolExecutor(THREADS_MAX, thread_name_prefix="task")
@@ -26,7 +25,7 @@ _aside: set[Future[Any]] = process_state.resettable(set())
 _is_aside: ContextVar[Future[Any] | None] = ContextVar("is_aside", default=None)
 
 
-def run(task: Declaration, work: Callable[[], T]) -> T | None:
+def run[T](task: Declaration, work: Callable[[], T]) -> T | None:
     """Return the result of `work`, or None as soon as it hangs or steps aside; it keeps running."""
     is_aside: Future[Any] = Future()
     context = copy_context()
@@ -69,7 +68,7 @@ def has_hanging_runs() -> bool:
     return bool(_hanging)
 
 
-def _run_and_release_connections(work: Callable[[], T]) -> T:
+def _run_and_release_connections[T](work: Callable[[], T]) -> T:
     try:
         return work()
     finally:

@@ -3,14 +3,12 @@
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from rs3gw.common import clock, node_confirmation, process_state
 from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.common.background_tasks.declarations import Declaration
 from rs3gw.common.background_tasks.error_summary import summarize
 
-T = TypeVar("T")
 # A task may send the message for its next run just before it ends.
 HANDOVER_SECONDS = 0.25
 # Failures that do not recur are dropped after this time, or after three intervals if that is
@@ -85,7 +83,7 @@ _changed = threading.Condition()
 _records: dict[str, _Record] = process_state.resettable({})
 
 
-def run(task: Declaration, work: Callable[[], T], arguments: str = "") -> T | None:
+def run[T](task: Declaration, work: Callable[[], T], arguments: str = "") -> T | None:
     """Run and record `work`; return None if the task may not run here or is running already.
 
     Args:

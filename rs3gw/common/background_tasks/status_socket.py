@@ -17,7 +17,7 @@ from dataclasses import dataclass, fields
 from enum import StrEnum
 from functools import cache
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from django.conf import settings
 
@@ -27,7 +27,6 @@ from rs3gw.common.background_tasks.run_records import RunReport
 from rs3gw.common.environment.socket_directory import short_socket_path, socket_directory
 
 logger = logging.getLogger(__name__)
-T = TypeVar("T")
 TIMEOUT_SECONDS = 2.0
 REOPEN_SECONDS = 10.0
 RESPONSE_BYTES_MAX = 4 * 2**20
@@ -145,7 +144,7 @@ def is_role_running(role: Role, timeout_seconds: float) -> bool:
     return any(_read_each(lambda document: role in document["roles"], timeout_seconds))
 
 
-def _read_each(parse: Callable[[Any], T], timeout_seconds: float) -> list[T]:
+def _read_each[T](parse: Callable[[Any], T], timeout_seconds: float) -> list[T]:
     clients, reports = [], []
     with ExitStack() as stack:
         for path in _directory().glob("*.sock"):

@@ -161,5 +161,5 @@ def _unseal_with_key(key: bytes, token: str, purpose: str) -> bytes:
     try:
         raw = base64.urlsafe_b64decode(token.removeprefix(PREFIX))
         return AESGCM(key).decrypt(raw[:NONCE_BYTES], raw[NONCE_BYTES:], purpose.encode())
-    except (InvalidTag, ValueError):
+    except InvalidTag, ValueError:
         raise SealError from None

@@ -55,7 +55,7 @@ def _control_groups() -> Iterator[Path]:
 def _numbers(file: Path) -> list[int]:
     try:
         return [int(word) for word in file.read_bytes().split()]
-    except (OSError, ValueError):
+    except OSError, ValueError:
         # There is no such file, or it says `max`.
         return []
 

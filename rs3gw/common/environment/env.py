@@ -15,7 +15,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from difflib import get_close_matches
 from pathlib import Path
-from typing import Concatenate, ParamSpec, TypeVar
+from typing import Concatenate
 
 from rs3gw.common import typed_fields, typed_values
 from rs3gw.common.errors import SettingError
@@ -24,10 +24,6 @@ from rs3gw.common.text_files import BOM, decode_text
 # Variables of the remote command line.
 _CLIENT_VARIABLES = ("RS3GW_URL", "RS3GW_TOKEN")
 _KUBERNETES_SERVICE = re.compile(r"_SERVICE_(HOST|PORT)|_PORT_\d+_(TCP|UDP)")
-
-Params = ParamSpec("Params")
-Result = TypeVar("Result")
-Number = TypeVar("Number", int, float)
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,7 +107,7 @@ def _is_kubernetes_variable(name: str, value: str) -> bool:
     return bool(_KUBERNETES_SERVICE.search(name)) or value.startswith(("tcp://", "udp://"))
 
 
-def _record_reads(
+def _record_reads[**Params, Result](
     read: Callable[Concatenate[str, Params], Result],
 ) -> Callable[Concatenate[str, Params], Result]:
     """Make a helper record the value that it reads."""
@@ -193,7 +189,7 @@ def envbool(name: str, *, default: bool = False) -> bool:
         raise SettingError(name, value, allowed) from None
 
 
-def _read_number(
+def _read_number[Number: (int, float)](
     name: str, default: Number, read: Callable[[str], Number], span: tuple[float, float], what: str
 ) -> Number:
     """Return a variable as `read` reads it; `what` describes the values within `span`."""

@@ -86,7 +86,7 @@ def exists(data_dir: Path) -> bool:
 def load(data_dir: Path) -> Record:
     try:
         return json_codec.decode(Record, json.loads((data_dir / FILE_NAME).read_bytes()))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return Record()
 
 
@@ -141,5 +141,5 @@ def isolate_settings(data_dir: Path, args: Sequence[str]) -> bool:
 def _is_cause_stored(data_dir: Path) -> bool:
     try:
         return bool(json.loads((data_dir / UNCONFIRMED_FILE_NAME).read_bytes())["cause"] == CAUSE)
-    except (OSError, ValueError, LookupError, TypeError):
+    except OSError, ValueError, LookupError, TypeError:
         return False

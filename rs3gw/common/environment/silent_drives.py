@@ -16,7 +16,6 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from multiprocessing.connection import Connection, Pipe
 from pathlib import Path
-from typing import TypeVar
 
 from rs3gw.common import clock, process_state
 
@@ -24,9 +23,6 @@ from rs3gw.common import clock, process_state
 ANSWER_SECONDS = 20.0
 # The name of a folder that does not exist, which `try_writing` tries to remove.
 _ABSENT_NAME = ".rs3gw-absent"
-# The path of a drive or a folder. The functions return paths of the type that they were given.
-Place = TypeVar("Place", str, Path)
-Answer = TypeVar("Answer")
 # The absolute paths that have not answered. The child processes of a start inherit them.
 _silent: set[str] = process_state.resettable(set())
 
@@ -46,19 +42,21 @@ def try_writing(drive: str | Path) -> None:
         Path(drive, _ABSENT_NAME).rmdir()
 
 
-def find(drives: Sequence[Place], test: Callable[[Place], None] = try_reading) -> list[Place]:
+def find[Place: (str, Path)](
+    drives: Sequence[Place], test: Callable[[Place], None] = try_reading
+) -> list[Place]:
     """Test all drives at once, and return the drives that do not answer in time."""
     # The answers do not matter: `ask_each` notes the silent drives in `_silent`.
     ask_each(drives, test)
     return among(drives)
 
 
-def among(drives: Iterable[Place]) -> list[Place]:
+def among[Place: (str, Path)](drives: Iterable[Place]) -> list[Place]:
     """Return the drives that have not answered during this start, without asking them again."""
     return list(filter(_is_silent, drives))
 
 
-def leave_out(folders: Iterable[Place]) -> list[Place]:
+def leave_out[Place: (str, Path)](folders: Iterable[Place]) -> list[Place]:
     """Return the folders, except those on a drive that has not answered during this start."""
     return [folder for folder in folders if not _is_silent(folder)]
 
@@ -76,7 +74,7 @@ def forget() -> None:
     _silent.clear()
 
 
-def ask_each(
+def ask_each[Place: (str, Path), Answer](
     folders: Sequence[Place], ask: Callable[[Place], Answer], seconds_max: float | None = None
 ) -> list[Answer]:
     """Call `ask` for all folders at once, and return the answers that come in time.
@@ -106,7 +104,9 @@ def ask_each(
     return answers
 
 
-def start_each(folders: Sequence[Place], work: Callable[[Place], object]) -> None:
+def start_each[Place: (str, Path)](
+    folders: Sequence[Place], work: Callable[[Place], object]
+) -> None:
     """Call `work` for each folder in a child process, and return without waiting.
 
     The caller must reap the child processes.
@@ -120,7 +120,9 @@ def start_each(folders: Sequence[Place], work: Callable[[Place], object]) -> Non
                 os._exit(0)
 
 
-def _start_child(folder: Place, ask: Callable[[Place], object]) -> tuple[int, Connection]:
+def _start_child[Place: (str, Path)](
+    folder: Place, ask: Callable[[Place], object]
+) -> tuple[int, Connection]:
     """Fork a child that sends back `ask(folder)`; return its process ID and the pipe to read."""
     reading_end, writing_end = Pipe(duplex=False)
     child_pid = os.fork()

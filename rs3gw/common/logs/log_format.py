@@ -62,7 +62,7 @@ def write(logger: logging.Logger, level: int, message: str, known: Fields) -> No
         with handlers[0].lock:
             handlers[0].stream.write(line + "\n")
             handlers[0].stream.flush()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         # Like `logging`: a full disk or a closed stream must not fail a request.
         return
 

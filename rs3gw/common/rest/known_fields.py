@@ -24,10 +24,10 @@ CSRF_FIELD = "csrfmiddlewaretoken"
 
 # For each view and method: the serializer of its request, and the fields of its response.
 _Operation = tuple[Serializer[Any] | None, frozenset[str]]
-_operations: dict[tuple[type["APIView"], str], _Operation] = {}
+_operations: dict[tuple[type[APIView], str], _Operation] = {}
 
 
-def validate_body(body: Any, view: "APIView") -> Any:
+def validate_body(body: Any, view: APIView) -> Any:
     """Return a body with numbers for text such as `100 GiB`; a form becomes a plain object.
 
     Raises:
@@ -46,7 +46,7 @@ def validate_body(body: Any, view: "APIView") -> Any:
     return form_values(values, serializer) if isinstance(values, QueryDict) else values
 
 
-def _operation_of(view: "APIView", name: str) -> _Operation:
+def _operation_of(view: APIView, name: str) -> _Operation:
     """Read the schema that `extend_schema` has attached to a method, or else its view."""
     kind: Any = getattr(getattr(view, name), "kwargs", {}).get("schema") or type(view.schema)
     schema = kind()

@@ -191,7 +191,7 @@ def _known_addresses(host: str) -> list[str]:
     """Return the addresses of a host; none if only the proxy can resolve its name."""
     try:
         return [str(entry[4][0]) for entry in socket.getaddrinfo(host, 0, type=socket.SOCK_STREAM)]
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return []
 
 

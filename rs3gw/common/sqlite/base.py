@@ -83,7 +83,7 @@ class _Connection(sqlite3.Connection):
             self.close()
 
 
-def _count_changes(wrapper_ref: "ref[DatabaseWrapper]") -> int:
+def _count_changes(wrapper_ref: ref[DatabaseWrapper]) -> int:
     """The reference is weak, so that a connection closes when its thread ends."""
     wrapper = wrapper_ref()
     connection = None if wrapper is None else wrapper.connection

@@ -25,7 +25,7 @@ def _counters(path: str) -> memoryview:
             size = file.seek(0, os.SEEK_END)
             file.write(bytes(max(0, _FILE_BYTES - size)))
             memory = mmap.mmap(file.fileno(), _FILE_BYTES)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         # The disk is full or fails; the write itself reports that.
         memory = mmap.mmap(-1, _FILE_BYTES)
     return memoryview(memory).cast("q")

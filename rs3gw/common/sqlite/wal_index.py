@@ -34,7 +34,7 @@ class WalIndex:
             self._connection.execute("PRAGMA data_version").fetchall()
             # SQLite puts that file beside the real database, not beside a symbolic link to it.
             descriptor = os.open(f"{os.path.realpath(path)}-shm", os.O_RDONLY | os.O_CLOEXEC)
-        except (OSError, sqlite3.Error):
+        except OSError, sqlite3.Error:
             self._connection.close()
             raise
         self.header = mmap.mmap(descriptor, _HEADER_BYTES, access=mmap.ACCESS_READ)

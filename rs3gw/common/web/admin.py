@@ -368,7 +368,7 @@ class ServiceModelAdmin(Rs3gwModelAdmin):
         """List no related rows: services decide what else is deleted, and tables may be huge."""
         return [str(row) for row in objs], {}, set(), []
 
-    def log_deletions(self, request: HttpRequest, queryset: Any) -> "list[LogEntry]":
+    def log_deletions(self, request: HttpRequest, queryset: Any) -> list[LogEntry]:
         """Log nothing: Django calls this before the service can refuse the delete."""
         return []
 

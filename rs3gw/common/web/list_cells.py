@@ -17,7 +17,7 @@ def headers_and_rows(page: ChangeList) -> tuple[list[dict[str, Any]], list[list[
     """Return the column headers of a list, and for each row the HTML of its cells."""
     headers: list[dict[str, Any]] = list(result_headers(page))
     labels = [capfirst(strip_tags(str(header["text"]))) for header in headers]
-    return headers, [list(map(_labelled_cell, row, labels)) for row in results(page)]
+    return headers, [list(map(_labelled_cell, row, labels, strict=False)) for row in results(page)]
 
 
 def _labelled_cell(cell: str, label: str) -> str:

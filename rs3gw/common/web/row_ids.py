@@ -15,7 +15,7 @@ import re
 from collections.abc import Iterable
 from contextlib import suppress
 from functools import reduce
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import unquote
 
 from django.core.exceptions import ValidationError
@@ -24,7 +24,6 @@ from django.db.models import Model, QuerySet
 from rs3gw.common.slots import Slot
 from rs3gw.common.units import parse_count
 
-Row = TypeVar("Row", bound=Model)
 # For the label of each shared model, the fields that make up a row's id. Other models keep their
 # primary keys, and their addresses name the node that has the row.
 ID_FIELDS = {
@@ -103,7 +102,7 @@ def _escaped(character: str) -> str:
     return "".join(f"{_ESCAPE}{byte:02X}" for byte in character.encode())
 
 
-def find(rows: QuerySet[Row], row_id: str, *, is_change: bool) -> Row | None:
+def find[Row: Model](rows: QuerySet[Row], row_id: str, *, is_change: bool) -> Row | None:
     """Return the row among `rows` that an id or a primary key names, or None.
 
     Args:

@@ -125,7 +125,7 @@ class Condition:
         value: float = 1.0,
         advice: str | None = None,
         tone: str = "",
-    ) -> "Finding":
+    ) -> Finding:
         """Return a finding for the overview; `detail` has the facts that precede the advice.
 
         `headline`, `advice` and `tone` replace the declared ones where the case is better known.
@@ -141,7 +141,7 @@ class Condition:
             buttons=buttons,
         )
 
-    def reading(self, value: float = 1.0, *, about: str = "") -> "Finding":
+    def reading(self, value: float = 1.0, *, about: str = "") -> Finding:
         """Return a value that alerts and metrics read, and that the overview does not list."""
         return Finding(condition=self, values={about: float(value)}, tone="ok")
 
@@ -184,7 +184,7 @@ class Finding:
     def value(self) -> float:
         return max(self.values.values(), default=0.0)
 
-    def found_by(self, node: str) -> "Finding":
+    def found_by(self, node: str) -> Finding:
         """Fill in the node and the declared sentence, where the finding has none of its own."""
         node, about = self.node or node, ", ".join(self.subjects)
         sentence = self.condition.describe(node=node, about=about, value=self.value)

@@ -120,6 +120,6 @@ def https_certificate_expiry() -> float:
         file = held_certificate.path_of(held_certificate.CERT) or file
     try:
         certificate = x509.load_pem_x509_certificate(unchanged_files.read_bytes(Path(file)))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return 0.0
     return certificate.not_valid_after_utc.timestamp()

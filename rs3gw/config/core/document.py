@@ -158,7 +158,7 @@ def _read_section(
 def _is_valid(kind: SectionSchema, name: str, given: Fields) -> bool:
     try:
         _read_object(kind, name, given)
-    except (Rs3gwError, ValueError, RecursionError):
+    except Rs3gwError, ValueError, RecursionError:
         return False
     return True
 

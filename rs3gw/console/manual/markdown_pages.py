@@ -69,7 +69,7 @@ def render_sentences(markdown: str, resolve_link: ResolveLink) -> SafeString:
 
 
 @cache
-def _parser() -> "MarkdownIt":
+def _parser() -> MarkdownIt:
     """Return the parser, which all threads share."""
     # The library is imported here, so that a node loads it only when somebody reads the manual.
     from markdown_it import MarkdownIt
@@ -81,7 +81,7 @@ def _parser() -> "MarkdownIt":
     return parser
 
 
-def _split_at_headings(tokens: Sequence["Token"]) -> Iterator[tuple["Token", Section]]:
+def _split_at_headings(tokens: Sequence[Token]) -> Iterator[tuple[Token, Section]]:
     """Yield the opening token of each heading with its section, which has GitHub's anchor."""
     starts = [index for index, token in enumerate(tokens) if token.type == "heading_open"]
     uses: Counter[str] = Counter()
@@ -100,7 +100,7 @@ def _split_at_headings(tokens: Sequence["Token"]) -> Iterator[tuple["Token", Sec
         yield heading_open, Section(level, heading, anchor, text)
 
 
-def _plain_text(token: "Token") -> str:
+def _plain_text(token: Token) -> str:
     """Return the text of a token and its children, without any markup."""
     if token.type == "inline":
         return "".join(map(_plain_text, token.children or ()))
@@ -111,7 +111,7 @@ def _plain_text(token: "Token") -> str:
     return ""
 
 
-def _render(parser: "MarkdownIt", tokens: Sequence["Token"], resolve: ResolveLink) -> SafeString:
+def _render(parser: MarkdownIt, tokens: Sequence[Token], resolve: ResolveLink) -> SafeString:
     """Return the HTML of parsed Markdown, after making it harmless and resolving its links.
 
     The tokens are changed in place.
@@ -130,7 +130,7 @@ def _render(parser: "MarkdownIt", tokens: Sequence["Token"], resolve: ResolveLin
     return SafeString(html.replace("<pre>", '<pre tabindex="0">'))
 
 
-def _make_harmless(token: "Token") -> None:
+def _make_harmless(token: Token) -> None:
     """Turn raw HTML into text without its comments, and the alignment of a cell into a class."""
     if token.type in ("html_block", "html_inline"):
         token.type = "text"
@@ -140,7 +140,7 @@ def _make_harmless(token: "Token") -> None:
         token.attrSet("class", str(style).replace("text-align:", "align-"))
 
 
-def _with_resolved_links(tokens: Sequence["Token"], resolve: ResolveLink) -> Iterator["Token"]:
+def _with_resolved_links(tokens: Sequence[Token], resolve: ResolveLink) -> Iterator[Token]:
     """Yield the tokens of a paragraph with the addresses that its links have in the admin.
 
     A link for which `resolve` finds no address leaves only its text. A picture that this node does

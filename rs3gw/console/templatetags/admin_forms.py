@@ -25,10 +25,10 @@ def needs_attention(fieldset: Any) -> bool:
 
 
 @register.simple_tag
-def noun_of(opts: "Options[Any]") -> str:
+def noun_of(opts: Options[Any]) -> str:
     return str(getattr(admin.site.get_model_admin(opts.model), "noun", opts.verbose_name))
 
 
 @register.filter
-def plural_of(opts: "Options[Any]") -> str:
+def plural_of(opts: Options[Any]) -> str:
     return str(getattr(admin.site.get_model_admin(opts.model), "plural_noun", ""))

@@ -203,7 +203,7 @@ def check_deletion(bucket: Bucket) -> None:
         )
 
 
-def open_drives(options: Options) -> "DriveSource":
+def open_drives(options: Options) -> DriveSource:
     """Return the source that reads an import's bucket from MinIO's drives."""
     # Imported late, so that the many nodes without MinIO's drives never load this code.
     from rs3gw.importing.drives.drive_source import DriveSource

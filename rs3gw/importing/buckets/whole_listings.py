@@ -79,7 +79,7 @@ def _add_entries(page: Page[Entry], key: str, entries: Sequence[Entry]) -> bool:
     return all(page.add_entry(key, entry) for entry in entries)
 
 
-def _source_of(bucket: Bucket) -> "DriveSource | None":
+def _source_of(bucket: Bucket) -> DriveSource | None:
     """Return the source of the bucket's open import, or None if the import has ended."""
     job = fetch_on_read.open_import(bucket)
     return import_jobs.open_drives(Options.from_json(job.options)) if job else None
@@ -96,7 +96,7 @@ class _Walk:
 
     bucket: Bucket
     # None if the import has just ended.
-    source: "DriveSource | None"
+    source: DriveSource | None
     prefix: str
     is_visible: Visible | None
     has_versions: bool

@@ -97,7 +97,7 @@ class Options:
         return asdict(self)
 
     @classmethod
-    def from_json(cls, value: Mapping[str, Any]) -> "Options":
+    def from_json(cls, value: Mapping[str, Any]) -> Options:
         """Parse the output of `to_json`, ignoring unknown names."""
         return cls(**{name: value[name] for name in cls.__dataclass_fields__ if name in value})
 

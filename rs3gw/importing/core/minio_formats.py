@@ -101,7 +101,7 @@ def parse_inspect_response(
                     key = _key_of(one.filename, bucket, prefix)
                     with archive.open(one) as file:
                         copies[key].append(_parse_versions(file, key))
-    except (zipfile.BadZipFile, zlib.error, EOFError, RuntimeError, TypeError):
+    except zipfile.BadZipFile, zlib.error, EOFError, RuntimeError, TypeError:
         raise ValueError("unknown format") from None
     return {key: _majority_versions(lists) for key, lists in copies.items()}
 

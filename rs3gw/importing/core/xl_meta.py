@@ -265,7 +265,7 @@ def parse_records(data: bytes) -> list[Record]:
     except msgspec.DecodeError as error:
         raise BadFormat(str(error)) from None
     headers, details = strings[::2], strings[1::2]
-    return list(map(Record, headers, details))
+    return list(map(Record, headers, details, strict=False))
 
 
 def identify(header: bytes) -> tuple[str, int]:
@@ -314,5 +314,5 @@ def inline_shards(data: bytes) -> dict[str, bytes]:
     try:
         # Skip the format byte that precedes the map.
         return _decode_inline(data[index_end(data) + 1 :])
-    except (msgspec.DecodeError, ValueError):
+    except msgspec.DecodeError, ValueError:
         return {}

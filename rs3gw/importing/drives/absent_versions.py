@@ -78,7 +78,7 @@ class AbsentVersions:
         try:
             versions_by_id = open_drives.volume().versions(self._bucket, version.key)
             found = versions_by_id[version.version_id]
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             # The version is unreadable, which is no evidence that the earlier import missed it.
             return True
         # `drives` has the path of each drive over which MinIO spreads this key, or "" for a missing

@@ -10,21 +10,19 @@ further reads until the stuck call returns.
 
 import threading
 from collections.abc import Callable, Collection, Sequence
-from typing import Generic, TypeVar
 
 from django.conf import settings
 
 from rs3gw.common import clock, process_state
 
-T = TypeVar("T")
 # A drive, and a function that reads from that drive only.
-Read = tuple[str, Callable[[], T]]
+type Read[T] = tuple[str, Callable[[], T]]
 # For each drive that has not answered in time: an event that is set when the call has returned.
 # `resettable` returns the dict itself, and registers it to be cleared with other process state.
 _stuck_calls: dict[str, threading.Event] = process_state.resettable({})
 
 
-def read_all(reads: Sequence[Read[T]]) -> list[T | None]:
+def read_all[T](reads: Sequence[Read[T]]) -> list[T | None]:
     """Run reads in order, and return their results, with None for each read whose drive hangs.
 
     An exception in a read is raised to the caller.
@@ -37,7 +35,7 @@ def read_all(reads: Sequence[Read[T]]) -> list[T | None]:
     return results
 
 
-def read_one(drive: str, read: Callable[[], T]) -> T | None:
+def read_one[T](drive: str, read: Callable[[], T]) -> T | None:
     """Run one read with the time limit, and return its result; None if the drive hangs."""
     (result,) = read_all([(drive, read)])
     return result
@@ -67,7 +65,7 @@ def give_up(drives: Collection[str]) -> None:
     _stuck_calls.update({drive: threading.Event() for drive in drives})
 
 
-class _Reader(threading.Thread, Generic[T]):
+class _Reader[T](threading.Thread):
     """A thread that reads from MinIO's drives, so that a hanging drive cannot block the caller.
 
     The reads run in order. If one read exceeds the time limit, the caller abandons the thread.

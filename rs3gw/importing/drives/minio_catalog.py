@@ -215,7 +215,7 @@ def state() -> State | None:
     try:
         with _opened() as database:
             return read_state(database)
-    except (NoCatalog, ValueError, msgspec.DecodeError):
+    except NoCatalog, ValueError, msgspec.DecodeError:
         return None
 
 
@@ -265,7 +265,7 @@ def was_listed_earlier(bucket: str, version: ListedVersion, scanned_ms: int) -> 
                 return None
             primary_key = bucket, version.key, version.version_id
             return database.execute(_ONE_VERSION, primary_key).fetchone() is not None
-    except (NoCatalog, ValueError, msgspec.DecodeError):
+    except NoCatalog, ValueError, msgspec.DecodeError:
         return None
 
 

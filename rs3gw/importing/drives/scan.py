@@ -117,7 +117,7 @@ def read_folder(path: str) -> Folder:
                     found.records, found.obstacle = None, Obstacle.OLDER_FORMAT
                 elif not entry.name.startswith(_MINIO_FILE_PREFIXES):
                     found.other_files.append(entry.name)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         pass
     except OSError as error:
         found.records, found.obstacle = None, _obstacle_of(error)

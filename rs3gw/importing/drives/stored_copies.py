@@ -132,7 +132,7 @@ def _read_md5s(entry: Entry, transfer: Transfer) -> list[str] | None:
     """
     try:
         return body_reads.stored_md5s(entry, pace=transfer.read_stored)
-    except (StorageError, SealError):
+    except StorageError, SealError:
         return None
 
 

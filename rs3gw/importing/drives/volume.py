@@ -118,7 +118,7 @@ class Volume:
         """Return the positions of the healing drives within an erasure set."""
         return [place for place, drive in enumerate(drives) if drive in self.healing]
 
-    def without_hanging(self, hanging: Collection[str]) -> "Volume":
+    def without_hanging(self, hanging: Collection[str]) -> Volume:
         """Return a copy of the volume in which the hanging drives count as missing."""
         sets = [
             tuple("" if drive in hanging else drive for drive in drives) for drives in self.sets
@@ -189,7 +189,7 @@ def open_volume(folders: Sequence[str]) -> Volume:
                 healing.add(folder)
         except OSError as error:
             absent[folder] = f"its format.json cannot be read: {error.strerror}"
-        except (ValueError, LookupError, TypeError):
+        except ValueError, LookupError, TypeError:
             absent[folder] = "its format.json is damaged"
     if len(deployments) > 1:
         raise VolumeUnusable("These drives belong to several MinIOs. Name those of one.")
@@ -217,7 +217,7 @@ def _read_drive(drive: str) -> tuple[bytes, bool]:
         progress = msgspec.msgpack.decode(Path(drive, _HEALING_FILE).read_bytes(), type=_Healing)
     except FileNotFoundError:
         return format_json, False
-    except (OSError, ValueError, msgspec.DecodeError):
+    except OSError, ValueError, msgspec.DecodeError:
         return format_json, True
     return format_json, not progress.is_finished or progress.failed_objects > 0
 
@@ -256,7 +256,7 @@ def _read_file(folder: str) -> bytes | None:
         return None
     try:
         return Path(folder, xl_meta.FILE_NAME).read_bytes()
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return b""
     except OSError:
         return None

@@ -70,7 +70,7 @@ class ImportForm(forms.Form):
         try:
             sealed = request.POST.get("kept", "")
             self.kept = json.loads(secretbox.unseal_from_cluster(sealed, purpose=PURPOSE))
-        except (Rs3gwError, ValueError):
+        except Rs3gwError, ValueError:
             self.kept = {}
         for name in self.kept:
             self.fields[name].required = False

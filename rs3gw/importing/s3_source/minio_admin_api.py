@@ -38,7 +38,7 @@ def read_parity(client: Any) -> int:
     """Return how many of MinIO's drives may fail, or raise `AdminApiUnavailable`."""
     try:
         return max(0, int(json.loads(_get(client, "info"))["backend"]["standardSCParity"]))
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         raise AdminApiUnavailable("MinIO does not say how many drives may fail.") from None
 
 
@@ -47,7 +47,7 @@ def read_sizes(client: Any) -> dict[str, int]:
     try:
         buckets = json.loads(_get(client, "datausageinfo"))["bucketsUsageInfo"] or {}
         return {str(name): int(usage["size"]) for name, usage in buckets.items()}
-    except (ValueError, LookupError, TypeError, AttributeError):
+    except ValueError, LookupError, TypeError, AttributeError:
         raise AdminApiUnavailable("MinIO does not say how large its buckets are.") from None
 
 

@@ -183,7 +183,7 @@ class S3Source:
         named = _object_arguments(listed.key, listed.version_id)
         try:
             return int(self._request("head_object", PartNumber=1, **named)["ContentLength"])
-        except (EventRefused, KeyError, ValueError):
+        except EventRefused, KeyError, ValueError:
             return 0
 
     def open(self, key: str, version_id: str = "") -> tuple[SourceObject, Iterator[bytes]]:

@@ -70,7 +70,7 @@ class Rule:
             for text in (key, quote_plus(key, safe="/"))
         )
 
-    def overlaps(self, other: "Rule") -> bool:
+    def overlaps(self, other: Rule) -> bool:
         """Return whether both rules could send the same event to the same target."""
         (prefix, suffix), (other_prefix, other_suffix) = (
             self.prefix_and_suffix,

@@ -55,7 +55,7 @@ class EventFacts(NamedTuple):
     user_metadata: Mapping[str, str] | None = None
 
     @classmethod
-    def from_text(cls, text: str) -> "EventFacts":
+    def from_text(cls, text: str) -> EventFacts:
         """Read a queued value, and ignore the fields of later releases."""
         return cls(*json.loads(text)[: len(cls._fields)])
 

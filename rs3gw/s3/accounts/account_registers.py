@@ -4,7 +4,7 @@ The modules that change them add what these kinds do on a node.
 """
 
 from collections.abc import Mapping
-from typing import Any, NotRequired, TypedDict, TypeVar, cast
+from typing import Any, NotRequired, TypedDict, cast
 
 from replication.core.register_merging import ByField
 from replication.log import registers
@@ -70,10 +70,7 @@ class PolicyValue(TypedDict):
     versions: NotRequired[dict[str, iam_records.PolicyVersion]]
 
 
-S = TypeVar("S", bound=Switch)
-
-
-def as_revoked(value: S, step: int = BLOCK_STEP) -> S:
+def as_revoked[S: Switch](value: S, step: int = BLOCK_STEP) -> S:
     switch: Switch = value
     return cast("S", {**value, "is_enabled": False, "revoked": switch.get("revoked", 0) + step})
 

@@ -42,7 +42,7 @@ def record_use(access_key_id: str) -> None:
     _recorded_at[access_key_id] = now
     try:
         commit.run_in_background(lambda: _advance_last_used(access_key_id, clock.utcnow()))
-    except (DatabaseError, Rs3gwError):
+    except DatabaseError, Rs3gwError:
         # Not worth a failed request; the next use is stored in a few minutes.
         logger.warning("the last use of access key %s could not be stored", access_key_id)
 

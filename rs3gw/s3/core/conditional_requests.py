@@ -52,7 +52,7 @@ def parse_http_date(text: str, *, near: datetime) -> datetime | None:
             tzinfo=UTC,
         )
         return date - _zone_offset(match.groupdict().get("zone") or "+0000")
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

@@ -18,7 +18,7 @@ class BucketDefault(NamedTuple):
     has_bucket_key: bool = False
 
     @classmethod
-    def parse(cls, text: str) -> "BucketDefault":
+    def parse(cls, text: str) -> BucketDefault:
         words = text.split(" ")
         return cls(words[0], "".join(words[1:-1]), words[-1] == "true")
 
@@ -44,7 +44,7 @@ def parse_context(text: str) -> dict[str, str]:
         raise S3Error("InvalidArgument", message)
     try:
         pairs = json.loads(base64.b64decode(text, validate=True).decode()) if text else {}
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         pairs = None
     if not isinstance(pairs, dict) or not all(isinstance(one, str) for one in pairs.values()):
         raise S3Error(

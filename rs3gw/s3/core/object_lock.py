@@ -101,7 +101,7 @@ def parse_date(text: str) -> datetime | None:
     try:
         date = datetime.fromisoformat(text.strip())
         return date.replace(tzinfo=UTC) if date.tzinfo is None else date.astimezone(UTC)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

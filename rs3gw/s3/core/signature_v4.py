@@ -81,7 +81,7 @@ def _request_date(headers: Mapping[str, str]) -> str:
         # A date with the zone -0000 has no tzinfo, and is UTC.
         date = date.astimezone(UTC) if date.tzinfo else date
         return date.strftime("%Y%m%dT%H%M%SZ")
-    except (TypeError, ValueError, OverflowError):
+    except TypeError, ValueError, OverflowError:
         raise S3Error(
             "AccessDenied", "AWS authentication requires a valid Date or x-amz-date header"
         ) from None

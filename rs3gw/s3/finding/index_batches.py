@@ -36,10 +36,10 @@ class Span:
     end: str | None
 
     @classmethod
-    def under(cls, bucket: Bucket, prefix: str, condition: str = CURRENT) -> "Span":
+    def under(cls, bucket: Bucket, prefix: str, condition: str = CURRENT) -> Span:
         return cls(bucket.pk, condition, prefix, successor(prefix))
 
-    def starting_at(self, key: str) -> "Span":
+    def starting_at(self, key: str) -> Span:
         return replace(self, start=max(self.start, key))
 
     def read(

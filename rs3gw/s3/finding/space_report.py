@@ -109,7 +109,7 @@ def _from_cursor(bucket: Bucket, cursor: str) -> Tally:
         tally = json_codec.decode(Tally, fields)
         # This fails for text that is not Unicode.
         _to_cursor(bucket, tally)
-    except (ValueError, TypeError, RecursionError):
+    except ValueError, TypeError, RecursionError:
         raise InvalidCursor from None
     if incarnation != str(bucket.incarnation) or "\0" in tally.total.key + tally.last_key:
         raise InvalidCursor

@@ -28,7 +28,7 @@ class Action(NamedTuple):
         parameters: The names that it accepts, separated by spaces; None for any.
     """
 
-    run: Callable[["Call"], str | None]
+    run: Callable[[Call], str | None]
     kind: Kind | None
     parameters: str | None
 

@@ -181,7 +181,7 @@ def _load_checkpoint() -> Checkpoint:
     try:
         value = json.loads(_checkpoint_path().read_text(encoding="utf-8"))
         return Checkpoint(str(value["bucket"]), str(value["key"]), int(value["due_ms"]))
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         # Missing or damaged: starting again from the beginning is harmless.
         return Checkpoint()
 

@@ -129,7 +129,7 @@ def _decode_rfc2047(text: str) -> str:
         return text
     try:
         return str(make_header(decode_header(text))).replace("\0", " ")
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         return text
 
 

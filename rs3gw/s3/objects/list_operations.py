@@ -147,7 +147,9 @@ def list_objects(request: S3Request) -> HttpResponse:
         lines = page.entries
     if has_metadata:
         elements = (contents_xml([line], encoding, owner, request.caller.owner) for line in lines)
-        objects = "".join(map(partial(_with_metadata, request), page.entries, elements))
+        objects = "".join(
+            map(partial(_with_metadata, request), page.entries, elements, strict=False)
+        )
     else:
         objects = contents_xml(lines, encoding, owner, request.caller.owner)
     head = _pagination_xml_v2 if is_v2 else _pagination_xml_v1
@@ -222,7 +224,7 @@ def list_versions(request: S3Request) -> HttpResponse:
         for entry in with_storage_classes(bucket, page.entries)
     ]
     if query.get("metadata") == "true":
-        elements = list(map(partial(_with_metadata, request), page.entries, elements))
+        elements = list(map(partial(_with_metadata, request), page.entries, elements, strict=False))
     body = xml.document(
         "ListVersionsResult",
         xml.tag("Name", bucket.name),

@@ -89,7 +89,7 @@ def record_session(session: Session) -> None:
 
     try:
         commit.run(store)
-    except (DatabaseError, Rs3gwError):
+    except DatabaseError, Rs3gwError:
         # Clients must be able to read and delete while the disk is full.
         logger.warning("the session %s could not be added to the list", session.access_key_id)
 

@@ -180,7 +180,7 @@ def _decode(token: str, provider: _Provider) -> dict[str, Any]:
                 leeway=SKEW_SECONDS,
                 options={"require": ["exp", "iss", "sub"], "verify_aud": False},
             )
-        except (jwt.InvalidSignatureError, jwt.InvalidKeyError, jwt.InvalidAlgorithmError):
+        except jwt.InvalidSignatureError, jwt.InvalidKeyError, jwt.InvalidAlgorithmError:
             continue
     raise _invalid("it is not signed with a key of the provider")
 

@@ -52,7 +52,7 @@ def apply_register(name: str, value: ClassValue | None) -> None:
     cache.invalidate()
 
 
-def open_store(tier: StorageClass) -> "EndpointStore":
+def open_store(tier: StorageClass) -> EndpointStore:
     # The client library takes seconds and 30 MiB: only nodes with a storage class load it.
     from rs3gw.s3.tiers.store import EndpointStore
 

@@ -59,7 +59,7 @@ def read_moved_body(sha256: str, size_bytes: int, start: int, length: int) -> It
         raise BodyLost("The bytes of this object are missing or damaged in its storage class.")
 
 
-def _candidate_copies(store: "EndpointStore", sha256: str, known: list[Copy]) -> Iterator[Copy]:
+def _candidate_copies(store: EndpointStore, sha256: str, known: list[Copy]) -> Iterator[Copy]:
     """Yield the known copy, then all others: this node may not have received the last move."""
     yield from known
     yield from (copy for copy in store.page(sha256=sha256)[0] if copy not in known)

@@ -100,6 +100,6 @@ def broker_pid(data_dir: str) -> int:
     """Return the embedded broker's process, 0 when there is none."""
     try:
         pid = int((Path(data_dir) / "run" / "broker.pid").read_text())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return 0
     return pid if process_state(pid) and _belongs_to(pid, data_dir) else 0

@@ -71,7 +71,7 @@ class Token:
                 region, addresses = pairing.region, [pairing.endpoint]
             else:
                 region, addresses = token_states.region_and_seeds(text)
-        except (pairing_tokens.BadToken, token_states.BadToken):
+        except pairing_tokens.BadToken, token_states.BadToken:
             addresses = []
         if not addresses:
             raise SetupError(

@@ -36,7 +36,7 @@ class TierMark:
         return {"move": self.move} | ({"uid": self.uid, "name": self.name} if self.uid else {})
 
     @classmethod
-    def from_json(cls, value: Mapping[str, Any]) -> "TierMark":
+    def from_json(cls, value: Mapping[str, Any]) -> TierMark:
         return cls(int(value.get("move", 0)), str(value.get("uid", "")), str(value.get("name", "")))
 
 

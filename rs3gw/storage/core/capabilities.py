@@ -39,7 +39,7 @@ class Capabilities:
         return asdict(self)
 
     @classmethod
-    def from_json(cls, value: Mapping[str, Any]) -> "Capabilities":
+    def from_json(cls, value: Mapping[str, Any]) -> Capabilities:
         """Read what `to_json` wrote, and ignore fields of other releases."""
         known = {name: value[name] for name in cls.__dataclass_fields__ if name in value}
         for name in ("opaque_tag_buckets", "undeletable_buckets"):

@@ -96,7 +96,7 @@ def parse_strategy(text: str) -> Strategy:
     try:
         value = json.loads(text)
         fields = (str(value.get(name, "")) for name in ("strategy", "resolver", "version"))
-    except (ValueError, AttributeError):
+    except ValueError, AttributeError:
         raise BadStrategy("A strategy must be a JSON object.") from None
     return make_strategy(*fields)
 

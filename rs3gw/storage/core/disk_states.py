@@ -140,7 +140,7 @@ class Disk:
         """Return the device, model and serial number of each drive; "" if they are unknown."""
         return " and ".join(drive.describe() for drive in self.drives)
 
-    def with_state(self, state: DiskState, problem: str, now_ms: int) -> "Disk":
+    def with_state(self, state: DiskState, problem: str, now_ms: int) -> Disk:
         """Return a copy of this disk with a new state, and with the times of changes updated."""
         disk = self
         if self.has_marker and self.since_ms and not self.is_working and state in WORKING_STATES:

@@ -25,7 +25,7 @@ class KeptMark:
         return asdict(self)
 
     @classmethod
-    def from_json(cls, value: Mapping[str, Any]) -> "KeptMark":
+    def from_json(cls, value: Mapping[str, Any]) -> KeptMark:
         """Read a mark; one without a valid time is older than every grant of access."""
         time = value.get("hlc")
         return cls(
@@ -35,7 +35,7 @@ class KeptMark:
             was_older=value.get("was_older") is True,
         )
 
-    def merge(self, other: "KeptMark") -> "KeptMark":
+    def merge(self, other: KeptMark) -> KeptMark:
         """Return the mark of a version that was deleted twice: the first time counts."""
         first = self if self.hlc <= other.hlc else other
         return replace(first, is_by_marker=self.is_by_marker and other.is_by_marker)

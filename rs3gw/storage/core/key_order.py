@@ -5,11 +5,9 @@ one common prefix is skipped by seeking to the least key after all of them.
 """
 
 from dataclasses import dataclass, field
-from typing import Generic, TypeVar
 
 CODE_POINT_MAX = 0x10FFFF
 _SURROGATES = range(0xD800, 0xE000)
-E = TypeVar("E")
 
 
 def successor(prefix: str) -> str | None:
@@ -32,7 +30,7 @@ def common_prefix(key: str, prefix: str, delimiter: str) -> str | None:
 
 
 @dataclass(slots=True)
-class Page(Generic[E]):
+class Page[E]:
     """A page of a listing while it fills.
 
     Attributes:

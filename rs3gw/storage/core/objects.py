@@ -81,7 +81,7 @@ class ObjectHeaders:
     tags: Mapping[str, str] = field(default_factory=dict)
 
     @classmethod
-    def of(cls, **fields: Any) -> "ObjectHeaders":
+    def of(cls, **fields: Any) -> ObjectHeaders:
         """Return headers with these fields; versions that have only the same texts share them."""
         if any(map(fields.get, _MAPPING_FIELDS)):
             return cls(**fields)
@@ -109,7 +109,7 @@ class ObjectHeaders:
     @classmethod
     def from_json(
         cls, headers: Mapping[str, Any], metadata: Mapping[str, str], tags: Mapping[str, str]
-    ) -> "ObjectHeaders":
+    ) -> ObjectHeaders:
         """Read what `to_json` wrote, and ignore unknown fields."""
         known: dict[str, Any] = {n: str(text) for n, text in headers.items() if n in TEXT_FIELDS}
         known |= {name: dict(headers[name]) for name in STRUCTURED_FIELDS if name in headers}
@@ -135,7 +135,7 @@ class PartInfo:
         return [self.number, self.size_bytes, self.etag, self.sha256, dict(self.checksums)]
 
     @classmethod
-    def from_json(cls, value: list[object]) -> "PartInfo":
+    def from_json(cls, value: list[object]) -> PartInfo:
         """Return the part that `to_json` wrote.
 
         Raises:
@@ -156,7 +156,7 @@ class EncodedParts(tuple[PartInfo, ...]):
     """Parts that keep their JSON. Encoding 10,000 of them is too slow for a transaction."""
 
     @classmethod
-    def of(cls, parts: tuple[PartInfo, ...]) -> "EncodedParts":
+    def of(cls, parts: tuple[PartInfo, ...]) -> EncodedParts:
         return parts if isinstance(parts, cls) else cls(parts)
 
     @cached_property
@@ -190,7 +190,7 @@ class ResolvedConflict:
         return {"writes": writes} | ({"by": self.by} if self.by else {})
 
     @classmethod
-    def from_json(cls, value: Mapping[str, Any]) -> "ResolvedConflict | None":
+    def from_json(cls, value: Mapping[str, Any]) -> ResolvedConflict | None:
         """Return what `to_json` wrote, None for an empty object.
 
         Raises:
@@ -257,7 +257,7 @@ class Entry:
         """Whether it represents another region's write; see `receiving.stand_ins`."""
         return self.placing >= copy_wanted.STAND_IN
 
-    def as_written(self) -> "Entry":
+    def as_written(self) -> Entry:
         """Return a stand-in with the dot and origin of its original; other entries as they are."""
         if self.placing < copy_wanted.STAND_IN:
             return self

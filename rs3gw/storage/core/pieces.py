@@ -48,7 +48,7 @@ class Piece(NamedTuple):
         return f"{self.k}.{self.number}"
 
     @classmethod
-    def parse(cls, text: str) -> "Piece":
+    def parse(cls, text: str) -> Piece:
         k, number = text.split(".")
         return cls(int(k), int(number))
 

@@ -16,10 +16,10 @@ class Amount:
     objects: int = 0
     size_bytes: int = 0
 
-    def __add__(self, other: "Amount") -> "Amount":
+    def __add__(self, other: Amount) -> Amount:
         return Amount(self.objects + other.objects, self.size_bytes + other.size_bytes)
 
-    def __sub__(self, other: "Amount") -> "Amount":
+    def __sub__(self, other: Amount) -> Amount:
         return Amount(self.objects - other.objects, self.size_bytes - other.size_bytes)
 
 

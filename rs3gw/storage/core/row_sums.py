@@ -118,7 +118,7 @@ def is_intact(row: Sequence[Any]) -> bool:
         return True
     try:
         return row_checksums(row) == sums or row_checksums(normalize_json(row)) == sums
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         # A value has the wrong type, or is not UTF-8.
         return False
 
@@ -129,7 +129,7 @@ def normalize_json(row: Sequence[Any]) -> list[Any]:
     for place in JSON_COLUMN_INDEXES:
         try:
             found[place] = dump(json.loads(found[place], parse_float=_jsonb_number))
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             continue
     return found
 

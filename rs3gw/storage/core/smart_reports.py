@@ -31,7 +31,7 @@ def warning_in(report: Any) -> str | None:
         if signs := list(_signs_of_failure(report)):
             return f"SMART reports {', '.join(signs)}."
         return "" if report["smart_status"]["passed"] else None
-    except (AttributeError, KeyError, TypeError):
+    except AttributeError, KeyError, TypeError:
         return None
 
 

@@ -24,7 +24,7 @@ class History:
     since_ms: int = 0
 
     @classmethod
-    def from_text(cls, text: str) -> "History":
+    def from_text(cls, text: str) -> History:
         value = json.loads(text or "{}")
         return cls(**{name: value[name] for name in cls.__slots__ if name in value})
 

@@ -96,7 +96,7 @@ class StagedBody:
             self._unrecorded = install_file(
                 self.folder, self.temporary, self.sha256_hex, records_later=records_later
             )
-        except (BodyStoreDown, StorageFull):
+        except BodyStoreDown, StorageFull:
             self.discard()
             raise
         except OSError as error:

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from django.conf import settings
 
@@ -25,7 +25,6 @@ from rs3gw.storage.core.pieces import HASH_CHARS
 from rs3gw.storage.disks import disk_list, disk_priority
 from rs3gw.storage.disks.disk_threads import Call, DiskTimeout, threads_of
 
-T = TypeVar("T")
 DATA_DIRECTORY_ID = "data"
 PREFIXES = tuple(f"{number:02x}" for number in range(256))
 # For first whole copies, and for all other pieces. Release 0.3.0 would delete those in `blobs`.
@@ -106,7 +105,7 @@ class Folder:
         directory = _PIECES if len(sha256) > HASH_CHARS else _FIRST_COPIES
         return f"{self.root}/{directory}/{sha256[:2]}/{sha256}"
 
-    def open_file(self, name: str, wait: Wait = Wait.FULLY) -> "BodyFile":
+    def open_file(self, name: str, wait: Wait = Wait.FULLY) -> BodyFile:
         """A file in the trash is still whole, and the collector may be about to put it back."""
         with contextlib.suppress(FileNotFoundError):
             return BodyFile(self, self.file_name(name), wait=wait)
@@ -123,7 +122,7 @@ class Folder:
     def trash_name(self, sha256: str) -> str:
         return f"{self.root}/trash/{sha256}"
 
-    def run(self, work: Callable[[], T], *, size_bytes: int = 0, wait: Wait = Wait.FULLY) -> T:
+    def run[T](self, work: Callable[[], T], *, size_bytes: int = 0, wait: Wait = Wait.FULLY) -> T:
         """Do work on this folder's files, and return its result. It must not use the database.
 
         Args:
@@ -142,7 +141,7 @@ class Folder:
             disk_priority.note_wait(self.id, seconds)
         return result
 
-    def _run_in_thread(self, work: Callable[[], T], size_bytes: int, wait: Wait) -> T:
+    def _run_in_thread[T](self, work: Callable[[], T], size_bytes: int, wait: Wait) -> T:
         threads, timeout_seconds = threads_of(self.id), settings.RS3GW_DISK_TIMEOUT_SECONDS
         slow_seconds = min(SLOW_SECONDS, timeout_seconds)
         if threads.late_seconds() < (slow_seconds if wait is Wait.BRIEFLY else timeout_seconds):
@@ -197,7 +196,7 @@ class Folder:
         directory.mkdir(exist_ok=True)
         sync_directory(directory.parent)
 
-    def create_in(self, directory: str, create: Callable[[], T]) -> T:
+    def create_in[T](self, directory: str, create: Callable[[], T]) -> T:
         """Create a file in a directory below the root, which is made if that fails without it."""
         try:
             return create()
@@ -236,7 +235,7 @@ class Folder:
         return self.run(stat_file, wait=wait)
 
 
-def _wait_longer(call: Call[T], wait: Wait, timeout_seconds: float) -> bool:
+def _wait_longer[T](call: Call[T], wait: Wait, timeout_seconds: float) -> bool:
     if wait is Wait.FULLY:
         return call.wait(timeout_seconds)
     if wait is Wait.BRIEFLY or not _slow_waiters.acquire(blocking=False):
@@ -261,7 +260,7 @@ class BodyFile(io.FileIO):
         self._is_closing = False
         super().__init__(file, mode)
 
-    def run(self, work: Callable[[], T], size_bytes: int = 0) -> T:
+    def run[T](self, work: Callable[[], T], size_bytes: int = 0) -> T:
         try:
             return self.folder.run(work, size_bytes=size_bytes, wait=self._wait)
         except DiskTimeout:

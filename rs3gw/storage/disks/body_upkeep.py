@@ -106,7 +106,7 @@ def verify_in_folder(folder: Folder, sha256: str) -> CheckResult | None:
             else:
                 chunks = iter(partial(file.run, partial(file.read, file_sums.READ_BYTES)), b"")
             return _verify(chunks, sha256, status.st_ino, partial(folder.report_read_error, sha256))
-    except (FileNotFoundError, DiskTimeout):
+    except FileNotFoundError, DiskTimeout:
         return None
     except OSError as error:
         folder.report_read_error(sha256, error)

@@ -243,5 +243,5 @@ def _parse_marker(file: Path, _version: tuple[int, int, int]) -> Marker | None:
         stored = json.loads(data)
         names = str(stored["node_id"]), str(stored["disk_id"])
         return Marker(*names, str(stored.get("cluster_id", "")), str(stored.get("former_id", "")))
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         return None

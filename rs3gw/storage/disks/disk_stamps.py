@@ -88,7 +88,7 @@ def read_file(root: Path) -> Stamp:
     """Return the stamp in a disk's folder; a missing or damaged stamp gives generation 0."""
     try:
         return json_codec.decode(Stamp, json.loads(unchanged_files.read_bytes(root / FILE_NAME)))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return Stamp()
 
 

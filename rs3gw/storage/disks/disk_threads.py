@@ -9,11 +9,9 @@ import os
 import queue
 import threading
 from collections.abc import Callable
-from typing import Generic, TypeVar
 
 from rs3gw.common import clock, process_state
 
-T = TypeVar("T")
 THREADS_MAX = 16
 QUEUE_MAX = 256
 IDLE_SECONDS = 30.0
@@ -27,7 +25,7 @@ class DiskTimeout(OSError):
         super().__init__(errno.EBUSY, "the disk does not answer")
 
 
-class Call(Generic[T]):
+class Call[T]:
     """Work that was given to a disk's threads. A `Future` would cost several times as much."""
 
     __slots__ = ("_done", "_error", "_result", "_work", "due_at", "is_done")
@@ -67,7 +65,7 @@ class DiskThreads:
         self._unfinished: set[Call[object]] = set()
         self._threads = 0
 
-    def submit(self, work: Callable[[], T], expected_seconds: float = 0.0) -> Call[T]:
+    def submit[T](self, work: Callable[[], T], expected_seconds: float = 0.0) -> Call[T]:
         """Start work, which may take `expected_seconds` on a healthy disk.
 
         Raises:

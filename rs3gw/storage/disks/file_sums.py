@@ -11,7 +11,7 @@ import os
 from collections import deque
 from collections.abc import Iterator
 from functools import partial
-from typing import IO, NamedTuple, TypeVar
+from typing import IO, NamedTuple
 
 from rs3gw.common import clock, crowd, process_state
 from rs3gw.storage.core import pieces
@@ -26,7 +26,6 @@ STEP_BYTES = 4 * 2**20
 # Blocks that were just checked come from the page cache, so they need no second check.
 FRESH_SECONDS = 60.0
 CACHE_ENTRIES_MAX = 4096
-T = TypeVar("T")
 
 
 _spare_buffers: deque[memoryview] = process_state.resettable(deque(maxlen=16))
@@ -164,7 +163,9 @@ def _verify_whole(file: IO[bytes], sha256: str) -> BlockSums:
     return summing.result()
 
 
-def _put_in_cache(memory: dict[tuple[object, ...], T], name: tuple[object, ...], value: T) -> None:
+def _put_in_cache[T](
+    memory: dict[tuple[object, ...], T], name: tuple[object, ...], value: T
+) -> None:
     if len(memory) >= CACHE_ENTRIES_MAX:
         memory.clear()
     memory[name] = value

@@ -64,7 +64,7 @@ def hold(path: str, descriptor: int) -> None:
                 threading.Thread(target=_watch, args=[folder], name="held", daemon=True).start()
                 _watched_folders.add(folder)
         fcntl.fcntl(kept, fcntl.F_OFD_SETLK, _HOLDERS_LOCK)
-    except (OSError, RuntimeError):
+    except OSError, RuntimeError:
         # The file system has no locks, or the process may start no more threads.
         release(path)
 

@@ -65,7 +65,7 @@ def _move_to_endpoint(sha256: str) -> int:
             return 0
         body_locations.record(ENDPOINT_ID, sha256, status.st_size)
         body_locations.delete_spare_copy(folder, sha256)
-    except (FileNotFoundError, DiskTimeout):
+    except FileNotFoundError, DiskTimeout:
         return 0
     except BodyStoreDown:
         reading = body_upkeep.verify_file(sha256)

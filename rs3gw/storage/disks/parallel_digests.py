@@ -15,9 +15,7 @@ QUEUED_CHUNKS_MAX = 4
 Update = Callable[[bytes], None]
 
 
-def hashed(
-    chunks: Iterable[bytes], digests: Digests, expected_bytes: int = 0
-) -> Generator[bytes, None, None]:
+def hashed(chunks: Iterable[bytes], digests: Digests, expected_bytes: int = 0) -> Generator[bytes]:
     """Yield chunks, and add them to the digests, which are complete when the iteration has ended.
 
     Close the generator if it is not read to its end.

@@ -11,7 +11,6 @@ the data directory, `Folder.disk` is None.
 import queue
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
-from typing import TypeVar
 
 from django.conf import settings
 
@@ -21,10 +20,8 @@ from rs3gw.storage.disks import disk_priority
 from rs3gw.storage.disks.body_folders import BYTES_PER_SECOND_MIN, SLOW_SECONDS, Folder, Wait
 from rs3gw.storage.disks.disk_threads import DiskTimeout, threads_of
 
-Key = TypeVar("Key")
-T = TypeVar("T")
 # For each key that the caller chooses: the folder of a disk, and the work to do there.
-Jobs = Mapping[Key, tuple[Folder, Callable[[], T]]]
+type Jobs[Key, T] = Mapping[Key, tuple[Folder, Callable[[], T]]]
 # Once the other disks are done, a late disk gets this many times as long again as they took. The
 # limit is relative, because under load all disks are slow.
 BEHIND_FACTOR = 2
@@ -33,7 +30,7 @@ BEHIND_FACTOR = 2
 KNOWN_SLOW_SECONDS = 0.25
 
 
-def run(
+def run[Key, T](
     jobs: Jobs[Key, T], *, size_bytes: int = 0, may_lose: int = 0, has_other_disk: bool = False
 ) -> dict[Key, T | OSError]:
     """Run the jobs, and return the result or the `OSError` of each job by its key.
@@ -63,7 +60,7 @@ def run(
     return results
 
 
-def _run_in_threads(
+def _run_in_threads[Key, T](
     jobs: Jobs[Key, T], expected_seconds: float, may_lose: int
 ) -> dict[Key, T | OSError]:
     """Run each job in a thread of its disk, wait for the results, and report the late disks."""
@@ -112,8 +109,8 @@ def _run_in_threads(
     return results
 
 
-def _run_and_report(
-    key: Key, work: Callable[[], T], finished: "queue.SimpleQueue[tuple[Key, T | Exception]]"
+def _run_and_report[Key, T](
+    key: Key, work: Callable[[], T], finished: queue.SimpleQueue[tuple[Key, T | Exception]]
 ) -> None:
     """Run one job, and put its key and its result or exception into the queue `finished`."""
     try:
@@ -122,7 +119,7 @@ def _run_and_report(
         finished.put((key, error))
 
 
-def _far_behind(folders: Mapping[Key, Folder], may_lose: int) -> list[Key]:
+def _far_behind[Key](folders: Mapping[Key, Folder], may_lose: int) -> list[Key]:
     """Return the keys of up to `may_lose` jobs that are not worth starting on their stuck disks.
 
     A disk is stuck if its earlier work is much further overdue than that of the median disk.

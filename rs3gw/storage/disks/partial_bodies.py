@@ -182,7 +182,7 @@ def _locked_file(
     try:
         file = _wait_for_lock(body, kind, seconds_max, destination)
         yield file
-    except (ConnectionError, TimeoutError):
+    except ConnectionError, TimeoutError:
         raise
     except OSError as error:
         if file is not None and not file.has_timed_out:

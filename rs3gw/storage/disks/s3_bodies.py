@@ -35,7 +35,7 @@ logger = logging.getLogger(__name__)
 SWEEPS_IN_GRACE = 4
 
 
-def endpoint() -> "S3Endpoint | None":
+def endpoint() -> S3Endpoint | None:
     """Return the S3 endpoint for bodies; None if there is none.
 
     Raises:
@@ -48,7 +48,7 @@ def endpoint() -> "S3Endpoint | None":
 
 @process_state.resettable
 @lru_cache(maxsize=1)
-def _open_endpoint(config: BodyEndpoint) -> "S3Endpoint":
+def _open_endpoint(config: BodyEndpoint) -> S3Endpoint:
     # Import boto3 only if it is needed: it takes time and memory.
     from rs3gw.storage.disks.s3_body_client import S3Endpoint
 
@@ -206,7 +206,7 @@ def quarantine(sha256: str, target: Path) -> bool:
     return True
 
 
-def _delete(store: "S3Endpoint", sha256: str) -> None:
+def _delete(store: S3Endpoint, sha256: str) -> None:
     """Delete a body without endangering a new copy that arrives meanwhile."""
     _touch(_deleting_marker(sha256))
     store.delete(sha256)

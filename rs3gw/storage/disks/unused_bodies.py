@@ -141,7 +141,7 @@ def _delete_large(
         if folder is not None and not body_locations.forget_if_gone(folder, *done):
             # Otherwise the next start would compare the directories that have lost a file.
             commit.run(partial(disk_totals.note_change, disk_id))
-    except (OSError, BodyStoreDown):
+    except OSError, BodyStoreDown:
         return dict.fromkeys(names, RETRY_SECONDS)
     return delays
 

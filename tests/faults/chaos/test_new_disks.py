@@ -41,7 +41,7 @@ def answer_of(cluster, node, *words, **named):
     def ask():
         try:
             answer = cluster.send(node, *words, **named)
-        except (NoAnswerError, NotSentError):
+        except NoAnswerError, NotSentError:
             return False
         found.append(answer)
         return answer.status != 503

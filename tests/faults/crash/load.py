@@ -65,7 +65,7 @@ class Worker(threading.Thread):
                 getattr(self, self._rng.choices(names, weights)[0])()
                 if self._crowded():
                     self.delete_version()
-        except (NotSentError, NoAnswerError):
+        except NotSentError, NoAnswerError:
             if not self._trigger.has_fired.wait(0.5):
                 self.failure = WrongAnswerError("the connection broke before the kill")
         except AssertionError as error:
@@ -95,7 +95,7 @@ class Worker(threading.Thread):
         state.open(after)
         try:
             answer = send()
-        except (NotSentError, WrongAnswerError):
+        except NotSentError, WrongAnswerError:
             state.maybe = None
             raise
         state.acknowledge(answer.version_id)

@@ -75,7 +75,7 @@ class Kernel:
             self._run_program(words, environment, folder)
 
         flags = (os.O_RDONLY, os.O_WRONLY | os.O_APPEND, os.O_WRONLY | os.O_APPEND)
-        files = list(map(os.open, streams, flags))
+        files = list(map(os.open, streams, flags, strict=False))
         pid = self._fork(program, environment[HOST_VARIABLE], files)
         self._processes[pid].group = self._processes[leader or pid].group
         for file in files:

@@ -71,7 +71,7 @@ def test_concurrent_writers_leave_newest_state_at_s3_endpoint(clusters):
     def is_same():
         try:
             states = [shown(cluster.s3(node)) for node in (*nodes, other)]
-        except (BotoCoreError, ClientError):
+        except BotoCoreError, ClientError:
             return False
         return all(state == states[0] for state in states)
 

@@ -112,7 +112,7 @@ class Cluster:
             assert all(one.poll() is None for one in self._processes), "a node has ended"
             try:
                 return condition()
-            except (NotSentError, NoAnswerError, subprocess.CalledProcessError):
+            except NotSentError, NoAnswerError, subprocess.CalledProcessError:
                 return False
 
         try:

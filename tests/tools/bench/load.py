@@ -44,7 +44,7 @@ def fetch(method, link, body=None):
     fresh = http.client.HTTPConnection(parts.netloc, timeout=REQUEST_SECONDS)
     try:
         connection, answer = kept or fresh, _ask(kept or fresh, method, parts, body)
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         if kept is None:
             raise
         # A server closes what was idle while others had their turn.

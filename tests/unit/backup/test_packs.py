@@ -290,7 +290,7 @@ def test_nodes_that_are_cut_apart_or_return_from_the_past_damage_no_backup(seed,
         try:
             running[node] = running.get(node) or begin(node)
             next(running[node])
-        except (StopIteration, Killed, BackupError):
+        except StopIteration, Killed, BackupError:
             del running[node]
         busy.remove(node)
 

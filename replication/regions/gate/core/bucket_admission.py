@@ -37,7 +37,7 @@ class Source:
     mirrored_with: frozenset[str] = frozenset()
 
     @classmethod
-    def from_record(cls, incarnation: str, record: Mapping[str, Any]) -> "Source":
+    def from_record(cls, incarnation: str, record: Mapping[str, Any]) -> Source:
         """Read a bucket record of a batch; may raise `KeyError` or `TypeError`."""
         same_as = record.get("same_as")
         return cls(
@@ -70,7 +70,7 @@ class Holder:
     is_opened_by_policy: bool = False
 
     @classmethod
-    def copy_of(cls, source: Source) -> "Holder":
+    def copy_of(cls, source: Source) -> Holder:
         return cls(
             owner=source.account,
             incarnations=frozenset({source.incarnation}),

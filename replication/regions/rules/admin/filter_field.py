@@ -89,7 +89,7 @@ def _parse_conditions(text: str) -> Conditions | None:
         return conditions_from_filter(
             ReplicationFilter.from_json(parse_nested_numbers("filter", read_json(text or "{}")))
         )
-    except (ValueError, TypeError, AttributeError, RecursionError):
+    except ValueError, TypeError, AttributeError, RecursionError:
         return None
 
 

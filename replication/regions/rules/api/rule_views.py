@@ -180,7 +180,7 @@ class RuleSerializer(ModelSerializer):
     def validate_filter(self, value: Any) -> ReplicationFilter:
         try:
             return ReplicationFilter.from_json(value)
-        except (ValueError, TypeError, AttributeError):
+        except ValueError, TypeError, AttributeError:
             raise serializers.ValidationError(
                 "A filter is an object with prefix, tags, or and (a list of filters)."
             ) from None

@@ -68,7 +68,7 @@ class Contact:
         """Whether the region runs, but TLS, a key, a clock or its version stops the requests."""
         return self.cause in diagnoses.PROBLEMS
 
-    def fails_like(self, other: "Contact") -> bool:
+    def fails_like(self, other: Contact) -> bool:
         is_same = not self.is_cut_off or diagnoses.is_same_failure(
             self.cause, self.error, other.error
         )
@@ -85,13 +85,13 @@ class ContactTracker:
     bad_rounds: int = 0
 
     @classmethod
-    def after_start(cls, stored: Contact, now: float) -> "ContactTracker":
+    def after_start(cls, stored: Contact, now: float) -> ContactTracker:
         """A lost contact stays lost over a restart; a working one must be confirmed again."""
         return cls(contact=stored if stored.is_lost else Contact(), worked_at=now)
 
     def after_round(
         self, probed: Contact, *, now: float, now_ms: int, timeout_seconds: float
-    ) -> "ContactTracker":
+    ) -> ContactTracker:
         former = self.contact
         if not probed.is_lost:
             if former.is_lost and self.good_rounds + 1 < ROUNDS_MIN:

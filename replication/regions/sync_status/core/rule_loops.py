@@ -38,7 +38,7 @@ class Edge:
         }
 
     @classmethod
-    def from_json(cls, value: Mapping[str, Any]) -> "Edge":
+    def from_json(cls, value: Mapping[str, Any]) -> Edge:
         """Parse an edge; raises `ValueError`, `KeyError` or `TypeError` for a malformed one."""
         (from_region, from_bucket), (to_region, to_bucket) = value["from"], value["to"]
         return cls(

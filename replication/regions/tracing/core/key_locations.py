@@ -118,7 +118,7 @@ class DeliveryStatus:
         }
 
     @classmethod
-    def from_json(cls, value: Mapping[str, Any]) -> "DeliveryStatus":
+    def from_json(cls, value: Mapping[str, Any]) -> DeliveryStatus:
         """Parse `to_json`; raises `ValueError`, `TypeError` or `KeyError`."""
         return cls(
             state=DeliveryPhase(value["state"]),

@@ -61,7 +61,7 @@ def is_readable(event: Json) -> bool:
             DeliveryStatus.from_json(destination)
             str(destination["kind"] + destination["destination"])
         return bool(event["node"] and event["kind"] and int(event["actor"]) and event["written_in"])
-    except (ValueError, TypeError, KeyError, AttributeError):
+    except ValueError, TypeError, KeyError, AttributeError:
         return False
 
 

@@ -44,7 +44,7 @@ class Renaming:
     other_source: str = ""
 
     @classmethod
-    def of(cls, rules: Sequence[Rule]) -> "Renaming":
+    def of(cls, rules: Sequence[Rule]) -> Renaming:
         """Return what the rules from one bucket to one region change; there is at least one."""
         steps = [next(iter(rule.renames), {}) for rule in rules]
         prefixes = [(str(step.get("from", "")), str(step.get("to", ""))) for step in steps]
@@ -122,7 +122,7 @@ def _parse(text: str, bucket: str) -> tuple[dict[str, Any], list[Statement]] | N
             has_keys = all(isinstance(one, dict) for one in statement.get("Condition", {}).values())
             if statement["Effect"] not in ("Allow", "Deny") or not is_of_bucket or not has_keys:
                 return None
-    except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
+    except ValueError, LookupError, TypeError, AttributeError, RecursionError:
         return None
     return document, statements
 

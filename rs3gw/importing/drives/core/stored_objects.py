@@ -212,7 +212,7 @@ class OpenedObject:
             return legal_hold
         try:
             text = datetime.fromisoformat(until).astimezone(UTC).isoformat(timespec="milliseconds")
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             raise Unreadable(Obstacle.DAMAGED) from None
         return {"mode": mode, "until": text.replace("+00:00", "Z"), **legal_hold}
 

@@ -24,7 +24,7 @@ class ServerConfig:
     sections: Mapping[str, Mapping[str, str]]
 
     @classmethod
-    def parse(cls, text: str) -> "ServerConfig":
+    def parse(cls, text: str) -> ServerConfig:
         lines = (line.partition(" ") for line in text.splitlines() if not line.startswith("#"))
         sections = {
             name: {key: quoted or plain for key, quoted, plain in _PAIR.findall(pairs)}

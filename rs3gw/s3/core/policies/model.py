@@ -139,12 +139,12 @@ class PolicyQuery:
             return (self.bucket_owner,)
         return self.context.get(key, ())
 
-    def with_member_name(self, name: str) -> "PolicyQuery":
+    def with_member_name(self, name: str) -> PolicyQuery:
         """Return a member's query with a single name; "" for the ID."""
         principal = replace(self.principal, iam_name=name, member_name="", has_namesake=False)
         return replace(self, principal=principal)
 
-    def spellings(self) -> Iterator["PolicyQuery"]:
+    def spellings(self) -> Iterator[PolicyQuery]:
         """Yield the query, which has a member's ID, and then the same with their name."""
         yield self
         if self.principal.member_name:
@@ -331,7 +331,7 @@ class Policy:
                 decision = "allow"
         return decision
 
-    def best_case(self, is_unknown: Callable[[str], bool]) -> "Policy":
+    def best_case(self, is_unknown: Callable[[str], bool]) -> Policy:
         """Return the policy as if some condition keys had the values that suit the caller best."""
         statements = []
         for one in self.statements:

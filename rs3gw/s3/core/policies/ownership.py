@@ -19,7 +19,7 @@ class PublicAccessBlock:
     block_public_policy: bool = False
     restrict_public_buckets: bool = False
 
-    def merge(self, other: "PublicAccessBlock") -> "PublicAccessBlock":
+    def merge(self, other: PublicAccessBlock) -> PublicAccessBlock:
         """Return the stricter value of each setting."""
         pairs = zip(astuple(self), astuple(other), strict=True)
         return PublicAccessBlock(*(mine or theirs for mine, theirs in pairs))

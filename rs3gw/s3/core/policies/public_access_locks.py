@@ -29,7 +29,7 @@ def from_text(text: str) -> Locks:
     try:
         stored = json.loads(text or "{}")
         return {flag: Rank[stored[flag]] for flag in _FLAGS if flag in stored}
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         return dict.fromkeys(_FLAGS, Rank.ADMIN)
 
 

@@ -28,7 +28,7 @@ class SpaceUsed:
     def total_bytes(self) -> int:
         return self.size_bytes + self.old_version_bytes
 
-    def add(self, versions: Iterable[Version]) -> "SpaceUsed":
+    def add(self, versions: Iterable[Version]) -> SpaceUsed:
         for _, size_bytes, is_latest, is_marker in versions:
             if is_marker:
                 self.delete_marker_count += 1

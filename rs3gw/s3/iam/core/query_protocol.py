@@ -4,7 +4,6 @@ import base64
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
-from typing import TypeVar
 
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.pasted_text import name_invisible
@@ -13,7 +12,6 @@ from rs3gw.s3.core import xml
 from rs3gw.s3.core.policies.policy_parser import POLICY_BYTES_MAX, parse_user_policy
 from rs3gw.s3.sts.core.parameters_and_responses import IAM_VERSION, StsError, as_sts_error
 
-T = TypeVar("T")
 VERSION = IAM_VERSION
 NAMESPACE = f"https://iam.amazonaws.com/doc/{VERSION}/"
 PAGE_ITEMS = 100
@@ -147,7 +145,7 @@ class Parameters:
             raise IamError("MalformedPolicyDocument", "Give each statement a Sid of its own.")
         return text
 
-    def page(self, items: Iterable[T], name_of: Callable[[T], str]) -> tuple[list[T], str]:
+    def page[T](self, items: Iterable[T], name_of: Callable[[T], str]) -> tuple[list[T], str]:
         """Return a page in the order of names, and the XML that says whether another follows."""
         after = base64.urlsafe_b64decode(self.get("Marker")).decode(errors="replace")
         size = int(self.get("MaxItems") or PAGE_ITEMS)

@@ -114,7 +114,7 @@ def parse_post_policy(encoded: str) -> PostPolicy:
     try:
         text = base64.b64decode("".join(encoded.split()), validate=True).decode("utf-8-sig")
         document = json.loads(_ESCAPE.sub(lambda m: _S3_ESCAPES.get(m[1], m[0]), text))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise _invalid("it is not base64-encoded JSON.") from None
     if not isinstance(document, dict):
         raise _invalid("it is not an object.")

@@ -45,7 +45,7 @@ def _statements(policy: str) -> list[dict[str, Any]]:
     try:
         found = json.loads(policy.encode())["Statement"] if policy else []
         return list(map(dict, found if isinstance(found, list) else [found]))
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         raise S3Error("MalformedPolicy", "The policy cannot be read. Replace it first.") from None
 
 

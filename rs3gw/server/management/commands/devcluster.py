@@ -145,7 +145,7 @@ class Command(ReportCommand):
             control.pair_regions(state)
             if has_samples:
                 demo.prepare(state, directory, self.progress)
-        except (DevClusterError, KeyboardInterrupt):
+        except DevClusterError, KeyboardInterrupt:
             for node in stopped:
                 control.stop_node(node, gracefully=False)
             raise

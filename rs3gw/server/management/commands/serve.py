@@ -21,7 +21,7 @@ import sys
 from collections.abc import Callable
 from functools import partial
 from multiprocessing.connection import Pipe
-from typing import Any, TypeVar
+from typing import Any
 
 from django.conf import settings
 from django.core.management import call_command
@@ -56,7 +56,6 @@ from rs3gw.storage.disks import disk_totals
 logger = logging.getLogger(__name__)
 # How long the children get to end at a shutdown, in addition to RS3GW_DRAIN_SECONDS.
 STOP_SECONDS_MAX = 40.0
-Result = TypeVar("Result")
 
 
 class Command(NodeCommand):
@@ -240,7 +239,7 @@ def _certificate() -> Certificate | None:
     return Certificate(settings.RS3GW_TLS_CERT, settings.RS3GW_TLS_KEY)
 
 
-def _run_in_child(
+def _run_in_child[Result](
     work: Callable[[], Result], *, meanwhile: Callable[[], None] | None = None
 ) -> Result:
     """Call `work` in a forked child, and return its result, which must be picklable.

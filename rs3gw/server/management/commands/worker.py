@@ -74,7 +74,7 @@ class Command(NodeCommand):
 
 
 def _stop(
-    working: Sequence["Beat | BrokerFallback | SupervisedWorker"], forced: threading.Event
+    working: Sequence[Beat | BrokerFallback | SupervisedWorker], forced: threading.Event
 ) -> bool:
     """Let running tasks finish; return whether they did in time."""
     ended = threading.Event()

@@ -84,7 +84,7 @@ def send_to_minio(minio, request):
         target = f"{request.path}?{request.query_text}"
         try:
             connection.request(request.method, target, request.body, headers)
-        except (BrokenPipeError, ConnectionResetError):
+        except BrokenPipeError, ConnectionResetError:
             return Response(400, {}, b"<Error><Code>RefusedBeforeTheBody</Code></Error>")
         response = connection.getresponse()
         found = {name.lower(): value for name, value in response.getheaders()}

@@ -94,7 +94,7 @@ class ProgramServer(ABC):
         assert self._process.poll() is None, (self.directory / "log").read_text()[-3000:]
         try:
             client_of(self.url, connect_timeout=1, read_timeout=5).list_buckets()
-        except (BotoCoreError, ClientError):
+        except BotoCoreError, ClientError:
             return False
         return True
 
