@@ -57,6 +57,7 @@ GetBucketAccelerateConfiguration yes never set
 GetBucketAcl yes
 GetBucketAnalyticsConfiguration no
 GetBucketCors yes
+GetBucketDefaultStorageClass no
 GetBucketEncryption yes
 GetBucketIntelligentTieringConfiguration no
 GetBucketInventoryConfiguration no
@@ -87,6 +88,7 @@ GetObjectLockConfiguration yes
 GetObjectRetention yes
 GetObjectTagging yes
 GetObjectTorrent partly there are no torrents: `NoSuchKey`
+GetPart no the parts of a completed object can be read by `GetObject` with `partNumber`
 GetPublicAccessBlock yes
 HeadBucket yes
 HeadObject yes
@@ -111,6 +113,7 @@ PutBucketAcl yes canned lists, grants in headers, documents; with a list without
     owner cannot write either until it sets another
 PutBucketAnalyticsConfiguration no
 PutBucketCors yes
+PutBucketDefaultStorageClass no
 PutBucketEncryption yes `AES256`, or `aws:kms` with [a named key](encryption-keys.md)
 PutBucketIntelligentTieringConfiguration no
 PutBucketInventoryConfiguration no
@@ -184,7 +187,7 @@ DeleteObjectRequest: MFA BypassGovernanceRetention IfMatch IfMatchLastModifiedTi
 DeleteObjectsRequest: Delete MFA BypassGovernanceRetention
 Destination: Bucket Account StorageClass AccessControlTranslation EncryptionConfiguration
     ReplicationTime Metrics
-EncryptionConfiguration: ReplicaKmsKeyID
+EncryptionConfiguration: ReplicaKmsKeyID UseSourceMultiRegionKey!
 ExistingObjectReplication: Status
 GetObjectAttributesRequest: MaxParts PartNumberMarker $client_key ObjectAttributes
 GetObjectRequest: IfMatch IfModifiedSince IfNoneMatch IfUnmodifiedSince Range $overrides
@@ -261,8 +264,8 @@ ReplicaModifications: Status
 ReplicationConfiguration: Role Rules
 ReplicationRule: ID Priority Prefix Filter Status SourceSelectionCriteria
     ExistingObjectReplication Destination DeleteMarkerReplication
-ReplicationRuleAndOperator: Prefix Tags
-ReplicationRuleFilter: Prefix Tag And
+ReplicationRuleAndOperator: Prefix Tags Not!
+ReplicationRuleFilter: Prefix Tag And Not!
 ReplicationTime: Status Time
 ReplicationTimeValue: Minutes
 RequestPaymentConfiguration: Payer!Requester
