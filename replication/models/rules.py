@@ -49,7 +49,7 @@ class RuleQuerySet(models.QuerySet["BucketReplicationConfig"]):
             _invalidate_rule_index()
         return deleted
 
-    def bulk_create(self, *args: Any, **options: Any) -> list[BucketReplicationConfig]:
+    def bulk_create(self, *args: Any, **options: Any) -> list[Any]:
         created = super().bulk_create(*args, **options)
         _invalidate_rule_index()
         return created

@@ -40,7 +40,7 @@ _KINDS = (*_PLAIN, "str", "seq", "map")
 class _Loader(yaml.SafeLoader):
     """Loads only the types that JSON has."""
 
-    yaml_implicit_resolvers: dict[str, Any] = {}
+    yaml_implicit_resolvers = {}
     yaml_constructors = {
         tag: make
         for tag, make in yaml.SafeLoader.yaml_constructors.items()
@@ -48,7 +48,7 @@ class _Loader(yaml.SafeLoader):
     }
     depth = 0
 
-    def compose_node(self, parent: Node | None, index: int) -> Node | None:
+    def compose_node(self, parent: Node | None, index: Node | int | None) -> Node:
         """Return the next value; refuse aliases and deep nesting."""
         problem = ""
         if self.check_event(AliasEvent):

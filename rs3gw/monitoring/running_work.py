@@ -185,12 +185,8 @@ def _copy_job_fields(job: CopyJob) -> dict[str, Any]:
     done, total, unit = job.done_bytes, job.total_bytes, "bytes"
     if job.total_objects and not total:
         done, total, unit = job.done_objects, job.total_objects, "objects"
-    fields = _common_job_fields(job) | {
-        "done": done,
-        "total": total,
-        "unit": unit,
-        "failures": job.left,
-    }
+    fields = _common_job_fields(job)
+    fields |= {"done": done, "total": total, "unit": unit, "failures": job.left}
     # An import that has copied everything waits until somebody finishes it.
     if advice := import_advice(job):
         actions = ("finish", *fields["actions"])

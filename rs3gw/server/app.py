@@ -127,7 +127,8 @@ class _BufferedBody(_ResponseBody, list[bytes]):
 
 class _StreamedBody(_ResponseBody):
     def __iter__(self) -> Iterator[bytes]:
-        return iter(self.response)
+        chunks: Iterator[bytes] = iter(self.response)
+        return chunks
 
 
 def _wait_until_durable(environ: dict[str, Any]) -> bool:

@@ -57,7 +57,10 @@ class CodeSnapshot:
 
     def find_spec(self, name: str, *_: object) -> ModuleSpec | None:
         kept = self._modules.get(name)
-        return None if kept is None else spec_from_file_location(name, kept.path, loader=kept)
+        if kept is None:
+            return None
+        # The type stubs still demand `load_module`, which Python 3.15 has removed from loaders.
+        return spec_from_file_location(name, kept.path, loader=kept)  # type: ignore[arg-type]
 
 
 def _find_modules(folder: str, package: str) -> Iterator[tuple[str, str]]:

@@ -89,7 +89,8 @@ def new_team(request: HttpRequest) -> HttpResponse:
     require_permission(request, services.MANAGE_TEAMS)
     form = TeamForm(request.POST or None)
     if form.is_valid():
-        data = form.cleaned_data | {"quota": Quota(form.cleaned_data["quota"] or 0, 0)}
+        data = dict(form.cleaned_data)
+        data["quota"] = Quota(data["quota"] or 0, 0)
         with team_forms.errors_in(form):
             services.create_team(**data, by=request.user)
             if not data["owner"] and not settings.RS3GW_OIDC_ISSUER:

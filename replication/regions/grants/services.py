@@ -133,7 +133,8 @@ def revoke(*, account: str, region: str, keeps_rules: bool = False, author: str 
 def disable_rules(rows: Iterable[BucketReplicationConfig], *, author: str) -> None:
     # A mirror's rule needs no grant, even if an account made it.
     for row in (row for row in rows if not row.is_mirror):
-        options = row.to_rule().options() | {"is_enabled": False}
+        options = row.to_rule().options()
+        options["is_enabled"] = False
         rule_writes.save_rule(
             name=row.name, bucket=row.bucket, region=row.region, author=author, **options
         )

@@ -318,7 +318,8 @@ def resume_rule(rule: BucketReplicationConfig, *, author: str) -> None:
 def share_limit(name: str, author: str) -> None:
     """Change a rule's bandwidth limit from a limit for each node to a limit for all together."""
     rule = BucketReplicationConfig.objects.select_related("region").get(name=name)
-    options = rule.to_rule().options() | {"limit_per_node": False}
+    options = rule.to_rule().options()
+    options["limit_per_node"] = False
     save_rule(name=name, bucket=rule.bucket, region=rule.region, author=author, **options)
 
 
@@ -326,7 +327,8 @@ def _set_paused(rule: BucketReplicationConfig, *, is_paused: bool, author: str) 
     current = BucketReplicationConfig.objects.select_related("region").get(pk=rule.pk)
     if current.is_paused == is_paused:
         raise ControlError(f"{rule.name} is {'' if is_paused else 'not '}paused.")
-    options = current.to_rule().options() | {"is_paused": is_paused}
+    options = current.to_rule().options()
+    options["is_paused"] = is_paused
     save_rule(name=rule.name, bucket=rule.bucket, region=current.region, author=author, **options)
 
 

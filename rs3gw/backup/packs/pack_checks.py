@@ -70,7 +70,7 @@ class Check:
         left_bytes = budget_bytes - file.fact("overdrawn_bytes", 0)
         left_bytes -= self._heads.read_again(HEADS_SHARE_MAX * left_bytes)
         self._unopened = self._heads.update(self._expected)
-        after = file.fact("read_through", after)
+        after = str(file.fact("read_through", after))
         pages = chain(file.pages(_IN_TURN, after, "~"), file.pages(_IN_TURN, "", after))
         for turn, pack, size_bytes in chain.from_iterable(pages):
             if left_bytes <= 0:
@@ -78,7 +78,7 @@ class Check:
             self._inventory.read_pack(pack)
             if not self._catalog.state(pack).is_whole:
                 file.set_fact("listed_through", None)
-            after, left_bytes = turn, left_bytes - size_bytes
+            after, left_bytes = str(turn), left_bytes - size_bytes
             file.set_fact("read_through", after)
         file.set_fact("overdrawn_bytes", max(0, -left_bytes))
         if file.fact("listed_through") is None:

@@ -109,7 +109,8 @@ def _field_from_type_hint(hint: Any, **options: Any) -> Any:
     if origin:
         return serializers.ListField(child=_field_from_type_hint(inner[0]), **options)
     if hint in (Any, object):
-        return serializers.JSONField(**options | {"allow_null": True})
+        options["allow_null"] = True
+        return serializers.JSONField(**options)
     if issubclass(hint, Enum):
         return serializers.ChoiceField(choices=[member.value for member in hint], **options)
     return (_FIELDS.get(hint) or serializer_of(hint))(**options)

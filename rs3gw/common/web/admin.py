@@ -254,7 +254,8 @@ class Rs3gwModelAdmin(_ModelAdmin):
         # Subclasses would return to the row, which is gone.
         return super().response_post_save_change(request, None)
 
-    def get_action_choices(
+    # The type stubs describe Django 6.1, where this method has a further argument.
+    def get_action_choices(  # type: ignore[override]
         self, request: HttpRequest, default_choices: Any = None
     ) -> list[tuple[str, str]]:
         """Give the empty choice of actions a label."""
@@ -375,7 +376,8 @@ class ServiceModelAdmin(Rs3gwModelAdmin):
     def log_deleted(self, request: HttpRequest, row: Model) -> None:
         super().log_deletions(request, [row])  # type: ignore[arg-type]
 
-    def get_actions(self, request: HttpRequest) -> dict[str, Any]:
+    # The type stubs describe Django 6.1, where this method has a further argument.
+    def get_actions(self, request: HttpRequest) -> dict[str, Any]:  # type: ignore[override]
         """Leave out Django's bulk delete, which would bypass the services."""
         actions = super().get_actions(request)
         actions.pop("delete_selected", None)

@@ -62,7 +62,8 @@ class StorageClassChangeSerializer(ModelSerializer):
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         # Otherwise a form without `brings_back` would turn it off.
-        super().__init__(*args, **kwargs | {"partial": True})
+        kwargs["partial"] = True
+        super().__init__(*args, **kwargs)
 
 
 class ClassesView(APIView):

@@ -113,7 +113,8 @@ def _parse(stored: dict[str, Any]) -> Disk:
         Drive(**{name: drive[name] for name in _DRIVE_FIELDS.intersection(drive)})
         for drive in stored.get("drives", ())
     )
-    return Disk(**known | {"use": DiskUse(stored["use"]), "state": DiskState(stored["state"])})
+    known |= {"use": DiskUse(stored["use"]), "state": DiskState(stored["state"])}
+    return Disk(**known)
 
 
 def _log_changes(before: Iterable[Disk], after: Iterable[Disk]) -> None:

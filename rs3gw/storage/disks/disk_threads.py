@@ -75,11 +75,11 @@ class DiskThreads:
         with self._lock:
             if len(self._unfinished) >= QUEUE_MAX:
                 raise DiskTimeout
-            self._unfinished.add(call)  # type: ignore[arg-type]
+            self._unfinished.add(call)
             if self._threads < min(THREADS_MAX, len(self._unfinished)):
                 threading.Thread(target=self._work, name="disk", daemon=True).start()
                 self._threads += 1
-        self._waiting.put(call)  # type: ignore[arg-type]
+        self._waiting.put(call)
         return call
 
     def late_seconds(self) -> float:

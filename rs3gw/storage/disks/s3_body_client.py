@@ -10,7 +10,7 @@ import hashlib
 import io
 import logging
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from email.utils import parsedate_to_datetime
@@ -114,11 +114,11 @@ class S3Endpoint:
     ) -> Mapping[str, Any]:
         """Store an object in one request, with its hash unless the endpoint refuses that."""
         checksum = checksum_argument(sha256=sha256)
-        answer: Mapping[str, Any]
+        put: Callable[..., Mapping[str, Any]] = self._client.put_object
         with self._translated_errors():
             if self._known_capabilities().sha256:
                 try:
-                    answer = self._client.put_object(**location, Body=body, **checksum)
+                    answer = put(**location, Body=body, **checksum)
                 except ClientError as error:
                     if status_of(error) not in REFUSALS or code_of(error) in WRONG_HASH:
                         raise
@@ -128,7 +128,7 @@ class S3Endpoint:
             # The endpoint does not check the hash, so this node does.
             self._check_hash(hashlib.file_digest(body, "sha256").hexdigest(), sha256)
             body.seek(0)
-            answer = self._client.put_object(**location, Body=body)
+            answer = put(**location, Body=body)
             if self._known_capabilities().sha256:
                 self._record_capabilities(sha256=False)
         return answer
