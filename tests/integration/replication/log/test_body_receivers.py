@@ -95,7 +95,7 @@ def answer_to_stored(members, monkeypatch):
     """Return a function that offers stored parts to a full node; `node-2` runs 0.5.0."""
     level = property(lambda node: Level.V0_5_0 if node.node_id == "node-2" else Level.V0_6_0)
     monkeypatch.setattr(NodeInfo, "level", level)
-    monkeypatch.setattr(body_possession, "not_shown", lambda _, bodies, __: set(dict(bodies)))
+    monkeypatch.setattr(body_possession, "not_shown", lambda _, bodies, **__: set(dict(bodies)))
     members.free_parts[OWN] = 0
     return lambda sizes: body_possession.with_bodies_to_show("eu-west-1", sizes, {"wanted": []})
 
