@@ -24,11 +24,13 @@ def needs_attention(fieldset: Any) -> bool:
     return not {*form.errors, *getattr(form, "customized_fields", ())}.isdisjoint(fieldset.fields)
 
 
+# Django evaluates the annotations of a tag, and `Options` is generic only in the type stubs. So
+# these two annotations are quoted.
 @register.simple_tag
-def noun_of(opts: Options[Any]) -> str:
+def noun_of(opts: "Options[Any]") -> str:  # noqa: UP037
     return str(getattr(admin.site.get_model_admin(opts.model), "noun", opts.verbose_name))
 
 
 @register.filter
-def plural_of(opts: Options[Any]) -> str:
+def plural_of(opts: "Options[Any]") -> str:  # noqa: UP037
     return str(getattr(admin.site.get_model_admin(opts.model), "plural_noun", ""))
