@@ -6,6 +6,7 @@ They judge by what S3 returns, and not by the status that the nodes report.
 
 import pytest
 
+from tests.helpers.nodes.admin_sessions import AdminSession
 from tests.helpers.nodes.cluster import LightCluster, wait_until
 from tests.helpers.nodes.objects import body_of, list_all, read, wait_for_bodies
 
@@ -66,6 +67,17 @@ def test_rule_copies_the_writes_and_deletes_of_its_prefix_to_the_second_region(c
 
     wait_until(lambda: read(west, "app", "logs/small") is None, SECONDS, "the delete arrives")
     assert set(list_all(west, "app")) == {"logs/medium", "logs/large"}
+
+
+def test_admin_of_another_node_lists_a_new_rule(cluster):
+    create_bucket_with_rule(cluster, "listed-in-the-admin")
+    login = cluster.report["admin_user"], cluster.report["admin_password"]
+    admin = AdminSession(cluster.in_region("us-east-1")[1], *login)
+
+    def is_listed():
+        return "listed-in-the-admin" in admin.get("replication/bucketreplicationconfig/").text
+
+    wait_until(is_listed, SECONDS, "the admin lists the rule")
 
 
 def test_writes_go_on_while_a_node_is_dead_and_reach_it_and_the_second_region(cluster, east, west):
