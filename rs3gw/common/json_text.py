@@ -39,9 +39,7 @@ def _describe_decode_error(error: json.JSONDecodeError) -> str:
     text, at = error.doc, error.pos
     before, found = text[:at].rstrip(), text[at : at + 1]
     reason = error.msg[0].lower() + error.msg[1:].removesuffix(" at").removesuffix(" starting")
-    if found in ("}", "]") and before.endswith(","):
-        at, reason = len(before) - 1, "remove this trailing comma"
-    elif "trailing comma" in reason:  # Python 3.13 and later point at the comma.
+    if "trailing comma" in reason:
         reason = "remove this trailing comma"
     elif not found:
         at, reason = len(before), "the text ends too early" if before else "the text is empty"

@@ -105,7 +105,7 @@ def _with_tls_options(url: str) -> str:
 
 
 def _accept_plain_authorities(context: ssl.SSLContext) -> None:
-    """Check as curl does. From 3.13 on, Python demands extensions that `openssl req` leaves out."""
+    """Check as curl does. By default, Python demands extensions that `openssl req` leaves out."""
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
 
 

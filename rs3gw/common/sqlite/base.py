@@ -73,7 +73,7 @@ def _untouched(name: str) -> str:
 class _Connection(sqlite3.Connection):
     """A connection that closes itself.
 
-    Django does not close a thread's connection when the thread ends, and Python 3.13 warns about
+    Django does not close a thread's connection when the thread ends, and Python warns about
     that.
     """
 

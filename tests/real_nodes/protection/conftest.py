@@ -1,11 +1,9 @@
 """Disks for real nodes: each is a tmpfs that only the tests and their children see. Needs root."""
 
-import ctypes
+import os
 import subprocess
 
 import pytest
-
-CLONE_NEWNS = 0x20000
 
 
 class Disks:
@@ -31,8 +29,8 @@ class Disks:
 
 @pytest.fixture
 def disks(tmp_path_factory):
-    # `os.unshare` needs Python 3.12.
-    assert ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0, "Run this suite as root: it mounts disks."
+    assert os.geteuid() == 0, "Run this suite as root: it mounts disks."
+    os.unshare(os.CLONE_NEWNS)
     subprocess.run(["mount", "--make-rprivate", "/"], check=True)
     found = Disks(tmp_path_factory.mktemp("disks"))
     yield found
