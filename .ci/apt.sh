@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 declare -A wanted=([redis-server]=redis-server [s3cmd]=s3cmd [zsh]=zsh [fish]=fish
-    [chromium]=chromium [chromium-headless-shell]=chromium-headless-shell [node]=nodejs [npm]=npm
+    [chromium]=chromium [chromium-headless-shell]=chromium-headless-shell
     [mmdebstrap]=mmdebstrap [dpkg-scanpackages]=dpkg-dev [ip]=iproute2)
 missing=()
 for program in "${!wanted[@]}"; do

@@ -10,10 +10,11 @@ $(VENV)/.installed: requirements.txt requirements-dev.txt
 	@PYTHON=$(PYTHON) bash .ci/install.sh $(VENV) $^
 	@touch $@
 
-# `make test-tools` installs npm and the programs that make Debian's file systems.
+# Debian's Node.js is too old for package.json. Where the machine has no newer one, conda-forge's takes its place.
 .clients/.installed: tests/clients/js/package.json
+	node -e 'process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)' 2>/dev/null || bash .ci/conda.sh nodejs=26
 	install -D -m 644 $< .clients/package.json
-	npm install --prefix .clients --no-audit --no-fund --no-package-lock --loglevel=error
+	PATH="$(CURDIR)/.programs/bin:$$PATH" npm install --prefix .clients --engine-strict --no-audit --no-fund --no-package-lock --loglevel=error
 	@touch $@
 
 .machines/.installed: .ci/debian.sh requirements.txt | $(VENV)/.installed

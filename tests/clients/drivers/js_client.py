@@ -8,6 +8,7 @@ from pathlib import Path
 
 from tests.clients.protocol import COMMAND_SECONDS, Listing
 from tests.clients.roster import NODE_MODULES
+from tests.helpers.programs import program
 
 SCRIPTS = Path(__file__).resolve().parents[1] / "js"
 
@@ -33,7 +34,7 @@ class _Node:
     def _call(self, method, *arguments):
         task = json.dumps({"endpoint": self._endpoint, "method": method, "arguments": arguments})
         done = subprocess.run(
-            ["node", str(SCRIPTS / self.script), task],
+            [program("node"), str(SCRIPTS / self.script), task],
             env=self._env,
             stdin=subprocess.DEVNULL,
             capture_output=True,
