@@ -59,10 +59,11 @@ class DuckDb:
         raise CannotDo("its files have none")
 
     def upload(self, bucket, key, path):
-        source, place = _quoted(path), _quoted(f"s3://{bucket}/{key}")
-        self._sql.execute(
-            f"COPY (SELECT content FROM read_blob({source})) TO {place} (FORMAT blob)"
-        )
+        # DuckDB does not divide one value among parts, so the file goes in as rows of 1 MiB.
+        body = path.read_bytes()
+        rows = [body[start : start + 2**20] for start in range(0, len(body), 2**20)]
+        place = _quoted(f"s3://{bucket}/{key}")
+        self._sql.execute(f"COPY (SELECT unnest(?::BLOB[])) TO {place} (FORMAT blob)", [rows])
 
     def download(self, bucket, key, path):
         path.write_bytes(self.get(bucket, key))
