@@ -16,7 +16,8 @@ jobs:
     timeout-minutes: 150
     # The tests install Debian's packages, mount file systems, and make namespaces.
     container:
-      image: debian:12
+      # Debian 12 with Python. The builds of actions/setup-python on this runner need a newer C library.
+      image: python:3.15-bookworm
       options: --privileged --init --shm-size 8g
     defaults:
       run:
@@ -24,13 +25,16 @@ jobs:
     steps:
       - run: |
           apt-get update -qq
-          apt-get install -y -qq bzip2 ca-certificates curl git make procps python3-dev python3-venv
+          apt-get install -y -qq bzip2 ca-certificates curl git make libatomic1 procps
           git config --system safe.directory '*'
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           # The tests of upgrades run the commits of past releases.
           fetch-depth: 0
           persist-credentials: false
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
@@ -44,9 +48,12 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v7
+        with:
+          python-version-file: .python-version
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none

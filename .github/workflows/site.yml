@@ -21,9 +21,12 @@ jobs:
       contents: read
       pages: read
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v7
+        with:
+          python-version-file: .python-version
       - uses: actions/configure-pages@v6
         id: pages
       - run: make site WORDS="--site-url $SITE_URL --source-url $SOURCE_URL"
