@@ -17,7 +17,7 @@ $(VENV)/.installed: requirements.txt requirements-dev.txt
 	PATH="$(CURDIR)/.programs/bin:$$PATH" npm install --prefix .clients --engine-strict --no-audit --no-fund --no-package-lock --loglevel=error
 	@touch $@
 
-.machines/.installed: .ci/debian.sh requirements.txt | $(VENV)/.installed
+.machines/.installed: .ci/debian.sh requirements.txt tests/helpers/nodes/released_code.py | $(VENV)/.installed
 	@bash $<
 	@touch $@
 

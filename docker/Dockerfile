@@ -1,11 +1,11 @@
 # A node of rs3gw. From the repository's folder: docker build -f docker/Dockerfile -t rs3gw .
 # With --build-arg COMMIT=$(git rev-parse --short HEAD), nodes say what they were built from.
-FROM python:3.14-slim-bookworm AS build
+FROM python:3.15-slim-bookworm AS build
 COPY . /src
 ARG COMMIT=""
 RUN echo "$COMMIT" >/src/COMMIT && sh /src/docker/build.sh /opt/rs3gw/venv
 
-FROM python:3.14-slim-bookworm AS node
+FROM python:3.15-slim-bookworm AS node
 # The worker's private broker, and curl for the health checks of compose files.
 RUN apt-get update && apt-get install -y --no-install-recommends curl redis-server && rm -rf /var/lib/apt/lists/*
 # Python's image has no compiled standard library, and the node's user may not write one. Without this

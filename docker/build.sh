@@ -11,16 +11,16 @@ fail() {
     exit 1
 }
 
+"$base" -c 'import sys; sys.exit(sys.version_info < (3, 15))' ||
+    fail "rs3gw needs Python 3.15 or newer, and $base is not. Put the name of one before this command: PYTHON=python3.15"
 # The node runs as another user, who must read these files.
 umask 022
-# An environment has no pip if its creation failed, or if the machine has got another Python since.
-if ! "$python" -c 'import pip' 2>/dev/null; then
-    advice="On Debian or Ubuntu, run 'apt-get update && apt-get install -y python3-venv', and then this again."
-    command -v "$base" >/dev/null || fail "rs3gw needs Python, and $base is not installed. $advice"
-    "$base" -c 'import sys; sys.exit(sys.version_info < (3, 11))' ||
-        fail "rs3gw needs Python 3.11 or newer, and $base is older. Install one, and put its name before this command: PYTHON=python3.12"
-    "$base" -c 'import ensurepip' 2>/dev/null || fail "$base cannot make virtual environments. $advice"
-    rm -f "$python" "$1/bin/python3"
+# An environment has no pip if its creation failed.
+if ! [ "$python" -ef "$(command -v "$base")" ] || ! "$python" -c 'import pip' 2>/dev/null; then
+    "$base" -c 'import ensurepip' 2>/dev/null ||
+        fail "$base cannot make virtual environments. Install its module venv, which Debian and Ubuntu pack as ${base##*/}-venv, and run this again."
+    # venv would keep the links to another Python.
+    rm -f "$1"/bin/python*
     "$base" -m venv "$1"
 fi
 export PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_QUIET=1 PIP_ROOT_USER_ACTION=ignore

@@ -3,7 +3,7 @@
 # Archives for machines without a network hold every package for PYTHONS; an image needs a container engine.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-pythons=${PYTHONS:-3.11 3.12 3.13 3.14}
+pythons=${PYTHONS:-3.15}
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 

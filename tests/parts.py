@@ -495,6 +495,7 @@ PARTS = (
             "docker",
             "rs3gw/setup",
             "rs3gw/server/systemd.py",
+            "docs/guide/install.md",
             "docs/guide/two-sites.md",
             "docs/guide/upgrading.md",
         ),

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from tests.helpers.source_files import ROOT
-from tests.real_nodes.installations.debian import SYSTEMS, blocks_after, new_network
+from tests.real_nodes.installations.debian import SYSTEMS, blocks_after, get_python, new_network
 
 # A machine in namespaces has no controllers to hand on, and may not raise its limits.
 ENGINE = """
@@ -36,11 +36,12 @@ def network():
 
 @pytest.fixture(scope="session")
 def installation(network):
-    """Step 1 of the guide, for a reader who first skipped a line. Its files become a layer."""
+    """Step 1 of the guide, for a reader who first skipped Python. Its files become a layer."""
     with network.machine("first", "10.0.0.2") as machine:
         first_try = machine.attempt("sh docker/systemd/install.sh")
-        # What the same mistake left behind with earlier releases.
-        machine.run("! python3 -m venv /opt/rs3gw/venv")
+        get_python(machine)
+        # What an interrupted installation leaves behind.
+        machine.run("python3.15 -m venv --without-pip /opt/rs3gw/venv-3.15")
         machine.run(f"umask 077\n{blocks_after('two-sites.md', '**1.**')[0]}")
     layer = network.folder / "installed"
     (layer / "usr").mkdir(parents=True)

@@ -193,6 +193,11 @@ def s3_curl(key, secret, region="us-east-1"):
     return f"curl -sS --fail-with-body {signed} -H x-amz-content-sha256:UNSIGNED-PAYLOAD"
 
 
+def get_python(machine):
+    """Follow the guide, as a reader whose files are private by default."""
+    machine.run(f"umask 077\n{blocks_after('install.md', '## Get Python')[0]}")
+
+
 def blocks_after(page, words):
     """Return the blocks of shell commands that follow some words on a page of the guide."""
     text = (ROOT / "docs/guide" / page).read_text()

@@ -12,12 +12,14 @@ from rs3gw.version import VERSION
 from tests.helpers.nodes.machines import HOSTS, commands_in, token_in
 from tests.helpers.nodes.released_code import FORMAT_7
 from tests.helpers.source_files import ROOT
-from tests.real_nodes.installations.debian import blocks_after, s3_curl
+from tests.real_nodes.installations.debian import blocks_after, get_python, s3_curl
 
 pytestmark = pytest.mark.timeout(1800)
 CHAT = "10.2.0.5"
 # Too large for the database.
 FILE = "requirements.txt"
+INSTALL = "sh docker/systemd/install.sh"
+STARTS = "systemctl show --property InvocationID rs3gw-web rs3gw-worker"
 MOUNT_BACKUPS = """
     rs3gw systemd --install
     install -d -o rs3gw /share/backups
@@ -50,6 +52,18 @@ def mount_disk(machine, path):
     """)
 
 
+def state_of(machine, paths="/opt /usr/local/bin /etc/systemd/system"):
+    """Return a checksum of the names and times of some files."""
+    files = f"find {paths} -name __pycache__ -prune -o ! -type d -printf '%p %C@\\n'"
+    return machine.run(f"{files} | sort | md5sum")
+
+
+def pythons_of_services(machine):
+    pids = "systemctl show --value --property MainPID rs3gw-web rs3gw-worker"
+    programs = machine.run(f"for pid in $({pids}); do readlink /proc/$pid/exe; done")
+    return set(programs.split())
+
+
 def start_chat(machine):
     machine.write("/root/chat.py", Path(__file__).with_name("chat_server.py").read_text())
     machine.run("""
@@ -60,10 +74,50 @@ def start_chat(machine):
     return machine
 
 
-def test_installer_names_the_package_that_debian_lacks(installation):
+def test_installer_says_how_to_get_the_python_that_debian_lacks(installation):
     status, printed = installation.first_try
     assert status == 1
-    assert "apt-get install -y python3-venv" in printed
+    assert "needs Python 3.15" in printed and "python3 is Python 3.11" in printed
+    assert '"Get Python" in docs/guide/install.md' in printed
+
+
+@pytest.fixture(scope="class")
+def chooser(new_server):
+    return new_server("chooser", "10.0.0.12")
+
+
+class TestChoiceOfPython:
+    @pytest.mark.parametrize(
+        ("preparation", "python", "reason"),
+        [
+            ("", "python3", "is Python 3.11"),
+            ("", "/srv/nothing", "is not installed"),
+            (
+                "cp -a /opt/python /home/python; ln -s /home/python/bin/python3.15 /srv/link",
+                "/srv/link",
+                "is in /home, which the services cannot see",
+            ),
+            (
+                "mkdir -m 700 /srv/closed; cp -a /opt/python /srv/closed",
+                "/srv/closed/python/bin/python3.15",
+                "is closed to the user rs3gw by the permissions of /srv/closed",
+            ),
+        ],
+        ids=["old", "missing", "in a home", "private"],
+    )
+    def test_unusable_one_is_refused(self, chooser, preparation, python, reason):
+        chooser.run(preparation)
+        before = state_of(chooser)
+        status, printed = chooser.attempt(f"PYTHON={python} {INSTALL}")
+        assert status == 1 and f"{python} {reason}." in printed
+        assert state_of(chooser) == before
+
+    def test_named_one_is_used_and_kept(self, chooser):
+        chooser.run("cp -a /opt/python /srv/other")
+        for variable in ("PYTHON=/srv/other/bin/python3.15", ""):
+            chooser.run(f"{variable} {INSTALL}")
+            used = chooser.run("readlink -f /opt/rs3gw/venv-3.15/bin/python")
+            assert used == "/srv/other/bin/python3.15"
 
 
 @pytest.fixture(scope="class")
@@ -123,38 +177,81 @@ class TestTwoSites:
 
 
 @pytest.fixture(scope="class")
-def upgraded(network, new_server):
-    """A node that the release before this one has set up without disks; and its key."""
+def former(network):
+    """A node of the release before this one, with Debian's Python and no disks; and its key."""
     words = ["git", "archive", "--prefix=old/", "-o", network.share / "old.tar", FORMAT_7]
     subprocess.run([*words, ":!tests", ":!docs/screenshots"], cwd=ROOT, check=True)
-    machine = new_server("one", "10.0.0.9")
-    # The machine offers only the packages that this release pins.
-    machine.run("tar -xf /share/old.tar -C /root; cp requirements.txt /root/old")
-    machine.run("cd /root/old; sh docker/systemd/install.sh")
-    key = key_in(machine.run("rs3gw setup --region home --address 10.0.0.9 --systemd"))
-    machine.run(f"{s3_curl(*key)} -X PUT http://10.0.0.9:9000/photos")
-    upload(machine, key, "old")
-    assert VERSION not in machine.run("rs3gw --version")
+    with network.machine("one", "10.0.0.9") as machine:
+        machine.run("apt-get update && apt-get install -y python3-venv")
+        machine.run(f"tar -xf /share/old.tar -C /root; cd /root/old; {INSTALL}")
+        key = key_in(machine.run("rs3gw setup --region home --address 10.0.0.9 --systemd"))
+        machine.run(f"{s3_curl(*key)} -X PUT http://10.0.0.9:9000/photos")
+        upload(machine, key, "old")
+        assert VERSION not in machine.run("rs3gw --version")
+        yield machine, key
 
-    machine.run(blocks_after("upgrading.md", "As a service under systemd")[0])
+
+@pytest.fixture(scope="class")
+def upgrade(former):
+    """Follow the guide without Python 3.15 and then with it; return what was seen on the way."""
+    machine, key = former
+    block = blocks_after("upgrading.md", "As a service under systemd")[0]
+    until_restart, restart, rest = block.partition("systemctl restart rs3gw-web rs3gw-worker")
+
+    def look():
+        return {
+            "all files": state_of(machine),
+            "version": machine.run("rs3gw --version"),
+            "environment": state_of(machine, "/opt/rs3gw/venv"),
+            "starts": machine.run(STARTS),
+            "pythons": pythons_of_services(machine),
+        }
+
+    seen = SimpleNamespace(at_first=look(), refusal=machine.run(block))
+    seen.without_python = look()
+
+    get_python(machine)
+    seen.printed = machine.run(until_restart + rest)
+    upload(machine, key, "meanwhile")
+    # The node has not yet loaded this page's templates.
+    seen.page = machine.run("curl -sS --fail --location http://10.0.0.9:9000/admin/")
+    seen.before_restart = look()
+
+    machine.run(restart)
     wait_until_ready(machine)
-    return machine, key
+    machine.run(re.search(r"rm -r \S+", seen.printed)[0])
+    return seen
+
+
+@pytest.fixture(scope="class")
+def upgraded(former, upgrade):
+    return former
 
 
 class TestOneNode:
+    def test_upgrade_without_the_new_python_changes_nothing(self, upgrade):
+        assert "needs Python 3.15" in upgrade.refusal
+        assert upgrade.without_python == upgrade.at_first
+
+    def test_running_node_keeps_its_environment_until_the_restart(self, upgrade, upgraded):
+        for name in ("environment", "starts", "pythons"):
+            assert upgrade.before_restart[name] == upgrade.at_first[name]
+        assert upgrade.at_first["pythons"] == {"/usr/bin/python3.11"}
+        assert "password" in upgrade.page
+        assert pythons_of_services(upgraded[0]) == {"/opt/python/bin/python3.15"}
+
     def test_upgrade_keeps_objects_and_keys(self, upgraded):
         machine, key = upgraded
         assert VERSION in machine.run("rs3gw --version")
-        assert has_object(machine, key, "old")
+        assert has_object(machine, key, "old") and has_object(machine, key, "meanwhile")
         assert not machine.run("systemd-analyze verify --man=no rs3gw-{web,worker}.service")
 
     def test_reload_and_second_setup_restart_nothing(self, upgraded):
         machine, _ = upgraded
-        started = "systemctl show --property InvocationID rs3gw-web rs3gw-worker"
-        before = machine.run(started)
+        before = machine.run(STARTS)
         machine.run("systemctl reload rs3gw-web")
         assert "is set up already" in machine.run("rs3gw setup --region home --address 10.0.0.9")
-        assert machine.run(started) == before
+        assert machine.run(STARTS) == before
 
     def test_added_disks_take_objects_after_a_reboot(self, upgraded):
         machine, key = upgraded
