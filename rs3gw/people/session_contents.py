@@ -14,9 +14,10 @@ primary key under `SESSION_KEY`, and the hash, which changes with the password, 
 from collections.abc import Mapping
 from typing import Any
 
+from allauth.account.models import Login
 from django.contrib.auth import HASH_SESSION_KEY, SESSION_KEY
 from django.contrib.auth.models import User
-from django.utils.http import base36_to_int, int_to_base36
+from django.utils.http import base36_to_int
 
 # The session key under which allauth keeps a login that waits for its second factor.
 _PENDING_LOGIN = "account_login"
@@ -26,6 +27,9 @@ _CHECKED_PERSON = "account_authentication_methods_user"
 _SIGN_ON_STATES = "socialaccount_states"
 # The keys whose values are valid only on one node.
 _OF_NODE = (SESSION_KEY, HASH_SESSION_KEY, _CHECKED_PERSON)
+# The same for the keys inside a pending login: the user's primary key, and a hash of the password.
+# The login record ends with a change of the password, so no check is lost with this hash.
+_OF_NODE_IN_PENDING_LOGIN = ("user_pk", "user_auth_hash")
 Data = Mapping[str, Any]
 
 
@@ -53,7 +57,8 @@ def without_person(data: Data) -> dict[str, Any]:
     if _PENDING_LOGIN in portable:
         # `signal_kwargs` refers to rows of this node's database. It can be dropped, because nothing
         # in this project receives the signals that allauth sends with it.
-        portable[_PENDING_LOGIN] = {**data[_PENDING_LOGIN], "user_pk": None, "signal_kwargs": None}
+        dropped = dict.fromkeys((*_OF_NODE_IN_PENDING_LOGIN, "signal_kwargs"))
+        portable[_PENDING_LOGIN] = {**data[_PENDING_LOGIN], **dropped}
     return portable
 
 
@@ -74,7 +79,9 @@ def with_person(portable: Data, user: User | None, *, is_complete: bool) -> dict
         data[SESSION_KEY] = str(user.pk)
         data[HASH_SESSION_KEY] = user.get_session_auth_hash()
     elif pending:
-        data[_PENDING_LOGIN] = {**pending, "user_pk": int_to_base36(user.pk)}
+        at_this_node = Login(user).serialize()
+        references = {name: at_this_node[name] for name in _OF_NODE_IN_PENDING_LOGIN}
+        data[_PENDING_LOGIN] = {**pending, **references}
     return data
 
 

@@ -174,6 +174,15 @@ def test_password_and_code_may_go_to_different_nodes(visit, vera):
     assert waiting.get("/admin/account/2fa/authenticate/").status_code == 302
 
 
+def test_code_is_too_late_once_the_password_has_changed(visit, vera):
+    totp.TOTP.activate(vera, TOTP_SECRET)
+    browser = log_in()
+    vera.set_password(f"another {PASSWORD}")
+    vera.save()
+    browser.post("/admin/account/2fa/authenticate/", {"code": current_code()})
+    assert who(browser) == ""
+
+
 def test_second_factor_is_set_up_across_nodes(visit, vera):
     browser = log_in()
     visit("c")
