@@ -256,7 +256,9 @@ class Issuer:
     def token(self, signer=None, **claims):
         usual = {"iss": self.url, "sub": "7", "aud": "rs3gw", "exp": time.time() + 600}
         claims = {k: v for k, v in {**usual, "policy": "read", **claims}.items() if v is not None}
-        return jwt.encode(claims, *signer or (self.key, "ES256"), {"kid": self.key_id})
+        key, algorithm = signer or (self.key, "ES256")
+        loaded = jwt.Key.load(key, algorithm) if key else None
+        return jwt.encode(claims, loaded, algorithm, {"kid": self.key_id})
 
 
 @pytest.fixture

@@ -226,7 +226,7 @@ class TokenReview(BaseHTTPRequestHandler):
 def test_pod_logs_in_with_its_service_account_in_a_namespace(us, vault, settings, tmp_path):
     pod = {"namespace": "store", "serviceaccount": {"name": "rs3gw", "uid": "1"}}
     claims = {"kubernetes.io": pod, "aud": ["vault"], "iat": 1, "exp": 2**32}
-    token = jwt.encode(claims, ec.generate_private_key(ec.SECP256R1()), "ES256")
+    token = jwt.encode(claims, jwt.Key.load(ec.generate_private_key(ec.SECP256R1()), "ES256"))
     (tmp_path / "token").write_text(token)
     settings.RS3GW_VAULT_ROLE_ID, settings.RS3GW_VAULT_TOKEN_FILE = "", str(tmp_path / "token")
     settings.RS3GW_VAULT_KUBERNETES_ROLE, settings.RS3GW_VAULT_NAMESPACE = "rs3gw", "team"
