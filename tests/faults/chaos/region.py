@@ -323,7 +323,8 @@ class ChaosCluster:
                 with urllib.request.urlopen(request, timeout=timeout_seconds) as answer:
                     return answer.status, answer.read().decode()
             except urllib.error.HTTPError as error:
-                return error.code, error.read().decode()
+                with error:
+                    return error.code, error.read().decode()
             except OSError:
                 return 0, ""
 

@@ -11,9 +11,11 @@ import pytest
 
 from rs3gw.server.devcluster import dev_authority
 
-# The node's user may be unable to enter the checkout, so the process is not started again.
+# The node's user may be unable to read the checkout and Python's own library. So the process is not
+# started again, and first imports the modules that would otherwise be imported later.
 START = """
-import ctypes, json, locale, os, sys
+import ctypes, glob, json, locale, os, sys
+import django.conf
 from rs3gw.common.environment import held_certificate
 from rs3gw.server import minio_command
 from rs3gw.server.tls import Certificate
