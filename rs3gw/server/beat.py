@@ -203,8 +203,10 @@ class Beat:
         return max(0.0, min(pool.start_due(now, marks) for pool in self._pools) - clock.monotonic())
 
     def _run(self) -> None:
-        while not self._stopping.wait(self.start_due()):
-            pass
+        # Not `Event.wait`: in builds of Python for old C libraries, such as conda-forge's, its
+        # timeout follows the wall clock. A clock that is set back would stop all tasks for as long.
+        while not self._stopping.is_set():
+            clock.sleep(self.start_due())
 
 
 class NodeScheduler(Scheduler):

@@ -6,6 +6,7 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <semaphore.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdint.h>
@@ -41,6 +42,7 @@ static __thread int busy;
 #define REAL(ret, name, ...) static ret (*real_##name)(__VA_ARGS__)
 REAL(int, clock_gettime, clockid_t, struct timespec *);
 REAL(int, gettimeofday, struct timeval *, void *);
+REAL(int, sem_timedwait, sem_t *, const struct timespec *);
 REAL(ssize_t, write, int, const void *, size_t);
 REAL(ssize_t, pwrite64, int, const void *, size_t, off_t);
 REAL(ssize_t, writev, int, const struct iovec *, int);
@@ -100,6 +102,25 @@ time_t time(time_t *o) {
     struct timespec t; clock_gettime(CLOCK_REALTIME, &t);
     if (o) *o = t.tv_sec;
     return t.tv_sec;
+}
+/* Some builds of Python wait for locks until a time of the wall clock. The kernel would compare that
+ * time with the true clock, so wait in slices until the skewed clock shows it. As on a real machine,
+ * a clock that is set back prolongs the waits that have begun. */
+#define SLICE_NS 500000000LL
+static int64_t ns_of(const struct timespec *t) { return (int64_t)t->tv_sec * 1000000000LL + t->tv_nsec; }
+int sem_timedwait(sem_t *sem, const struct timespec *deadline) {
+    GET(sem_timedwait);
+    if (!C) return real_sem_timedwait(sem, deadline);
+    for (;;) {
+        struct timespec shown, real;
+        clock_gettime(CLOCK_REALTIME, &shown);
+        real_clock_gettime(CLOCK_REALTIME, &real);
+        int64_t left = ns_of(deadline) - ns_of(&shown);
+        int64_t end = ns_of(&real) + (left < SLICE_NS ? left : SLICE_NS);
+        struct timespec until = { end / 1000000000LL, end % 1000000000LL };
+        int r = real_sem_timedwait(sem, &until);
+        if (!r || errno != ETIMEDOUT || left <= SLICE_NS) return r;
+    }
 }
 
 /* ---- faults ---- */
