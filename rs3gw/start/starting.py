@@ -27,6 +27,7 @@ from rs3gw.start import carrying_out, database_checks, folder_locks, gathering
 from rs3gw.start.carrying_out import Say, Started
 from rs3gw.start.core.evidence import Evidence, Peers, Reach, Way
 from rs3gw.start.core.verdict import Action, Verdict, decide
+from rs3gw.storage.core.erasure_code import CodeBroken
 
 logger = logging.getLogger(__name__)
 # The pause before a start that waits, or has lost the race for the locks, looks again.
@@ -72,6 +73,8 @@ def start(way: Way, say: Say = logger.info, run: Runner = _run_here) -> Started:
     except Rs3gwError:
         # Some of our errors are also an `OSError`. Their own advice is better than that below.
         raise
+    except CodeBroken as error:
+        raise StartRefused(str(error)) from error
     except DatabaseError as error:
         raise StartRefused(database_checks.describe_failure(error)) from error
     except OSError as error:

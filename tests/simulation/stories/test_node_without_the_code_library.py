@@ -5,6 +5,7 @@ import sys
 import pytest
 
 from replication.models import HealingItem
+from rs3gw.start.starting import StartRefused
 from rs3gw.storage.core import erasure_code
 from tests.helpers import starts
 from tests.helpers.command_lines import run
@@ -30,5 +31,5 @@ def test_node_keeps_copies_and_says_what_coding_needs(region_with_disks, monkeyp
         region.require_readable()
     with node.entered():
         assert "Install pyeclib" in str(list(HealingItem.objects.values()))
-        with pytest.raises(erasure_code.CodeBroken, match="Install pyeclib"):
+        with pytest.raises(StartRefused, match=r"^The library .* Install pyeclib"):
             starts.start()
