@@ -1,5 +1,7 @@
 """The manual in a browser: from a page's help and from the search, wide and on a phone."""
 
+import re
+
 import pytest
 from playwright.sync_api import expect
 
@@ -19,9 +21,10 @@ def test_help_and_search_lead_to_the_manual(node, open_page):
 
     page.keyboard.press("Control+k")
     page.keyboard.type("dead disk")
-    page.locator("#search a.hit", has_text="Replace a dead disk").wait_for()
+    hit = page.locator("#search").get_by_role("link", name=re.compile("^Replace a dead disk"))
+    hit.wait_for()
     shoot(page, "manual-search")
-    page.locator("#search a.hit", has_text="Replace a dead disk").click()
+    hit.click()
 
     expect(page.locator("h1")).to_have_text("Replace a dead disk")
 
