@@ -33,7 +33,7 @@ def test_sso_button_redirects_to_provider_and_back_to_admin(node, provider, open
     # The provider's page asks for a style sheet of somebody else's.
     page.route(re.compile("^https:"), lambda route: route.fulfill(content_type="text/css", body=""))
     page.get_by_role("button", name="Log in with Example").click()
-    page.get_by_role("button", name="1", exact=True).click()
+    page.get_by_role("button", name="Authorize as 1").click()
     page.wait_for_url("**/admin/")
     page.locator(".who", has_text="ada").wait_for()
     assert role_of(User.objects.get(username="ada")) == Role.OPERATOR
