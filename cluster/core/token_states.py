@@ -14,7 +14,7 @@ from enum import StrEnum
 
 from cluster.core.config import ADDRESS, NODE_ID
 from cluster.core.membership import MalformedMessage, parse_int_field, parse_text_field
-from rs3gw.common import pasted_text
+from rs3gw.common import pasted_text, url_base64
 from rs3gw.common.errors import Rs3gwError
 
 PREFIX = "rs3gw-join"
@@ -137,7 +137,7 @@ def region_and_seeds(text: str) -> tuple[str, list[str]]:
         return "", []
     try:
         # Each word ends in a space, so a token that was cut short names no wrong address.
-        region, *seeds, _ = base64.urlsafe_b64decode(f"{match[3]}==").decode().split(" ")
+        region, *seeds, _ = url_base64.decode(f"{match[3]}==").decode().split(" ")
     except ValueError:
         raise BadToken from None
     if not all(map(ADDRESS.fullmatch, seeds)):

@@ -4,6 +4,8 @@ import base64
 import secrets
 import string
 
+from rs3gw.common import url_base64
+
 SHARD_BITS = 8
 ACTOR_BITS = 63
 _KEY_ALPHABET = string.ascii_uppercase + string.digits
@@ -61,7 +63,7 @@ def new_upload_id(node_id: str) -> str:
 def node_of_upload(upload_id: str) -> str:
     """Return the node that an upload id names, "" when it names none."""
     try:
-        raw = base64.urlsafe_b64decode(upload_id + "=" * (-len(upload_id) % 4))
+        raw = url_base64.decode(upload_id + "=" * (-len(upload_id) % 4))
         return raw[16:].decode("ascii")
     except ValueError:
         return ""

@@ -12,6 +12,8 @@ content, and because a node that does not know the parameter ignores it.
 import base64
 import binascii
 
+from rs3gw.common import url_base64
+
 # The greatest length of an encoded batch, in characters. Proxies allow 8 KiB for a request line,
 # and the names of the spans need the rest. This is enough for a few events, or for one event with
 # ample metadata.
@@ -46,6 +48,6 @@ def from_text(text: str) -> bytes:
     """Decode the result of `to_text`. Return empty bytes if the text cannot be decoded."""
     # `to_text` has stripped the padding. Two "=" are always enough, and a surplus is ignored.
     try:
-        return base64.urlsafe_b64decode(text.encode("ascii", "replace") + b"==")
+        return url_base64.decode(text.encode("ascii", "replace") + b"==")
     except binascii.Error:
         return b""

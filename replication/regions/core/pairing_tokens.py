@@ -10,7 +10,7 @@ import json
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from rs3gw.common import pasted_text
+from rs3gw.common import pasted_text, url_base64
 
 PREFIX = "rs3gw-pair-"
 # Begins the secret of a region that accepts only TLS.
@@ -51,7 +51,7 @@ class PairingToken:
         try:
             if not text.startswith(PREFIX) or len(packed) > TOKEN_CHARS_MAX:
                 raise ValueError
-            fields = json.loads(base64.urlsafe_b64decode(packed + "=" * (-len(packed) % 4)))
+            fields = json.loads(url_base64.decode(packed + "=" * (-len(packed) % 4)))
             invite_id, secret, region, endpoint = map(str, fields)
         except ValueError, TypeError:
             raise BadToken("This is not a pairing token. Copy the whole text.") from None

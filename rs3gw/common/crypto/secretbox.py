@@ -22,6 +22,7 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from django.conf import settings
 
+from rs3gw.common import url_base64
 from rs3gw.common.errors import SealError
 from rs3gw.common.slots import Slot
 
@@ -159,7 +160,7 @@ def unseal_with(master: str, token: str, *, purpose: str) -> bytes:
 def _unseal_with_key(key: bytes, token: str, purpose: str) -> bytes:
     """Decrypt a sealed text with an already derived key, or raise `SealError`."""
     try:
-        raw = base64.urlsafe_b64decode(token.removeprefix(PREFIX))
+        raw = url_base64.decode(token.removeprefix(PREFIX))
         return AESGCM(key).decrypt(raw[:NONCE_BYTES], raw[NONCE_BYTES:], purpose.encode())
     except InvalidTag, ValueError:
         raise SealError from None

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from replication.log.writes import multipart_uploads
 from replication.log.writes.multipart_uploads import OpenUpload
 from replication.repair import read_repair
-from rs3gw.common import clock, json_codec
+from rs3gw.common import clock, json_codec, url_base64
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.people.members import NotForMember
 from rs3gw.s3 import member_access
@@ -105,7 +105,7 @@ def _to_cursor(bucket: Bucket, tally: Tally) -> str:
 
 def _from_cursor(bucket: Bucket, cursor: str) -> Tally:
     try:
-        incarnation, fields = json.loads(base64.urlsafe_b64decode(cursor), parse_int=_parse_count)
+        incarnation, fields = json.loads(url_base64.decode(cursor), parse_int=_parse_count)
         tally = json_codec.decode(Tally, fields)
         # This fails for text that is not Unicode.
         _to_cursor(bucket, tally)

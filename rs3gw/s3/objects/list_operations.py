@@ -13,7 +13,7 @@ from urllib.parse import urlencode
 from django.http import HttpResponse
 
 from replication.repair import read_repair
-from rs3gw.common import clock, hlc
+from rs3gw.common import clock, hlc, url_base64
 from rs3gw.common.units import parse_count
 from rs3gw.s3 import authorization, imported_objects
 from rs3gw.s3.core import xml
@@ -98,7 +98,7 @@ def _encode_token(text: str) -> str:
 
 def _parse_token(token: str) -> str:
     try:
-        text = base64.b64decode(token, altchars=b"-_", validate=True).decode()
+        text = url_base64.decode(token, is_strict=True).decode()
     except ValueError:
         raise S3Error("InvalidArgument", "The continuation token provided is incorrect") from None
     return text.partition("\0")[0]

@@ -21,6 +21,7 @@ from typing import Any
 
 import msgspec
 
+from rs3gw.common import url_base64
 from rs3gw.importing.minio.core import exports, known_settings, silo_revocations
 from rs3gw.importing.minio.core.known_settings import Treatment
 from rs3gw.importing.minio.core.restrictions import Restriction, Scope, restrictions_for_unknown
@@ -248,7 +249,7 @@ def _service_account(record: Mapping[str, Any]) -> dict[str, Any]:
     fields = _flattened(record)
     # A JWT is `header.claims.signature`, in URL-safe Base64 without the padding, so add that.
     encoded_claims = fields["sessionToken"].split(".")[1]
-    claims = json.loads(base64.urlsafe_b64decode(encoded_claims + "=="))
+    claims = json.loads(url_base64.decode(encoded_claims + "=="))
     # Within the claims, the policy is JSON in standard Base64. An account may have none.
     policy_json = base64.b64decode(claims.get("sessionPolicy", ""))
     policy = json.loads(policy_json) if policy_json else None

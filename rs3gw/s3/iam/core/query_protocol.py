@@ -5,6 +5,7 @@ import re
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 
+from rs3gw.common import url_base64
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.pasted_text import name_invisible
 from rs3gw.s3.accounts.core import checks
@@ -147,7 +148,7 @@ class Parameters:
 
     def page[T](self, items: Iterable[T], name_of: Callable[[T], str]) -> tuple[list[T], str]:
         """Return a page in the order of names, and the XML that says whether another follows."""
-        after = base64.urlsafe_b64decode(self.get("Marker")).decode(errors="replace")
+        after = url_base64.decode(self.get("Marker")).decode(errors="replace")
         size = int(self.get("MaxItems") or PAGE_ITEMS)
         left = [one for one in items if _order(name_of(one)) > _order(after)]
         left.sort(key=lambda one: _order(name_of(one)))
