@@ -119,7 +119,7 @@ int sem_timedwait(sem_t *sem, const struct timespec *deadline) {
         int64_t end = ns_of(&real) + (left < SLICE_NS ? left : SLICE_NS);
         struct timespec until = { end / 1000000000LL, end % 1000000000LL };
         int r = real_sem_timedwait(sem, &until);
-        if (!r || errno != ETIMEDOUT || left <= SLICE_NS) return r;
+        if (!r || errno != ETIMEDOUT || left <= 0) return r;
     }
 }
 
