@@ -96,6 +96,8 @@ def test_first_copy_keeps_to_the_limit_of_the_region_and_shows_its_progress(regi
     )
     limit = {"scope": "region", "name": WEST, "bytes_per_second": LIMIT}
     regions.api(first, "PUT", "/api/bandwidth", limit)
+    # Each worker caches the limits for a second, in which a fast line would carry the whole bucket.
+    time.sleep(2)
     s3 = regions.s3(first)
     s3.create_bucket(Bucket="existing")
     for number in range(25):
