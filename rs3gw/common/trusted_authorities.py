@@ -105,7 +105,11 @@ def _with_tls_options(url: str) -> str:
 
 
 def _accept_plain_authorities(context: ssl.SSLContext) -> None:
-    """Check as curl does. By default, Python demands extensions that `openssl req` leaves out."""
+    """Turn off the strict X.509 checks of a TLS context, so that it verifies as curl does.
+
+    By default, Python demands extensions that a certificate authority made with a plain
+    `openssl req -x509` lacks. The certificate chain and the host name are still verified.
+    """
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
 
 

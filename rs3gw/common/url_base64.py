@@ -6,7 +6,7 @@ _TO_STANDARD_ALPHABET = bytes.maketrans(b"-_", b"+/")
 
 
 def decode(text: str | bytes, *, is_strict: bool = False) -> bytes:
-    """Return the bytes that `text` encodes. The text must have its padding.
+    """Decode URL-safe Base64 into bytes. The text must include its `=` padding.
 
     `+` and `/` of the standard alphabet are read like `-` and `_`. Python's `urlsafe_b64decode`
     prints a warning for them, which any client could provoke, and is going to skip them.

@@ -27,8 +27,9 @@ _CHECKED_PERSON = "account_authentication_methods_user"
 _SIGN_ON_STATES = "socialaccount_states"
 # The keys whose values are valid only on one node.
 _OF_NODE = (SESSION_KEY, HASH_SESSION_KEY, _CHECKED_PERSON)
-# The same for the keys inside a pending login: the user's primary key, and a hash of the password.
-# The login record ends with a change of the password, so no check is lost with this hash.
+# The keys inside a pending login whose values are valid only on one node: the user's primary key,
+# and a hash of the password that is made with the node's secret key. allauth uses the hash to end
+# the login if the password changes. The login record does that too, so the hash may be replaced.
 _OF_NODE_IN_PENDING_LOGIN = ("user_pk", "user_auth_hash")
 Data = Mapping[str, Any]
 
