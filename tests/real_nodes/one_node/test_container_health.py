@@ -4,6 +4,7 @@ import json
 import runpy
 import sys
 from functools import partial
+from pathlib import Path
 
 import psutil
 import pytest
@@ -51,13 +52,17 @@ def problem_of(tmp_path):
     """Return a function that runs the health check as if a process were a container's first."""
     problem = runpy.run_path(str(ROOT / "docker/health.py"))["problem"]
     problem.__globals__.update(PROCESSES=tmp_path / "proc", TIMEOUT_SECONDS=2)
-    first = tmp_path / "proc/1"
-    first.parent.mkdir()
+    first_command = tmp_path / "proc/1/cmdline"
+    first_command.parent.mkdir(parents=True)
+
+    def copy_command(process):
+        assert process.poll() is None, process.log()
+        return first_command.write_bytes(Path(f"/proc/{process.pid}/cmdline").read_bytes()) > 0
 
     def check(process):
-        assert process.poll() is None, process.log()
-        first.unlink(missing_ok=True)
-        first.symlink_to(f"/proc/{process.pid}")
+        # A process has no command line while it executes a new program. The health check would
+        # then ask the S3 port, where the web process of this test answers in the worker's place.
+        wait_until(partial(copy_command, process), seconds=20, what="it has a command line")
         return problem()
 
     return check
