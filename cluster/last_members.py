@@ -1,10 +1,11 @@
-"""Keeps the addresses of the region's other nodes in a file, so that they outlast the database.
+"""Keeps the addresses of the cluster's other nodes in a file, in case the database is lost.
 
-A region is a cluster of nodes, its members. A node normally finds its region through its seeds, the
-addresses in its settings. The first node of a region has no seeds. If that node lost its database,
-it would take itself for a new and empty region, and would confirm writes alone. The file
-`last-members` in the data directory prevents this: the membership code keeps the file current, and
-a starting node reads it.
+A node normally finds its cluster through its seeds, the addresses of other nodes in its settings.
+The first node of a cluster has no seeds. If that node lost its database, it would take itself for a
+new and empty cluster, and would confirm writes alone.
+
+The file `last-members` in the data directory prevents this. Each round of heartbeats calls
+`remember`. A node that has no seeds and no record of its cluster uses `addresses` as its seeds.
 """
 
 from collections.abc import Iterable
@@ -17,10 +18,9 @@ from rs3gw.common import process_state
 from rs3gw.common.private_file import write_durably
 
 FILE_NAME = "last-members"
-# A cache of the file's contents, so that an idle node does not touch its disk. It is empty before
-# the first call of `remember`, and afterwards has one element: the sorted list of addresses.
-# `resettable` returns the list unchanged, and registers it so that a reset of the process's state
-# empties it. That is why the list is changed in place.
+# What `remember` last found in the file or wrote to it, so that an idle node does not touch its
+# disk. The outer list is only a box: `[]` means unknown, and `[["a:9000", "b:9000"]]` means that
+# the file has these two addresses. `resettable` registers the list so that tests can empty it.
 _stored: list[list[str]] = process_state.resettable([])
 
 

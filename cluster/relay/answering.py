@@ -1,14 +1,16 @@
-"""Runs the view for a request that another node has relayed to this node.
+"""Runs the view for an admin or REST request that another node has relayed to this node.
 
-A request for data that belongs to one node, such as its disks, may reach any node of the region.
-That node checks the login, packs the request into a `RequestEnvelope` and sends it here
-(`cluster.relay.sending`). This module rebuilds a Django request from the envelope, runs the admin
-or REST view as the same person, and packs the response. Of Django's middleware, only the audit log,
-the current login and messages apply. A node that relays a request to itself calls `answer`
-directly.
+Some data, such as the list of disks, belong to one node, but a request for them may reach any node
+of the cluster. The node that gets the request (the sender) checks the login, packs the request into
+a `RequestEnvelope`, and sends the envelope to the node that owns the data. On that node, `answer`
+rebuilds a Django request, runs the view as the same person, and packs the response. If the sender
+owns the data itself, it calls `answer` directly. The sender's side is `cluster.relay.sending`.
 
-The region is the cluster of nodes. A request with `login.is_command` comes from an `rs3gw` command
-that was run on a node's machine. It has no login, and gets the rights of a superuser.
+A relayed request does not pass through Django's configured middleware. This module applies only
+three parts: the audit log, Django's messages, and `current_login`, which lets other code ask who
+has made the request.
+
+The address of an admin page that shows one node's data names that node: `/admin/node/NAME/...`.
 """
 
 import io
@@ -37,13 +39,15 @@ from rs3gw.people import current_login, relayed_logins
 def answer(envelope: RequestEnvelope) -> ResponseEnvelope:
     """Run the view that a relayed request names, and return the response in an envelope.
 
-    A change is recorded in this node's audit log. Django messages that the response has not
-    displayed are returned as `notices`. The request is refused if it was meant for another node, or
-    if this node does not know the person with the same rights.
+    If the view changes something, that is recorded in this node's audit log. Django messages that
+    the response has not displayed are returned as `notices`, for the person's next page.
+
+    The view does not run if the request was meant for another node, or if this node does not know
+    the person with the same rights. The envelope's `refusal` then says why.
     """
     node_id = identity.load().node_id
     if envelope.node_id != node_id:
-        # The sender puts the name of the node that it has asked in front of a refusal.
+        # The sender completes the sentence: "node-2 is not at its address, where node-3 answers".
         refusal = f"is not at its address, where {node_id} answers"
         return ResponseEnvelope(status=HTTPStatus.SERVICE_UNAVAILABLE, refusal=refusal)
     try:
@@ -52,7 +56,8 @@ def answer(envelope: RequestEnvelope) -> ResponseEnvelope:
         return ResponseEnvelope(status=HTTPStatus.FORBIDDEN, refusal=error.message)
     former_urlconf = get_urlconf()
     is_admin_page = request.path.startswith(node_urls.ADMIN)
-    # For a REST request, None selects Django's default URL configuration.
+    # The links on an admin page must name this node; see `_UrlConf`. For a REST request, None
+    # selects Django's default URL configuration.
     set_urlconf(_urlconf_at_node(settings.ROOT_URLCONF, node_id) if is_admin_page else None)
     try:
         respond = _respond_to_command if envelope.login.is_command else _respond_to_person
@@ -72,9 +77,6 @@ def answer(envelope: RequestEnvelope) -> ResponseEnvelope:
 
 def _build_request(envelope: RequestEnvelope) -> RelayedRequest:
     """Build a Django request from an envelope, with its user and its pending messages.
-
-    An admin page that is about one node has `node/<node_id>/` in its address. The view is looked up
-    without that part.
 
     Raises:
         LoginUnknown: This node does not know the person, or knows them with other rights.
@@ -96,12 +98,15 @@ def _build_request(envelope: RequestEnvelope) -> RelayedRequest:
         }
     )
     request.envelope = envelope
-    # Links on the page are made from `path`, and the view is chosen by `path_info`.
+    # `path` keeps the part `node/NAME/`, because links on the page are made from `path`. The view
+    # is looked up by `path_info`, which must not have that part.
     request.path_info = node_urls.without_node(request.path)
     if envelope.login.is_command:
+        # An `rs3gw` command that was run on a node's machine has no login, and may do everything.
         request.user = User(username=envelope.login.name, is_staff=True, is_superuser=True)
     else:
-        # The token is the API token that limits the request; None if the person has used none.
+        # `admit` finds the person's user on this node, and the API token that limits the request.
+        # The token is None if the person has used none.
         request.user, request.relayed_token = relayed_logins.admit(envelope.login)
     # Django's messages need a session. A plain dictionary holds them until the response is made.
     request.session = {}  # type: ignore[assignment]
@@ -130,8 +135,8 @@ def _call_view(request: HttpRequest) -> HttpResponse:
 
 
 _View = Callable[[HttpRequest], HttpResponse]
-# The view call, wrapped in middleware. A command that was run on a node has no login, so its
-# requests skip the middleware for the current login.
+# `_call_view` in its layers of middleware. The innermost layer turns exceptions into error
+# responses. An `rs3gw` command has no login, so its requests skip `current_login`.
 _call_view_safely = cast("_View", convert_exception_to_response(_call_view))
 _respond_to_command: _View = AuditMiddleware(_call_view_safely)
 _respond_to_person: _View = AuditMiddleware(current_login.middleware(_call_view_safely))
@@ -140,14 +145,15 @@ _respond_to_person: _View = AuditMiddleware(current_login.middleware(_call_view_
 def _may_be_relayed(route: str) -> bool:
     """Return whether the admin page with this route may be reached through the relay.
 
-    That holds for the pages that the project has registered itself, and for the pages of lists
-    whose rows belong to a node. The pages of Django and allauth need a session, which a relayed
-    request does not have.
+    Two kinds of page may be reached: rs3gw's own admin pages (`pages.registered`), and the pages of
+    a model whose rows each node stores for itself (`pages.node_owned_routes`). The other pages, of
+    Django and allauth, need a session, which a relayed request does not have.
     """
     route = route.removeprefix("admin/")
     is_ours = any(route == page_route for page_route, _view in pages.registered.values())
-    # This node's name was already removed from the path. If the rest begins with `node/` again, the
-    # address names two nodes, and the request would be relayed for ever.
+    # The page with the route `node/...` is the page that relays a request. `_build_request` has
+    # removed one `node/NAME/` already, so this address names two nodes. Its request would be
+    # relayed for ever.
     if is_ours and not route.startswith("node/"):
         return True
     return route.startswith(tuple(pages.node_owned_routes))
@@ -156,8 +162,9 @@ def _may_be_relayed(route: str) -> bool:
 class _UrlConf:
     """A URL configuration in which the pages that belong to a node lie under `node/<node_id>/`.
 
-    It is active while a relayed admin request runs. `reverse()` then makes links that name this
-    node, so the person's next click comes back here.
+    This configuration is active while a relayed admin request runs. `reverse()` then makes links
+    that name this node, so the person's next click comes back here. `root` is the normal URL
+    module, which supplies all other patterns.
     """
 
     def __init__(self, root: Any, node_id: str) -> None:

@@ -1,10 +1,12 @@
 """Provides the base class for REST views whose data belong to one node, such as its disks.
 
-Behind a load balancer any node of the region (the cluster) may receive a request, so these views
-take the query parameter `?node=NAME`, where the name is the node's `node_id`. The receiving node
-checks the login and relays the request to the named node. With `?node=all`, a GET is sent to every
-node and the answers are returned in one list. Without the parameter, the receiving node answers
-for itself.
+Behind a load balancer, any node of the cluster may receive a request. So these views take the query
+parameter `node`, which says whose data are meant:
+
+- `?node=NAME`: the receiving node checks the login, and forwards ("relays") the request to the node
+  whose `node_id` is NAME. The same view runs there, and its response is passed back.
+- `?node=all`: a GET is relayed to every node, and the answers are returned in one list.
+- Without the parameter, the receiving node answers for itself.
 """
 
 from typing import Any
@@ -47,7 +49,8 @@ class _SchemaWithNode(AutoSchema):
 class _Answered(Exception):
     """Carries the response of other nodes out of `initial`, so that the local view does not run.
 
-    REST framework has no other way to end a request from there. `handle_exception` unpacks it.
+    REST framework calls `initial` before the view's `get` or `post`, and only an exception can end
+    the request there. `NodeOwnedView.handle_exception` catches this one and returns the response.
     """
 
     def __init__(self, response: HttpResponse) -> None:
@@ -78,7 +81,8 @@ class NodeOwnedView(APIView):
         """
         super().initial(request, *args, **kwargs)
         node_id = request.query_params.get(NODE_PARAMETER) or identity.load().node_id
-        # A request that another node has relayed concerns only this node, and is not sent to all.
+        # Only the node that the client has reached asks all nodes. A request that has come through
+        # the relay is never sent on to all nodes again.
         if node_id == ALL_NODES and not sending.is_relayed(self._http_request):
             raise _Answered(self._answers_of_all(request))
         if not self.is_answered_here(node_id):

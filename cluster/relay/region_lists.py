@@ -1,13 +1,17 @@
-"""Shows admin lists whose rows each node stores for itself as one list for the whole region.
+"""Merges the rows of all nodes of the region (the cluster) into one list in the Django admin.
 
-Events and audit entries are examples: every node has its own table and its own primary keys. The
-node that receives the browser's request asks all nodes of the region for their first rows, through
-the relay (`cluster.relay.sending`). Each node renders its rows as HTML, so their links and
-checkboxes name that node. The receiving node merges and pages the rows, and passes a bulk action on
-to the nodes that own the ticked rows.
+Some tables, such as events and audit entries, are not replicated: every node has its own rows and
+its own primary keys. The admin class of such a model derives from `NodeOwnedAdmin`, whose
+`changelist_view` runs on both sides of this exchange:
 
-A region is a cluster of nodes. The relay forwards a signed-in user's request to another node of the
-region.
+1. The node that gets the browser's request asks every node for its first rows (`_region_list`). It
+   does so through the *relay* (`cluster.relay.sending`), which runs a request on another node as
+   the same signed-in user.
+2. Each node renders its rows as HTML, with links and checkboxes that name that node, and returns
+   them in JSON (`_first_rows`).
+3. The asking node merges the rows, and shows the requested page of them.
+
+A bulk action is relayed to the nodes that own the ticked rows (`_act`).
 """
 
 import math
@@ -76,7 +80,8 @@ class _NodeTab:
 class NodeOwnedAdmin(ReadOnlyModelAdmin):
     """The base class of a read-only admin list whose rows belong to single nodes.
 
-    An address that names a node lists that node's rows. The plain address lists those of all nodes.
+    An address of the form `/admin/node/NAME/...` lists the rows of that node. The usual address,
+    without `node/NAME/`, lists the rows of all nodes.
 
     Attributes:
         time_field: The model's date field by which the merged list is sorted, newest first. If it
@@ -90,7 +95,7 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
 
     def __init__(self, model: type[Any], admin_site: AdminSite) -> None:
         super().__init__(model, admin_site)
-        # Register the list's path as a page that each node has for itself.
+        # This lets the relay serve the model's admin pages under `/admin/node/NAME/`.
         pages.node_owned_routes.add(f"{self.opts.app_label}/{self.opts.model_name}/")
 
     def list_warnings(self) -> list[str]:
@@ -98,7 +103,7 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
         return []
 
     def action_checkbox(self, obj: Any) -> SafeString:
-        """Return a row's checkbox, with the value `NODE/PK`, because each node has its own keys."""
+        """Return a row's checkbox, with the value `NODE/PK`, since a PK is unique only per node."""
         node_id = identity.load().node_id
         attributes = {"class": "action-select", "aria-label": f"Select {obj} on {node_id}"}
         # The checkbox is never ticked in advance, whatever its value is.
@@ -124,15 +129,15 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
 
     def get_paginator(self, request: Any, queryset: Any, per_page: int, *args: Any) -> Any:
         """Return a paginator whose first page holds all the rows that `_first_rows` must send."""
-        # Only `_first_rows` sets this attribute of the request.
+        # Only `_first_rows` sets `first_pages`. Any other request gets pages of the normal size.
         rows = per_page * getattr(request, "first_pages", 1)
         return super().get_paginator(request, queryset, rows, *args)
 
     def _act(self, request: HttpRequest, context: dict[str, Any] | None) -> HttpResponse:
         """Run a bulk action on the ticked rows: locally, or relayed to the nodes that own them."""
         own_id, values = identity.load().node_id, request.POST.getlist(ACTION_CHECKBOX_NAME)
-        # The keys of the ticked rows, by node ID. A value is `NODE/PK`, or a plain key for a row of
-        # this node, as in a form that was relayed here.
+        # The primary keys of the ticked rows, by node ID. A checkbox's value is `NODE/PK`. In a
+        # form that was relayed here, the value is a bare `PK`, which means a row of this node.
         ticked: dict[str, list[str]] = defaultdict(list)
         for value in values:
             node_id, _, row_id = value.rpartition("/")
@@ -157,6 +162,7 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
         # Pass the parameter to `get_paginator`, and hide it from Django, which would see a filter.
         request.first_pages = _page_number(request.GET[PAGES_PARAMETER])  # type: ignore[attr-defined]
         request.GET = _with(request.GET, {PAGES_PARAMETER: []})  # type: ignore[assignment]
+        # `page` is Django's `ChangeList`, which applies the filters and the search.
         page = self.get_changelist_instance(request)
         # Django's rendering of rows reads this attribute, which its own list view would set.
         page.formset = None
@@ -208,6 +214,7 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
             "rows": rows[(page_number - 1) * per_page : page_number * per_page],
             "count": count,
             "is_capped": any(node_rows["is_capped"] for node_rows in rows_by_node.values()),
+            # The nodes whose rows are missing from the list, each with the reason.
             "nodes": {"unknown": problems_by_node},
             "page_number": page_number,
             "page_urls": {n: own_page.get_query_string({PAGE_VAR: n}) for n in offered_pages},
@@ -257,6 +264,7 @@ def _ask_nodes(
     rows_by_node: dict[str, _NodeRows] = {}
     problems_by_node: dict[str, str] = {}
     for answer in sending.ask_all(request, request.path_info, query):
+        # `unknown` says why the node has given no answer, and is "" if the node has answered.
         if problem := answer.unknown:
             problems_by_node[answer.node_id] = problem
         else:
@@ -265,8 +273,9 @@ def _ask_nodes(
 
 
 def _is_for_region(request: HttpRequest) -> bool:
-    """Return whether a request names no node, in a region that has several nodes."""
-    # A request whose address names a node arrives through the relay.
+    """Return whether a request is for the merged list: it names no node, and there are several."""
+    # `peers` are the other nodes. A request whose address names a node always arrives through the
+    # relay, even if that node is this one.
     return bool(selectors.peers()) and not sending.is_relayed(request)
 
 

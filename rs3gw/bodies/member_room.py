@@ -1,12 +1,13 @@
-"""Reports how much space each node of the region has for bodies (the bytes of objects).
+"""Reports how much space each node of the cluster has for bodies (the bytes of objects).
 
 Writes and repairs use these figures to choose nodes and disks. The figures for this node come from
-its list of disks, and those for another node from that node's last report. A `Room` has the total
-bytes, and the free bytes without the reserve that each disk keeps free.
+its list of disks, and the figures for another node from that node's last report. Most results are a
+`Room`, which has total bytes and free bytes. Each disk keeps a small *reserve* empty, and the free
+bytes of a `Room` do not include that reserve.
 
-A *disk* is a folder that the node has for bodies. A node without disks keeps its bodies in its
-*data directory*, beside its database. A *drive* is the hardware beneath a disk, and a *device* is a
-group of disks that fail together, because they share a drive or a file system.
+A *disk* is a folder that the node has for bodies, usually the mount point of a file system. A node
+without disks keeps its bodies in its *data directory*, beside its database. Disks that share a file
+system or a physical drive fail together, and such a group of disks is one *device*.
 """
 
 from collections.abc import Sequence
@@ -38,6 +39,7 @@ def room_of(node_id: str) -> Room:
     report = cluster_selectors.snapshot().rows.get(node_id)
     if report is None or report.disk_total_bytes is None:
         return UNLIMITED
+    # `room_bytes` is the free space from which the node has already deducted its reserves.
     free_bytes = report.room_bytes
     if free_bytes is None:
         # The node has reported only its raw free space, so the reserve is deducted here.
@@ -57,18 +59,20 @@ def own_room() -> Room:
         free_bytes, total_bytes = disk_space.measure()
         # Besides the reserve, the data directory may keep room for the database to grow.
         free_bytes -= disk_reserve.index_room_bytes(total_bytes)
+        # A file system that is out of inodes takes no new file, however many bytes are free.
         has_inodes = disk_reserve.has_free_inodes(settings.RS3GW_DATA_DIR)
         return Room(_above_reserve(free_bytes, total_bytes) if has_inodes else 0, total_bytes)
     in_use = [disk for disk in disks if disk.is_working and disk.use == DiskUse.IN_USE]
-    # Of several disks on one file system, `room_on_all` counts the free space of the last. Quotas
-    # can make their figures differ, and the sorting makes the largest count.
+    # Disks on one file system can report different free space, because of quotas. `room_on_all`
+    # uses the figure of the last such disk, so sorting makes it use the largest figure.
     return room_on_all(sorted(in_use, key=lambda disk: disk.free_bytes))
 
 
 def own_disk_sizes() -> list[int]:
-    """Return the size in bytes of each separate drive of this node, or of its data directory.
+    """Return the size in bytes of each device of this node, or of its data directory.
 
-    The size of a failed drive is negative.
+    The size of a failed device is negated. Disks that are being emptied, or are not in use yet,
+    do not count.
     """
     disks = disk_list.all_disks()
     if disks:
@@ -80,10 +84,8 @@ def own_disk_sizes() -> list[int]:
 def own_devices() -> dict[int, Room]:
     """Return the space for one file on each device of this node that takes writes.
 
-    The keys are the devices' numbers. A file cannot span disks, so the space of a device is the
-    space of its emptiest disk. Disks are compared first by the bytes that erasure-coded pieces may
-    take (`coding_bytes`), which are the free bytes minus a share that is kept for clients' writes.
-    A node without disks has the single device 0.
+    A file cannot span disks, so the result for a device is the `Room` of its emptiest disk. The
+    keys are the devices' numbers. A node without disks has the single device 0.
     """
     disks = disk_list.all_disks()
     if not disks:
@@ -93,6 +95,8 @@ def own_devices() -> dict[int, Room]:
         if disk.takes_writes:
             device = disk_devices.device_of(disk_folder(disk))
             rooms_by_device.setdefault(device, []).append(room_on(disk))
+    # `coding_bytes` is the space that background erasure coding may use: the free bytes minus a
+    # share that is kept for clients' writes. It is never below 0, so `free_bytes` breaks ties.
     return {
         device: max(rooms, key=lambda room: (room.coding_bytes, room.free_bytes))
         for device, rooms in rooms_by_device.items()

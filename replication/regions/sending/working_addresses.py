@@ -1,8 +1,11 @@
-"""Remembers which addresses of other regions have just accepted a batch of replicated changes.
+"""Saves the ping before a batch of replicated changes, if the address has just accepted a batch.
 
-If a region has several addresses, the sender pings them to choose one, which costs a round trip
-before each batch. An address that has just accepted a batch from this process needs no ping. If a
-batch to that address fails, the address is forgotten, and the next attempt pings again.
+A node replicates changes in batches to other regions (other clusters). If a region has several
+addresses, the node pings them to choose one, which costs a round trip before each batch.
+
+So `region_sender` records the outcome of each batch here, and `region_routes` skips the pings if
+the region's first address `has_just_worked`. After a failed batch the address is forgotten, and the
+next attempt pings again. Each process keeps its own records, in memory.
 """
 
 from collections.abc import Iterator
@@ -13,6 +16,7 @@ from cluster.errors import PeerError
 from rs3gw.common import clock, process_state
 
 # The time at which each address last accepted a batch, in seconds of `clock.monotonic`.
+# `resettable` only registers the dictionary, so that tests can empty it.
 worked_at: dict[str, float] = process_state.resettable({})
 
 
@@ -20,7 +24,8 @@ worked_at: dict[str, float] = process_state.resettable({})
 def recording_outcome(address: str) -> Iterator[None]:
     """Wrap the sending of a batch, and record whether the address has accepted it.
 
-    If the block raises `PeerError`, the address is forgotten and the error is raised again.
+    If the block raises `PeerError`, which means that the call to the other node has failed, the
+    address is forgotten and the error is raised again.
     """
     try:
         yield
@@ -33,7 +38,7 @@ def recording_outcome(address: str) -> Iterator[None]:
 def has_just_worked(address: str) -> bool:
     """Return whether an address accepted its last batch so recently that no ping is needed.
 
-    The limit is the time for which an idle connection is kept open.
+    "Recently" means within `IDLE_SECONDS_MAX`, the time for which an idle connection is kept open.
     """
     last = worked_at.get(address)
     return last is not None and clock.monotonic() - last < IDLE_SECONDS_MAX

@@ -1,8 +1,11 @@
-"""Writes the sentences that tell an operator which disks of this node fail together.
+"""Words the warnings that tell an operator which disks of this node fail together.
 
 A *disk* is a folder in which the node stores objects, and a *drive* is the hardware beneath it.
 One disk can span several drives, as on RAID. Disks that share a drive or a file system fail
-together, so they count as one disk for the protection of objects. This module does no I/O.
+together, so two copies on them are no safer than one copy: they "count as one disk".
+
+The texts appear in the reports on disks, and where an operator sets or looks at the protection of
+objects (how many disks may fail). This module does no I/O.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -18,11 +21,11 @@ def shared(disks: Sequence[Disk]) -> Iterator[str]:
 
 def why_one(group: Sequence[Disk]) -> str:
     """Return a sentence on why these disks count as one: they share a file system, or drives."""
-    # A disk's `device` is the number of its file system, and not a drive.
+    # `disk.device` is the device number of the disk's file system.
     file_systems = {disk.device for disk in group}
     if len(file_systems) == 1:
         return f"{_paths(group)} are on one file system, so they count as one disk."
-    # A drive has the same `key` under every disk, so each drive is described once.
+    # `drive.key` identifies a drive, so a drive that lies under several disks is described once.
     descriptions = {drive.key: drive.describe() for disk in group for drive in disk.drives}
     relation = "are on the same drive" if len(descriptions) == 1 else "overlap on their drives"
     return (
@@ -31,11 +34,15 @@ def why_one(group: Sequence[Disk]) -> str:
 
 
 def not_covered(disks: Sequence[Disk], beside_index: Sequence[Disk]) -> Iterator[str]:
-    """Yield the risks that remain although the node spreads its objects over several disks.
+    """Yield the failures that spreading the objects over this node's disks does not protect from.
 
-    Each text is an item for a list of what is not covered, so it need not be a whole sentence. One
-    risk is that disks share hardware that the node cannot see. The other is that the drive with
-    the data directory fails. Nothing is yielded if the disks in use count as one disk or none.
+    The operator sees the texts as the items of a list of what is "not covered", so they are not
+    whole sentences. There are at most two:
+
+    - disks may share hardware that the node cannot see;
+    - the node stops if the drive with its data directory fails.
+
+    Nothing is yielded unless at least two of the disks in use fail separately.
 
     Args:
         disks: All disks of this node.
@@ -43,10 +50,11 @@ def not_covered(disks: Sequence[Disk], beside_index: Sequence[Disk]) -> Iterator
             the node's database, which is called the index.
     """
     in_use = [disk for disk in disks if disk.is_working and disk.use == DiskUse.IN_USE]
+    # `by_drive` puts the disks that fail together into one group.
     groups_failing_separately = by_drive(in_use)
     if len(groups_failing_separately) < 2:
         return
-    # The drives of these disks are unknown or virtual.
+    # A disk is only assumed to be separate from the others if its drives are unknown or virtual.
     assumed_separate = [disk for disk in in_use if disk.is_assumed_separate]
     if assumed_separate:
         which = "its disks" if assumed_separate == in_use else _paths(assumed_separate)

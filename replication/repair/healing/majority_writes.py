@@ -1,27 +1,30 @@
-"""Works out since when the region (the cluster) provably has not lost any acknowledged write.
+"""Works out for which times the region (the cluster) provably has lost no acknowledged write.
 
-`outdated_files` needs this to delete files safely. After a node has lost its index (its database of
-objects), its disks have files that no object refers to. Such a file may be deleted only if it
-cannot be the last trace of a write that a client was told had succeeded.
+A node that takes over a used disk, or has lost its index (its database of objects), finds files
+that no object refers to. Most are garbage, but such a file could be the last trace of a write that
+a client was told had succeeded. So `outdated_files` calls `ask_witnesses`, and lets the file be
+deleted if the result `covers` the time at which the file was written.
 
 The proof has three steps:
 
 1. Suppose that, when the file was written, every write had to reach a majority of the members
    (the nodes of the region) before it was acknowledged.
 2. Each member keeps a record, its `Testimony`: since when, without a break, it has had its index
-   and has seen that all writes wait for a majority. A member with such a record is a *witness*.
+   and has seen that all writes wait for a majority. A member with such a time is a *witness*.
 3. If the members that are not witnesses are too few to form a majority, then every acknowledged
    write has reached a witness, which still knows the object. A file whose object nobody knows is
    then from a write that was never acknowledged, or from a deleted object.
 
-Whether writes wait for a majority depends on the *write mode*, a setting of each node that a bucket
-can override. A member that is cut off can get another write mode without anybody else seeing that.
-So a witness does not vouch for a time in which any member was absent (a `Gap`), nor for the time
-before its own start.
+For example, with five members a write reaches at least three. Any three witnesses include one of
+those, so three witnesses are enough.
 
-`observe` keeps this member's record up to date, and `ask_witnesses` combines the records of all
-members. The record is a file that contains the node's writer ID (`actor`). A restored or copied
-index gets another writer ID, so the record does not count for it.
+Whether writes wait for a majority depends on the *write mode*, a setting of each node that a bucket
+can override. The mode of a member that is cut off can change without anybody else seeing that. So a
+witness does not vouch for a time in which any member was absent (a `Gap`), nor for the time in
+which the witness itself was not running yet.
+
+A background task calls `observe` to keep this member's record up to date. The record is a JSON file
+in the data directory.
 """
 
 import json
@@ -54,11 +57,11 @@ from rs3gw.common.slots import Slot
 from rs3gw.storage import selectors
 
 FILE_NAME = "majority-writes.json"
-# For how many milliseconds after a change a witness does not vouch yet. The members' clocks may
-# differ, and writes from before the change may still be under way.
+# For how many milliseconds a witness does not vouch after a restart, a change of a write mode or
+# the removal of a member. Clocks may differ, and earlier writes may still be under way.
 MARGIN_MS = 60_000
-# Returns whether the paired region with this name is a standby of this region, and so sends it no
-# objects. A `Slot` is a callback, which `rs3gw.wiring` connects to its implementation.
+# Takes the name of another region, and returns whether that region is a read-only replica (standby)
+# of this region, and so sends no objects here. A `Slot` is a callback, which `rs3gw.wiring` sets.
 is_own_standby: Slot[[str], bool] = Slot()
 # How many gaps a record keeps. When a further gap opens, the oldest gap is dropped, and the witness
 # vouches only for the time after that gap.
@@ -79,11 +82,14 @@ class Gap:
 
 @dataclass(frozen=True, slots=True)
 class Testimony:
-    """The time for which it is known that all writes have waited for a majority.
+    """A period, up to now, in which all writes are known to have waited for a majority.
+
+    This is the record of one member, and also the combined result of `ask_witnesses`. An empty
+    `Testimony()` covers no time at all.
 
     Attributes:
-        since_ms: When that time began, in Unix milliseconds; None if there is no such time.
-        gaps: The later times that are excepted, because a member was absent.
+        since_ms: When the period began, in Unix milliseconds; None if there is no such period.
+        gaps: The parts of the period that do not count, because a member was absent.
     """
 
     since_ms: int | None = None
@@ -116,16 +122,17 @@ def observe() -> None:
         # A node without other members keeps no record.
         _path().unlink(missing_ok=True)
         return
-    # None means that there is no valid record. An empty `Testimony()` is a record too, and is true
-    # in a condition. It says that this member vouches for no time.
+    # `record` is None if there is no valid file. That differs from a stored empty `Testimony()`,
+    # which is truthy, and says that this member has stopped vouching or has not begun to.
     record = _load()
     if not _all_writes_wait():
         updated = Testimony()
     elif record and record.since_ms is not None:
         updated = _with_updated_gaps(record)
     elif cluster.self_info().has_all_writes:
-        # This member becomes a witness now. An empty record shows that the node has restarted or
-        # that some writes did not wait until just now, so the margin applies.
+        # This member has all writes from before it joined, so it becomes a witness now. A stored
+        # empty record shows that the node has restarted, or that some writes did not wait until
+        # just now. Only then does the margin apply.
         margin_ms = MARGIN_MS if record else 0
         updated = _with_updated_gaps(Testimony(since_ms=clock.now_ms() + margin_ms))
     else:
@@ -161,10 +168,11 @@ def _with_updated_gaps(record: Testimony) -> Testimony:
 
 
 def ask_witnesses() -> Testimony | None:
-    """Ask the members for their records, and return the time in which no write can be lost.
+    """Ask the members for their records, and return the period in which no write was lost.
 
-    The result is an empty `Testimony` if the witnesses are too few, or if a member runs a release
-    below 0.6.0. It is None if a reachable member has failed to answer; the caller should try again.
+    Returns:
+        The proven period, which is empty if the witnesses are too few or if a member runs a release
+        below 0.6.0. None if a reachable member has failed to answer; the caller should try again.
     """
     if cluster.nodes_below(Level.V0_6_0):
         return Testimony()
@@ -173,19 +181,21 @@ def ask_witnesses() -> Testimony | None:
     if replies.errors:
         return None
     snapshot = cluster.snapshot()
-    # The registered members are those that are active, leaving, restarting or failed.
+    # Only the answers of registered members are used. Those are the nodes that are active,
+    # leaving, restarting or failed.
     registered_ids = {node.node_id for node in snapshot.registered}
     records = [_own_testimony()]
     records += [record for node_id, record in replies.answers.items() if node_id in registered_ids]
     witnessed_ms = [record.since_ms for record in records if record.since_ms is not None]
-    # `is_counted` says whether a node is included when the size of a majority is computed. That
-    # also holds for a former member that is filling a new disk. The larger count is the safe one.
+    # A node `is_counted` if it is included in the total from which a majority is computed. So is a
+    # member that has lost its disk and is still filling a new one. Of the two totals the larger is
+    # the safe one, because it never calls for fewer witnesses.
     counted_nodes = sum(node.is_counted for node in snapshot.members)
     member_count = max(counted_nodes, len(registered_ids))
     since_ms = witnessed_since_ms(witnessed_ms, member_count)
     if since_ms == math.inf:
         return Testimony()
-    # A member that was removed may have taken the last record of a write with it. So nothing is
+    # A member that was removed may have been the last node that knew of a write. So nothing is
     # proven for the time before the latest removal.
     removed_ms = max((removal.at_ms + MARGIN_MS for removal in snapshot.removals), default=0)
     gaps = tuple(gap for record in records for gap in record.gaps)
@@ -196,10 +206,12 @@ def witnessed_since_ms(times_ms: Collection[int], member_count: int) -> float:
     """Return since when every possible majority has included a witness; infinity if it has not.
 
     Args:
-        times_ms: For each witness, since when it has been a witness.
+        times_ms: For each witness, since when it has been a witness, in Unix milliseconds.
+        member_count: The number of all members, witnesses or not.
     """
     # With this many witnesses, the remaining members are one too few to form a majority.
     needed = member_count - majority(member_count) + 1
+    # There have been enough witnesses since the `needed`-th of them began.
     return sorted(times_ms)[needed - 1] if len(times_ms) >= needed else math.inf
 
 
@@ -219,8 +231,8 @@ def _own_testimony() -> Testimony:
     if not can_vouch:
         return Testimony()
     # A bucket may have had another write mode for a moment between two calls of `observe`. So vouch
-    # only for the time after the last change of any bucket's mode. `BUCKET_SETTINGS` has the latest
-    # write of each replicated bucket setting, and `hlc` is the timestamp of that write.
+    # only for the time after the last change of any bucket's mode. `changes` has the latest change
+    # of each bucket's mode, and `hlc` is the change's timestamp from a hybrid logical clock.
     changes = registers.BUCKET_SETTINGS.current(name=bucket_consistency.SETTING)
     changed_ms = (hlc.physical_ms(change.hlc) + MARGIN_MS for change in changes)
     return replace(record, since_ms=max([record.since_ms, *changed_ms]))
@@ -228,7 +240,7 @@ def _own_testimony() -> Testimony:
 
 def _all_writes_wait() -> bool:
     """Return whether every write in the region waits until a majority of members has it."""
-    # Each member announces its region-wide settings in one label of its metadata.
+    # Each member tells the others its settings, packed into one string (a label) in its metadata.
     labels = (node.metadata.get(LABEL_SETTINGS, "") for node in cluster.registered_peers())
     modes = {from_label(label).get("RS3GW_REPLICATION_MODE") for label in labels}
     modes.add(settings.RS3GW_REPLICATION_MODE)
@@ -246,7 +258,8 @@ def _some_writes_skip_majority() -> bool:
 
     - the changes that come from a paired region, which is another rs3gw cluster that this region
       replicates with;
-    - the writes to a bucket that is asynchronous, or that may fall back to a weaker mode.
+    - the writes to a bucket that is asynchronous, or that becomes asynchronous when a member has
+      been down for `degrade_after_seconds`.
 
     The decorator caches the result until the database changes.
     """
@@ -256,8 +269,8 @@ def _some_writes_skip_majority() -> bool:
         return True
     overrides = registers.BUCKET_SETTINGS.current(name=bucket_consistency.SETTING, is_deleted=False)
     for setting in overrides:
-        # `part` is the incarnation of the setting's bucket: an ID that, unlike the bucket's name,
-        # is not used again after the bucket was deleted.
+        # `setting.part` is the bucket's unique ID (its incarnation). The lookup finds nothing if
+        # that bucket was deleted, even if a new bucket has the same name.
         if bucket := selectors.find_incarnation(setting.part):
             modes = bucket_consistency.consistency_of(bucket)
             if modes.write == ReplicationMode.ASYNCHRONOUS or modes.degrade_after_seconds:
@@ -266,7 +279,11 @@ def _some_writes_skip_majority() -> bool:
 
 
 def _load() -> Testimony | None:
-    """Return the stored record; None if it is missing, damaged, or from another writer ID."""
+    """Return the stored record; None if it is missing, damaged, or was made with another index.
+
+    The file contains the node's writer ID (`actor`). A node gets another ID when its index is
+    restored or copied. It has then not had its index without a break, so the record does not count.
+    """
     with suppress(OSError, ValueError, TypeError, KeyError):
         record = json.loads(unchanged_files.read_bytes(_path()))
         if record.pop("actor") == identity.load().actor:

@@ -1,25 +1,19 @@
 """Decides what the census records for each body, and reuses the result for similar bodies.
 
-A body is the stored bytes of an object. The census is the background task that counts which nodes
-of the region have the files of each body, and queues repairs. For each body it needs a `Verdict`:
-the new count, and this node's next step. A verdict comes from a `core.body_steps.Decision`, which
-is too costly to compute for every write.
+A *body* is the stored bytes of an object. The nodes of the region (the cluster) keep it as *files*,
+which are whole copies or erasure-coded pieces. The *census* is the background task that counts
+these files and queues repairs. For each body, it calls `Verdicts.on` and gets a `Verdict`:
 
-Most bodies that the census looks at are new writes. They differ only in their holders (the nodes
-that the placement map names for them), and in which holders have reported their copy so far. A
-region of five nodes has a few dozen such cases, however many bodies it gets. So `Verdicts` caches
-one verdict for each case.
+- the body's new `Count`, a database row that says which nodes have which files;
+- this node's next `Step` for the body, such as to fetch a missing copy or to delete a spare copy.
 
-A body's `Facts` are all that is known about it except its hash, size and time, and `facts.item` is
-its entry in the repair queue. A `Count` is the census's row for a body, and a `View` has the inputs
-that are the same for all bodies. `Likeness` reduces a body's size and holders to a cache key. A
-body is "protected" if it has all its copies or erasure-coded pieces, and "settled" if it needs no
-repair and no move.
+The step is chosen by a `body_steps.Decision`, which is too costly to compute for every write. But
+most bodies that the census looks at are new writes. They differ only in their *holders* (the nodes
+that should store them), and in which holders have reported their copy so far. A region of five
+nodes has a few dozen such cases, however many bodies it gets. So one verdict is cached per case.
 
-A `Step` is one piece of repair work, such as `SEND` (pass the body to another node) or `CHECK`
-(verify its file). A job is a task that requests one step for many bodies. `RegionBody` is the table
-of the counts. In `RegionState`, `own` is this node's ID and `up` has the IDs of the running nodes.
-In a count or a body's state, `held` maps each node's ID to its files of the body.
+A body is *protected* if it has all its copies or pieces, and *settled* if it needs no repair and no
+move. It is *needed* if an object or an upload requires its files on the nodes.
 """
 
 from collections.abc import Hashable
@@ -48,14 +42,14 @@ class Verdict:
     """What the census has to record for a body. Similar bodies share one verdict.
 
     Attributes:
-        decision: The decision for the first of the similar bodies. The size in its state is valid
-            only for that first body.
+        decision: The decision behind the verdict. It was made for the first of the similar bodies,
+            so `decision.body.size_bytes` is valid only for that body.
         step: This node's next step for the body.
-        count: The body's new row of `RegionBody`; None if the body needs no row.
-        keeps_time: Whether the new row keeps the timestamp `since_ms` of the old row.
+        count: The body's new row in the census's table `RegionBody`; None if it needs no row.
+        keeps_time: Whether the new row keeps the timestamp of the old row; see `_keeps_time`.
         own_files: This node's files, if they have changed and must be reported to the other
             nodes; otherwise None.
-        is_loss: Whether this node has lost a file, and the body now lacks protection.
+        is_loss: Whether this node has lost a file of a needed body, which is now not protected.
         concerns_queue: Whether the repair queue must be updated: the body has an item there, may
             need an item, or has a file that is marked as about to be deleted.
     """
@@ -70,11 +64,13 @@ class Verdict:
 
 
 class Verdicts:
-    """Computes and caches verdicts. Use an instance only as long as its view of the region.
+    """Computes and caches verdicts for one state of the region. A new state needs a new instance.
 
     Args:
-        requested: The step that a job asks for, if any.
-        disk: The disk whose files the requested step concerns.
+        view: That state: the nodes, this node's disks, and `plan`, which gives a body's holders.
+        requested: A step that is requested for every body given to `on`, or None. The request comes
+            from a job, which is a long task over many bodies, such as emptying a disk.
+        disk: The ID of the disk whose files the requested step concerns; "" for no certain disk.
     """
 
     def __init__(self, view: View, requested: Step | None = None, disk: str = "") -> None:
@@ -86,15 +82,19 @@ class Verdicts:
 
     def on(self, body: Body) -> Verdict:
         """Return the verdict for a body, from the cache if a similar body was seen before."""
-        # Two kinds of body are not cached. No other body has the same item in the repair queue,
-        # and hardly any erasure-coded body has its pieces in the same places as another.
+        # `body.facts` is all that is known about the body except its hash, size and time.
+        # Caching is useless if the body has an item in the repair queue, because the item makes the
+        # facts unique. It is also useless for erasure-coded bodies, because hardly any two of them
+        # have their pieces in the same places.
         if body.facts.item or _is_erasure_coded(body, self._view):
             return self._new_verdict(body)
         replication_factor = self._view.region.factor
         holders = self._view.plan.holders(body.sha256, replication_factor)
+        # `likeness` is equal for bodies whose sizes and holders lead to the same decision.
         likeness = self._likeness.of(body.size_bytes, holders)
         if likeness is None:
-            # The decision may depend on the body's exact size, or on nodes beyond its holders.
+            # The body may not fit on a node, or has too few holders. The decision may then depend
+            # on the body's exact size, or on nodes beyond its holders.
             return self._new_verdict(body)
         cache_key = (body.facts, likeness)
         verdict = self._cache.get(cache_key)
@@ -107,6 +107,7 @@ class Verdicts:
     def _new_verdict(self, body: Body) -> Verdict:
         """Compute the verdict for a body, without the cache."""
         facts, region = body.facts, self._view.region
+        # `state` is the same knowledge about the body, in the form that `Decision` takes.
         state = body_states.state_of(body, self._view)
         if new_request := _request_for(facts, state, self._requested):
             state.requested, state.requested_disk = new_request, self._disk
@@ -115,9 +116,11 @@ class Verdicts:
         # `step_with_mark` then finishes that deletion, unless a check or a send is due first.
         step = decision.step_with_mark() if facts.is_marked else decision.step
         old, new = facts.last_count, _new_count(facts, decision, region)
+        # `held` maps each node's ID to its files of the body, and `region.own` is this node's ID.
         own_files_before = old.held.get(region.own, ()) if old else ()
         own_files_now = new.held.get(region.own, ()) if new else ()
-        # `pieces_in` includes whole copies, and ignores on which disk a file is.
+        # `pieces_in` gives the set of files, whole copies too, without their disks. So a file that
+        # has only moved to another disk is not lost.
         lost_files = holdings.pieces_in(own_files_before) - holdings.pieces_in(own_files_now)
         return Verdict(
             decision=decision,
@@ -141,11 +144,16 @@ def _is_erasure_coded(body: Body, view: View) -> bool:
 def _request_for(facts: Facts, state: BodyState, by_job: Step | None) -> Step | None:
     """Return the step to request for a body; None to leave the body's present request as it is.
 
-    A job's request (`by_job`) does not replace an earlier request. The exception is a `SEND`, which
-    a job requests when this node leaves the region: it replaces anything but a `CHECK`.
+    The first of these rules that applies decides:
 
-    If a body that was queued for deletion is in use again, a `STAT` is requested, which looks
-    whether its file is still there.
+    1. A job asks for `SEND` (hand the files to other nodes), because this node leaves the region.
+       That replaces any earlier request except `CHECK` (verify the file's bytes).
+    2. The body was queued for deletion, but is in use again. Then `STAT` is requested, which looks
+       whether the file is still there.
+    3. Any other request of a job applies only if the body has no earlier request.
+
+    Args:
+        by_job: The step that a job asks for, or None. `state.requested` is the earlier request.
     """
     if by_job is Step.SEND and state.requested is not Step.CHECK:
         return by_job
@@ -158,8 +166,9 @@ def _request_for(facts: Facts, state: BodyState, by_job: Step | None) -> Step | 
 def _decide(state: BodyState, region: RegionState) -> Decision:
     """Return the decision for a body, and set `state.was_protected` if it has all its files now.
 
-    The decision depends on that flag, so it is made again if the flag has changed and the body
-    still needs work.
+    `was_protected` says that the body has had all its files at some time. The flag is an input of
+    the decision, so the decision is made again if the flag has just been set and the body is not
+    settled.
     """
     decision = Decision(state, region)
     if state.was_protected or not decision.wanted.is_protected:
@@ -174,6 +183,7 @@ def _new_count(facts: Facts, decision: Decision, region: RegionState) -> Count |
     No row is kept for a small body that is stored only in the database, nor for a body that is not
     needed and of which no node has a file.
     """
+    # `state.held` has the files of each node, and `state.nodes` the nodes with a whole copy.
     state = decision.body
     is_needed = state.use is Use.NEEDED
     if state.is_inline and state.nodes <= {region.own}:
@@ -181,6 +191,7 @@ def _new_count(facts: Facts, decision: Decision, region: RegionState) -> Count |
         return None
     if not is_needed and not state.held:
         return None
+    # Encode the files as the row's two text columns. `region.up` has the IDs of the running nodes.
     nodes_text, holdings_text = holdings.to_row(state.held, region.up)
     return Count(
         nodes=nodes_text,
@@ -196,22 +207,26 @@ def _new_count(facts: Facts, decision: Decision, region: RegionState) -> Count |
 def _keeps_time(old: Count, new: Count, decision: Decision, region: RegionState) -> bool:
     """Return whether a body's new count keeps the timestamp of its old count.
 
-    The timestamp says since when a body has been unused, or has lacked copies. It restarts when the
-    body becomes needed or unneeded, and when the nodes of a fully protected body change. It stays
-    while nothing changes, and while a body that had too few copies gains or loses files.
+    The timestamp says since when the body has been in its present condition, such as unused or
+    short of copies. So the timestamp is kept while nothing changes, and while a body that was
+    already short of copies gains or loses files. It restarts when the body becomes needed or
+    unneeded, and when the files of a body that lacked nothing change.
     """
     if old.is_needed != new.is_needed:
         return False
+    # In a `Count`, `nodes` is a string that has one word, the node's ID, for each counted file.
     if old.nodes == new.nodes:
         return True
     # The files have changed. Each branch asks whether the body was lacking something before.
     wanted_files = decision.wanted
     if wanted_files.is_plain:
-        # No node has, or is to get, anything but one whole copy. `old.nodes` has one word for each.
+        # The simple case: no node has, or is to get, anything but one whole copy.
         old_copy_count = len(old.nodes.split())
         return old_copy_count < wanted_files.copy_count
     if wanted_files.is_protected:
+        # The body has enough files now. The time stays if the body still needed work before.
         return not old.is_settled
-    # `strength` says how many whole copies the old files on running nodes are worth.
+    # `strength` says how many whole copies the old files on running nodes are worth. For example,
+    # six pieces of which four are needed survive two failed disks, as three copies do.
     old_worth_in_copies = strength(old.held, region.up, region)
     return old_worth_in_copies < wanted_files.copy_count

@@ -1,13 +1,14 @@
 """Holds back new nodes and a higher replication factor until the region has room for them.
 
-The replication factor is the number of nodes that keep a copy of each body (the stored bytes of an
-object). A higher factor calls for more copies of every body. So can a further node: a second node,
-for example, gets a copy of everything. Such a change takes effect only after the region has checked
-that the copies fit, and has stored the change as `Admitted`. A node that is too small therefore
-leaves the region as it was.
+The replication factor is the number of nodes of the region (the cluster) that keep a copy of each
+body (the stored bytes of an object). A higher factor calls for more copies of every body. A new
+node can do that too: with a factor of 2, the second node to join gets a copy of everything. If that
+node is too small, the copies do not fit.
 
-The region is the cluster of nodes. `body_holders` uses these pure functions when it computes the
-placement map, which says which nodes keep which bodies.
+So such a change takes effect only after other code has checked that the copies fit, and has stored
+the nodes and the factor as `Admitted`. The pure functions here say what applies until then:
+`factor_in_force` gives the factor, and `waiting_nodes` the nodes to leave out. `body_holders` calls
+them when it computes which nodes keep which bodies.
 """
 
 from collections.abc import Sequence
@@ -28,7 +29,8 @@ class Admitted:
 def storing(nodes: Sequence[NodeView]) -> list[str]:
     """Return the names of the nodes that offer to store bodies, the largest node first.
 
-    A node that is leaving the region, or has the weight 0, takes no new bodies and is left out.
+    A node's weight sets its share of the bodies. A node that has the weight 0, or is leaving the
+    region, takes no new bodies and is left out.
     """
     largest_first = sorted(nodes, key=lambda node: (-_size_of_all_disks(node), node.node_id))
     return [node.node_id for node in largest_first if node.weight > 0 and not node.is_leaving]
@@ -60,36 +62,41 @@ def waiting_nodes(
 ) -> tuple[str, ...]:
     """Return the new nodes that get no bodies yet, because they would raise the number of copies.
 
-    New nodes that leave the number of copies as it is do not wait.
+    Take a factor of 2 and the default goal as an example. With one admitted node, a second node
+    waits, because every body would get a second copy. With two admitted nodes, a third node does
+    not wait, because every body still has two copies.
 
     Args:
         admitted: What the region has admitted so far. With None, no node waits.
-        goal: How many disks and nodes may fail without a loss of data. If `goal.nodes` is None,
-            the number of nodes follows from the replication factor.
+        nodes: The nodes of the region, admitted or not.
+        goal: How many disks (`goal.disks`) and nodes (`goal.nodes`) may fail without a loss of
+            data. If `goal.nodes` is None, that number follows from the replication factor.
         factor: The replication factor; 0 means a copy on every node.
     """
     if admitted is None:
         return ()
     # The admitted nodes come first, and then the new nodes, the largest first.
     names = sorted(storing(nodes), key=lambda name: name not in admitted.nodes)
-    # To survive the node failures that the goal names, one further node must remain.
+    # To survive the failure of `goal.nodes` nodes, the region needs one node more than that.
     needed_by_goal = (goal.nodes or 0) + 1
-    # The first `exempt_count` names never wait. They are at least as many as were admitted, so that
-    # a new node can replace one that has left.
+    # The first `exempt_count` names never wait. They include the nodes that the goal needs. They
+    # are also at least as many as were admitted, so that a new node can replace a node that left.
     exempt_count = max(len(admitted.nodes), needed_by_goal)
+    # The further nodes do not wait either if they leave the number of copies as it is.
     if _demand(goal, len(names), factor) == _demand(goal, exempt_count, factor):
         return ()
     return tuple(sorted(names[exempt_count:]))
 
 
 def _demand(goal: Goal, node_count: int, factor: int) -> tuple[int, int]:
-    """Return what a goal demands of a region with `node_count` nodes.
+    """Return the two figures that set how much redundancy a region of `node_count` nodes stores.
 
     Returns:
         How many nodes may fail, and how many nodes get a copy of a body that is kept as whole
         copies (and not as the pieces of an erasure code).
     """
     disk_failures, node_failures = goal.failures(node_count, factor)
-    # One copy must remain after the disk failures, and the copies are spread over the nodes.
+    # A body needs one copy more than disks may fail. Each copy goes to another node while there
+    # are enough nodes.
     nodes_with_copy = min(disk_failures + 1, node_count)
     return node_failures, nodes_with_copy

@@ -1,53 +1,39 @@
-"""Decides what this node does next with its files of one body: fetch, move, drop or nothing.
+"""Decides this node's next repair step for one body, such as to fetch, move or delete a file.
 
-A body is the stored bytes of an object. Its *files* are whole copies, or pieces of an erasure code
-of which any `k` restore the body; a whole copy is a `Piece` with k = 1. A *plain* body has at most
-one whole copy on each node, and no other files. `WHOLE` is the `Piece` for a node's first whole
-copy. A *small* body belongs in the database of every node, and not in files. A *device* is a group
-of disks that fail together.
-The placement map names the nodes that should have the files (the *holders*), and other nodes *stand
-in* for holders that are full. `region.k` is the `k` of the code that the region (the cluster) uses.
+A *body* is the stored bytes of an object. The nodes of the region (the cluster) keep it as *files*.
+A file is a whole copy, or a piece of an erasure code of which any `k` pieces restore the body. The
+type `Piece` names a file of either kind: whole copies have k = 1, and `WHOLE` is a node's first.
 
-The census, which counts the files of all bodies, puts the chosen step into the repair queue. The
-queue's workers decide again just before they act. This module is pure, and does no I/O.
+A `Decision` compares the files that exist with the files that should exist (the *wanted* files).
+Each node makes its own missing files. It deletes a *spare* file, which is a file that is not
+wanted, only when all wanted files exist and give the full protection. `Decision.may_drop` explains
+why that is safe even if several nodes delete at once.
 
-A `Decision` compares the files that exist (`present_files`) with the files that should exist
-(`wanted_files`). A node makes its own missing files. It drops a *spare* file, which is not among
-the wanted files, only when all wanted files exist and give the full protection. So too few files
-are never a reason to delete.
-
-Each node lists its files in a *table*, which the other nodes (the *members* of the region) read. A
-member `is_known` once all of its table has been read. A disk is *draining* while its files are
-moved off it, and a node is *leaving* while it hands its files over before its removal. A *form* of
-a body is its whole copies, or its pieces of one code. A body's `use` is `NEEDED`, `UNUSED`, or
-`KEPT`, which means that something refers to the body but wants no copies on the nodes.
-
-The steps are:
+The census, a background task that counts the files of all bodies, puts the chosen step into the
+repair queue. The queue's workers decide again just before they act. This module does no I/O.
+Start reading at `Decision.step`, which returns one of these steps:
 
 - `KEEP`: do nothing, because all is well.
 - `WATCH`: do nothing, because this node cannot improve the body's state now.
 - `WAIT`: drop a spare file later, when the other nodes have made their files.
 - `FETCH`: fetch or compute the files that this node lacks.
-- `SEND`: hand the files of a leaving node over to other nodes.
-- `MOVE`: move a file to another disk of this node.
+- `SEND`: hand the files over to other nodes, because this node is leaving the region.
+- `MOVE`: move a file to another disk of this node, for example off a *draining* disk, which is a
+  disk that is being emptied.
 - `DROP`: delete the spare files of a body that is in use.
 - `DELETE`: delete the files of an unused body.
-- `FORGET`: remove a file on a failed disk from the table.
+- `FORGET`: stop listing a file that is on a failed disk.
 - `CHECK`: read a file and verify its bytes.
 - `STAT`: only test that the files exist and have the right size.
 
-An error or a job can ask for a certain step, which is then the body's `requested` step.
+These terms occur throughout:
 
-The tables and the placement map that a node sees may be out of date, so `DROP` is only a proposal.
-It is made safe as follows:
-
-1. The node *marks* its spare files, and from then on confirms them to no other node.
-2. The node asks the other nodes to confirm that they have the wanted files.
-3. The node deletes its marked files only if `may_drop` finds the answers sufficient.
-
-Suppose that several nodes drop files of the same body, and consider the node that set its marks
-last. All other marks existed before that node asked, so none of the files confirmed to it is being
-dropped. So enough files stay, whatever each node believes.
+- The *placement map* names the nodes that should have a body's files, its *holders*. If a holder
+  is full, another node *stands in* for it.
+- A *plain* body is the simple case: at most one whole copy on each node, and no other files.
+- Each node lists its files in a *table*, which the other nodes read. A node `is_known` once all of
+  its table has been read.
+- A *device* is a group of disks that fail together, so two files of one code need two devices.
 """
 
 from collections.abc import Collection, Mapping
@@ -70,18 +56,33 @@ def decide(body: BodyState, region: RegionState) -> Step:
 class Decision:
     """This node's next `step` for one body, and the files that the step concerns.
 
+    Args:
+        region: The state of each node (`members`), and the region's settings. `own` is this node's
+            name, and `up` has the names of the running nodes. `k` is that of the region's code.
+
     Attributes:
-        body: What this node knows about the body. `files` are this node's files, also those on
-            failed disks, and `nodes` are the nodes that have a `WHOLE`. `order` lists the holders,
-            followed by the nodes that may stand in.
-        present: The files that the body has now. `here` are this node's files on working disks,
-            `failed` are its other files, and `held` are the files of every member. `live_copies`
-            is how many whole copies the files on running nodes are worth; 0 if they are too few to
-            read the body. The body `is_lost` if they are too few even with the nodes that are down.
-        wanted: The files that the body should have. `files` has them by node, and `own` are those
-            of this node. `pieces` has the coded pieces by node, even while whole copies are wanted
-            for the time being. Files `are_enough` if they alone give the full protection, and the
-            nodes `can_complete` them if they are enough and there is room for all of them.
+        body: What this node knows about the body.
+
+            - `files`: this node's files, also those on failed disks.
+            - `nodes`: the nodes that have a whole copy.
+            - `order`: the holders, followed by the nodes that may stand in.
+            - `use`: `NEEDED`, `UNUSED` or `KEPT`. A kept body is still referred to, but needs no
+              files on the nodes, for example because it has moved to an external store.
+            - `is_small`: whether the body belongs in the database of every node, and not in files.
+            - `requested`: a step that an error or a background job has asked for, or None.
+        present: The files that exist.
+
+            - `here`: this node's files on working disks. `failed` are its other files.
+            - `held`: the files of every node.
+            - `live_copies`: how many whole copies the files on running nodes are worth; 0 if they
+              are too few to read the body.
+            - `is_lost`: whether the files are too few even with those on nodes that are down.
+        wanted: The files that should exist.
+
+            - `files`: the wanted files by node. `own` are those of this node.
+            - `pieces`: the coded pieces by node, even while whole copies are wanted for now.
+            - `are_coded`: whether the wanted files are those pieces, and not whole copies.
+            - `is_protected`: whether `live_copies` is as high as it should be.
         room: Which disks and nodes have room for further files of the body.
     """
 
@@ -106,12 +107,12 @@ class Decision:
         if self.body.use is Use.UNUSED:
             return self._step_when_unused()
         if self.body.is_inline and self.body.place is Place.DATABASE:
-            # A small body is stored in the database, and has no files to look after.
+            # The body is stored in the database (inline), and has no files to look after.
             return Step.KEEP
         if self._own.is_leaving:
             return self._step_when_leaving()
         if self._own.is_under_maintenance and self.present.has_file_in(Place.FAILED_DISK):
-            # The disk may have been pulled only for a while.
+            # During maintenance a disk may be pulled for a while, so its files are not rebuilt yet.
             return Step.WATCH
         if self.is_settled and not self.body.requested and not self._may_have_work:
             # This is only a shortcut for the most common case.
@@ -121,8 +122,9 @@ class Decision:
     def step_with_mark(self) -> Step:
         """Return the next step for a body that has a file marked for dropping.
 
-        The mark shows that a drop is under way or has crashed. Only a drop removes the mark, so the
-        step is `DROP`, unless a check or a send is due or this node has no file left.
+        A node marks its spare files before it deletes them (see `may_drop`), so a mark shows that a
+        drop is under way or has crashed. Only a drop removes the mark. So the step is `DROP`,
+        unless a check or a send is due or this node has no file left.
         """
         is_urgent = self.step in (Step.CHECK, Step.SEND)
         return self.step if is_urgent or not self.present.here else Step.DROP
@@ -151,7 +153,10 @@ class Decision:
     def _step_when_used(self) -> Step:
         """Return the first step that is due for a body in use, in the order of urgency."""
         present, wanted = self.present, self.wanted
+        # Spare files matter only if they can go some time: the wanted files alone must give the
+        # full protection (`are_enough`), and their nodes must be able to confirm them.
         has_spare = bool(self.spare) and wanted.are_enough(wanted.files) and self._can_all_confirm
+        # A file on a failed disk stays listed until the body does not depend on that file any more.
         may_forget = bool(present.failed) and (wanted.is_protected or self.body.use is Use.KEPT)
         steps_by_urgency = (
             (Step.STAT, self.body.requested is Step.STAT and bool(present.here)),
@@ -159,6 +164,7 @@ class Decision:
             (Step.DROP, has_spare and wanted.are_present),
             (Step.MOVE, self.to_move is not None),
             (Step.FORGET, may_forget),
+            # Some wanted files are missing, but their nodes have room to make them.
             (Step.WAIT, has_spare and wanted.can_complete(wanted.files)),
             (Step.KEEP, self.is_settled),
         )
@@ -174,7 +180,10 @@ class Decision:
         return self.body.is_small or self.present.has_file_in(Place.DRAINING_DISK)
 
     def disk_for(self, step: Step) -> str:
-        """Return the disk whose worker carries out a step; "" if this node has no file."""
+        """Return the ID of the disk with the file that a step concerns; "" without a file here.
+
+        Each disk has its own worker thread for repairs, so the result also selects the thread.
+        """
         # Unless the step concerns a certain file, any file will do, preferably on a working disk.
         own_pieces = self.present.here or self.present.failed
         piece = self._requested_piece or min(own_pieces, default=None)
@@ -194,12 +203,13 @@ class Decision:
 
         The census skips a settled body until the placement map or a node's table of files changes.
         """
-        # A piece on a draining disk may have to wait for a disk without another piece.
+        # A plain body's copy can move off a draining disk to any other disk. Any other file may
+        # have to wait for a disk that has no file of the same code, so the census must look again.
         is_stuck = not self.wanted.is_plain and self.present.has_file_in(Place.DRAINING_DISK)
         if is_stuck or self.present.failed:
             return False
-        # A body `stays_as_it_is` if the placement map does not apply to it, and `is_final` if it
-        # has exactly the files that the map asks for.
+        # A body `stays_as_it_is` if the placement map does not apply to it, as for a body in the
+        # database. A body `is_final` if it has exactly the files that the map asks for.
         return self.body.use is Use.UNUSED or self.wanted.stays_as_it_is or self.wanted.is_final
 
     @property
@@ -240,9 +250,10 @@ class Decision:
     @property
     def _must_send(self) -> bool:
         """Whether this leaving node has a file of the body that it must hand over to others."""
-        # A file on a failed disk may be the only one, so it counts until the disk is replaced.
+        # A file on a failed disk may be the body's only file, so it counts until the disk is
+        # replaced.
         has_any = any(file.place is not Place.REPLACED_DISK for file in self.body.files.values())
-        # If the body is only kept, the other members may have deleted their pieces. The remaining
+        # If the body's use is `KEPT`, the other nodes may have deleted their pieces. The remaining
         # pieces then cannot restore the body, and are not worth sending.
         is_useless = self.body.use is Use.KEPT and self.present.is_lost and not self.present.failed
         has_receiver = bool(self.body.order)
@@ -260,7 +271,9 @@ class Decision:
         present, wanted = self.present, self.wanted
         missing = sorted(set(wanted.own) - present.here.keys())
         if wanted.is_plain or present.is_lost:
+            # The pieces of a lost body cannot be computed, so only a whole copy can help.
             return [WHOLE] if WHOLE not in present.here and self._should_fetch_copy(missing) else []
+        # `region.copies` is 0 until an operator has set how many disks or nodes may fail.
         is_protection_set = bool(self._region.copies)
         is_readable = bool(present.live_copies)
         if not missing or not is_protection_set or not is_readable:
@@ -270,11 +283,12 @@ class Decision:
         if not self._own.is_known and not present.failed:
             return []
         if wanted.are_coded:
-            # Nodes that are nearly full take turns. Pieces are useful if all of them can be made,
-            # or if they would improve the protection even so.
+            # Nodes that are nearly full make their pieces one after the other (`is_own_turn`).
+            # Coding is useful if all pieces can be made, or if even some improve the protection.
             should_code_now = wanted.is_own_turn and wanted.is_coding_useful
             if not should_code_now:
                 return []
+        # Make the files of only one code at a time, and at most one file for each usable device.
         missing = [piece for piece in missing if piece.k == missing[0].k]
         free, with_spare_files = self.devices_for(missing[0])
         return missing[: len(free) + len(with_spare_files)]
@@ -291,14 +305,15 @@ class Decision:
         body, members = self.body, self._region.members
         is_loss_certain = bool(self.present.failed) or body.requested is Step.FETCH
         if is_loss_certain:
+            # Fetch a copy if this node should have one, or if the body is unreadable now.
             return WHOLE in missing or not self.present.live_copies
         if WHOLE not in missing:
             return False
         if not self.wanted.is_plain:
             # The body seems lost, but more pieces may be in a table that has not been read yet.
             return all(state.is_known for state in members.values() if state.is_up)
-        # While this node's table is incomplete, the copy may be on a disk without being listed. It
-        # is fetched all the same if one of the nodes with a copy (`body.nodes`) is no member now.
+        # While this node's table is incomplete, the copy may be on a disk without being listed, so
+        # the fetch waits. It does not wait if a node that had a copy is no longer in the region.
         counts_as_missing = self._own.is_known or not body.nodes.issubset(members)
         # If enough copies exist and a leaving node has one of them, that node will send its copy.
         will_be_sent = self.present.live_copies >= len(self.wanted.files) and any(
@@ -310,9 +325,9 @@ class Decision:
     def to_make_for_others(self) -> Files:
         """The missing pieces of other nodes that this node computes together with its own.
 
-        That way only one node has to read and encode the body. It applies only when the body is
-        converted from another form, and only to nodes that are up and have ample room, which means
-        that the pieces fit without using the space that is reserved for clients' writes.
+        That way only one node has to read and encode the body. This applies only while the body is
+        converted from whole copies or from another code. The other node must be up and have ample
+        room, which means that the pieces fit without the space that is kept for clients' writes.
         """
         if not self._is_conversion:
             return {}
@@ -329,20 +344,22 @@ class Decision:
     def _is_conversion(self) -> bool:
         """Whether this node is about to make pieces from whole copies or from another code."""
         is_coding = self.step is Step.FETCH and self.wanted.are_coded
-        # `codes` has the k of each form that exists.
+        # `codes` has the k of each code of which a file exists, with 1 for whole copies.
         return is_coding and self.present.codes != {self._region.k}
 
     @property
     def is_left_to_another(self) -> bool:
         """Whether this node should wait, because another node is first in line for the same work.
 
-        The work is either to encode the body, or to read its pieces back before a drop.
+        The work is either to encode the body for all nodes (see `to_make_for_others`), or to read
+        the new pieces back before older files are dropped (see `gives_up_form`).
         """
         region, wanted = self._region, self.wanted
         if self._is_conversion and self.room.is_ample(region.own, self.to_make):
             # These are the nodes that have not made all their pieces yet.
             candidates = wanted.late_coders
         elif self.step is Step.DROP and self.gives_up_form:
+            # These are the nodes that have whole copies, or pieces of another code.
             candidates = self.present.nodes_with_other_form(region.k)
         else:
             return False
@@ -387,7 +404,8 @@ class Decision:
         with_room = self.room.own_devices(piece.k)
         free = with_room.difference(device_by_sibling.values())
         # A spare file may still protect the body until it is dropped. So its device is offered only
-        # for a new file, not for a move, and only if all wanted files can be made.
+        # for a new file, and not for the move of a file that is `here` already. The nodes must also
+        # have room for all wanted files.
         if piece in here or not wanted.can_complete(wanted.files):
             return free, set()
         with_wanted_files = {
@@ -396,7 +414,7 @@ class Decision:
         return free, with_room - free - with_wanted_files
 
     def _is_crowded(self, piece: Piece) -> bool:
-        """Return whether a wanted file shares its device with another of the same code."""
+        """Return whether a wanted file shares its device with another wanted file of its code."""
         here = self.present.here
         if len(here) == 1 or piece not in self.wanted.own:
             return False
@@ -414,9 +432,10 @@ class Decision:
 
     @property
     def gives_up_form(self) -> bool:
-        """Whether this node has whole copies or another code that the wanted pieces replace.
+        """Whether this node has files of an older form, which the wanted pieces replace.
 
-        Before such files are dropped, the new pieces must be proven to restore the body.
+        An older form is whole copies, or pieces of a code with another k. Before such files are
+        dropped, the new pieces must be proven to restore the body.
         """
         return self.wanted.are_coded and any(p.k != self._region.k for p in self.body.files)
 
@@ -439,7 +458,18 @@ class Decision:
         return has_all and self.wanted.are_enough(files)
 
     def may_drop(self, confirmed: Mapping[str, Collection[Piece]]) -> bool:
-        """Return whether this node may now delete its marked files.
+        """Return whether this node may now delete the spare files that it has marked.
+
+        The tables and the placement map that a node sees may be out of date, so the step `DROP` is
+        only a proposal. The worker makes it safe as follows:
+
+        1. The node *marks* its spare files, and from then on confirms them to no other node.
+        2. The node asks the other nodes to confirm that they have the wanted files.
+        3. The node deletes its marked files only if this method finds the answers sufficient.
+
+        Suppose that several nodes drop files of the same body, and consider the node that set its
+        marks last. All other marks existed before that node asked, so none of the files confirmed
+        to it is being dropped. So enough files stay, whatever each node believes.
 
         Args:
             confirmed: The files that each node has confirmed after the marks were set.

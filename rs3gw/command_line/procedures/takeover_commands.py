@@ -1,15 +1,15 @@
 """Implements `rs3gw takeover remove-files`, which deletes MinIO's files from a node's drives.
 
 In a "takeover", a node starts on the drives of a stopped MinIO server and copies its objects into
-the node's own format, beside MinIO's files. This command frees the space afterwards. It shows the
-node's plan, asks for confirmation, starts the removal as a background job of the node through the
-REST API, and follows that job. The docstring of `remove_files` is the command's help text. There,
-"verified" means that a copy matches what MinIO has recorded, and "protected" that it has its
-redundant copies.
+the node's own format, beside MinIO's files. This command frees the space afterwards. It removes
+only the files of objects whose copies are "verified" (they match the checksums that MinIO has
+recorded) and "protected" (they are stored with the redundancy that the operator has asked for).
 
-`invocation` gives access to the running command. Its `show` prints a response as the command's
-result: as JSON with `--json`, and otherwise through the given formatter. Its `tell` prints text for
-people only. A `RemoteError` ends the command with its message.
+The command is a client of the node's REST API. It shows what the node plans to remove, asks for
+confirmation, starts the removal as a background job on the node, and shows the job's progress.
+
+The module `invocation` gives access to the running command: its API client and its output. Raising
+`RemoteError` ends the command with the error's message.
 """
 
 from collections.abc import Mapping
@@ -26,6 +26,8 @@ from rs3gw.command_line.procedures.repair_commands import HEALING_JOBS
 REMOVAL = "/api/takeover/remove-files/"
 
 
+# `procedure` declares the command with its options. `YES` is `--yes`, which skips the question, and
+# `NODE` is `--node`. The function's docstring is the command's help text.
 @procedure(
     "takeover remove-files",
     flag("--dry-run", "Only show what would be removed."),
@@ -38,18 +40,22 @@ def remove_files(*, dry_run: bool, yes: bool) -> None:
     The command first shows what it will remove, and at its end names what it has left. Ctrl-C
     pauses the removal, and the same command resumes it. MinIO cannot be used afterwards.
     """
-    # Direct the following requests to the node of `--node`, or else to the node that answers.
+    # Send all following requests to one node: the node that `--node` names, or else the node at the
+    # command's address. Behind a load balancer this fails unless `--node` is given.
     node_choice.choose()
+    # Wait as long for a response as for a job that makes no progress.
     timeout_seconds = invocation.STALL_SECONDS
     api = invocation.api(seconds=timeout_seconds)
     plan = api.send("GET", REMOVAL)
     if dry_run:
+        # `show` prints the command's result: as JSON with `--json`, or else through the formatter.
         invocation.show(plan, takeover_views.removal_plan)
     # The obstacle is a sentence that says why the removal cannot start. It fails a dry run too.
     if plan["obstacle"]:
         raise RemoteError(plan["obstacle"])
     if dry_run:
         return
+    # Here the plan is not the result, so it goes through `tell`, which is silent with `--json`.
     invocation.tell(takeover_views.removal_plan(plan))
     if not yes:
         # This raises `RemoteError` unless the person agrees.
@@ -63,6 +69,7 @@ def remove_files(*, dry_run: bool, yes: bool) -> None:
         raise RemoteError("The removal is paused. Run the command again to go on.") from None
     if job["state"] != "done":
         raise RemoteError(f"The removal is {job['state']}. Run the command again to go on.")
+    # The result of the command is the list of MinIO's files that remain on the drives.
     invocation.show(api.send("GET", "/api/takeover/"), takeover_views.files_left)
     # A job that is done has an error if it could not remove some files.
     if job["last_error"]:
@@ -85,6 +92,7 @@ def _follow(job_path: str) -> Mapping[str, Any]:
         if job["state"] != "running":
             break
         if node_choice.is_this_machine():
+            # Work on the job in this process, in addition to the node's own worker.
             invocation.local_node().work("removal", job["id"])
     return job
 

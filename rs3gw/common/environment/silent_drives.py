@@ -1,8 +1,12 @@
 """Finds the drives that hang ("are silent") when a node starts, so that it can start without them.
 
-A call into a file system cannot be interrupted, and a thread that hangs in one keeps its process
-from ending. So a child process makes the calls for each drive. A drive that has not answered in
-time is remembered for the rest of the start.
+A call into a file system cannot be interrupted, and a thread that hangs in such a call keeps its
+process from ending. So the start-up code touches each drive from a child process instead.
+
+- `ask_each` runs any function on some paths in that way, and remembers the paths that hang. `find`
+  does the same with a simple test of each drive.
+- `among` and `leave_out` filter paths by what is remembered, without touching a drive.
+- `start_each` runs a function in child processes, and does not wait for them at all.
 
 A *drive* is given as the path at which it is mounted, and a *folder* is any path, such as one on a
 drive. A folder counts as silent if it is, or lies inside, a path that has not answered.
@@ -23,20 +27,22 @@ from rs3gw.common import clock, process_state
 ANSWER_SECONDS = 20.0
 # The name of a folder that does not exist, which `try_writing` tries to remove.
 _ABSENT_NAME = ".rs3gw-absent"
-# The absolute paths that have not answered. The child processes of a start inherit them.
+# The absolute paths that have not answered since this process started. Forked processes inherit the
+# set. `resettable` only registers the set, so that tests can empty it.
 _silent: set[str] = process_state.resettable(set())
 
 
 def try_reading(drive: str | Path) -> None:
-    """Make a read that blocks while the drive hangs. An error counts as an answer."""
+    """Make a read that blocks while the drive hangs. Errors are ignored, as they are no hang."""
     with suppress(OSError):
         os.statvfs(drive)
 
 
 def try_writing(drive: str | Path) -> None:
-    """Make a call that blocks while the drive does not accept writes, but changes nothing.
+    """Make a harmless write that blocks while the drive holds back writes.
 
-    A frozen file system answers reads, but it holds back even the removal of an absent folder.
+    A frozen file system (as after `fsfreeze`) still answers reads, so `try_reading` misses it. But
+    it blocks an `rmdir`, even of a folder that does not exist, which changes nothing.
     """
     with suppress(OSError):
         Path(drive, _ABSENT_NAME).rmdir()
@@ -52,12 +58,12 @@ def find[Place: (str, Path)](
 
 
 def among[Place: (str, Path)](drives: Iterable[Place]) -> list[Place]:
-    """Return the drives that have not answered during this start, without asking them again."""
+    """Return those of `drives` that are known to be silent, without asking them again."""
     return list(filter(_is_silent, drives))
 
 
 def leave_out[Place: (str, Path)](folders: Iterable[Place]) -> list[Place]:
-    """Return the folders, except those on a drive that has not answered during this start."""
+    """Return `folders` without those that are known to be silent, and ask none of them."""
     return [folder for folder in folders if not _is_silent(folder)]
 
 
@@ -69,7 +75,7 @@ def describe(silent: Iterable[str | Path]) -> str:
 def forget() -> None:
     """Forget which drives have not answered, so that they are used and asked again.
 
-    This is for a start that cannot go on without those drives.
+    The start-up code calls this before a retry, if the node cannot start without those drives.
     """
     _silent.clear()
 
@@ -79,8 +85,9 @@ def ask_each[Place: (str, Path), Answer](
 ) -> list[Answer]:
     """Call `ask` for all folders at once, and return the answers that come in time.
 
-    Each call runs in a child process. A call that raises has no answer, so the result may be
-    shorter than `folders`. A folder that hangs is remembered, and is not asked again.
+    Each call runs in a child process, so its answer must be picklable. The result has no element
+    for a folder whose call raises or hangs, or that is already known to be silent. A folder whose
+    call hangs is remembered as silent.
 
     Args:
         seconds_max: How long to wait for all answers together. None or 0 means `ANSWER_SECONDS`.
@@ -99,7 +106,8 @@ def ask_each[Place: (str, Path), Answer](
             # If `ask` has raised, the child closes the pipe unused, and `recv` raises `EOFError`.
             with suppress(EOFError):
                 answers.append(pipe.recv())
-            # Only now, because a child with a long answer cannot end before the answer is read.
+            # Reap the child only after `recv`: a long answer fills the pipe, and blocks the child
+            # until it is read.
             os.waitpid(child_pid, 0)
     return answers
 

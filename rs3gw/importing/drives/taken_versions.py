@@ -1,16 +1,17 @@
 """Reads and writes the `TakenVersion` records, which say what became of each of MinIO's versions.
 
-A takeover copies the object versions on the drives of a stopped MinIO into this region (cluster).
-The catalog (`minio_catalog`) lists those versions as `ListedVersion`s, and each gets a record in
-the database with a `TakenState`. A state is "settled" if MinIO's files of the version are no longer
-needed: the copy is verified or repaired, or a client has replaced it. The unsettled states are:
+In a takeover, a node copies the object versions on the drives of a stopped MinIO into rs3gw. Before
+MinIO's files may be deleted, every version must be accounted for. So the *catalog*
+(`minio_catalog`) lists all versions on the drives as `ListedVersion`s, and the jobs that copy and
+verify them give each version a *record* in the database, with a `TakenState`.
 
-- wrong: the copy has wrong bytes;
-- unverified: MinIO has recorded nothing that could verify the copy;
-- missing: the version could not be copied;
-- unexplained: there is no copy, and it is unknown whether a client has deleted it.
+A record is *settled* if MinIO's files of the version are no longer needed: the copy in rs3gw is
+verified or repaired, or a client has deleted or overwritten it. The unsettled states are:
 
-`commit.run` calls a function in a write transaction.
+- `WRONG`: the copy has wrong bytes;
+- `UNVERIFIED`: MinIO has stored no checksum or other data that could verify the copy;
+- `MISSING`: the version could not be copied;
+- `UNEXPLAINED`: there is no copy, and it is unknown whether a client has deleted it.
 """
 
 from collections.abc import Sequence
@@ -31,9 +32,9 @@ from rs3gw.storage.models import Bucket, BucketState, ObjectVersion
 Records = dict[tuple[str, str], TakenVersion]
 # How many records one transaction writes, so that clients' writes need not wait long for it.
 ROWS_PER_COMMIT = 200
-# A record in one of these states applies only while the stored version still has this field in its
-# `headers.imported`. Every imported version has the field "etag" there, and a version that a client
-# has written does not.
+# How `in_state` tells that a wrong or unverified copy is still stored: by a field in the dictionary
+# `headers.imported` of the stored version. A wrong copy has the field `WRONG_BYTES`. Every imported
+# copy has the field "etag", and a version that a client has written over the copy does not.
 _REQUIRED_IMPORT_FIELDS = {TakenState.WRONG: WRONG_BYTES, TakenState.UNVERIFIED: "etag"}
 
 
@@ -48,9 +49,11 @@ def of_keys(bucket: str, keys: Sequence[str]) -> Records:
 
 
 def record_of(records: Records, version: ListedVersion) -> TakenVersion | None:
-    """Return the record of a version; None if it has none, or MinIO has overwritten it since.
+    """Look up the record of a listed version in `records`; None if no record applies to it.
 
-    Only the version with the id `null`, of a bucket without versioning, can be overwritten.
+    In a bucket without versioning, every write of a key has the version id `null`. If the listed
+    `null` version is newer than the record, the key was overwritten at MinIO, and the record is
+    about the earlier object.
     """
     record = records.get((version.key, version.version_id))
     if record is None:
@@ -82,17 +85,20 @@ def save(records: Sequence[TakenVersion]) -> None:
             unique_fields=["bucket", "key", "version_id"],
             update_fields=["modified_ms", "etag", "size_bytes", "state", "is_removed"],
         )
+        # `commit.run` calls the function in a write transaction.
         commit.run(store)
 
 
 def forget_unlisted(bucket: str) -> None:
-    """Delete the records of missing versions that the catalog no longer lists.
+    """Delete the `MISSING` records of versions that the catalog no longer lists.
 
-    A drive that has returned can show that a version which seemed missing was deleted at MinIO.
+    While one of MinIO's drives is absent, a version that was deleted at MinIO can seem to be
+    missing. Once the drive is back, the catalog can show that there is nothing to copy.
     """
     missing = TakenVersion.objects.filter(bucket=bucket, state=TakenState.MISSING)
     for pk, key, version_id in list(missing.values_list("pk", "key", "version_id")):
-        # Read the versions of one key: this key, or else the next key in the catalog.
+        # `keys_from` returns the versions of one key here. If the catalog lacks `key`, they are
+        # those of the next key, which is why the keys are compared too.
         versions_per_key = minio_catalog.keys_from(bucket, key, 1)
         listed_ids = {(version.key, version.version_id) for version in chain(*versions_per_key)}
         if (key, version_id) not in listed_ids:
@@ -141,6 +147,6 @@ def named(state: TakenState, names_max: int = minio_catalog.NAMED_MAX) -> minio_
     rows = in_state(state)
     examples = rows.values_list("bucket", "key")[:names_max]
     names = sorted(f"{bucket}/{key}" for bucket, key in examples)
-    # Without any name, the query for the count is saved.
+    # If no example was found, there are no rows, and the query that counts them can be skipped.
     count = rows.count() if names else 0
     return minio_catalog.Named(count, names)

@@ -1,18 +1,23 @@
-"""Corrects the bytes of a stored version that was imported wrongly, or marks them as wrong.
+"""Corrects the bytes of an object version that was imported wrongly, or marks them as wrong.
 
-An `Entry` is the metadata of one version of an object, and its "body" is the bytes. The marks are
-in `headers.imported`: a version with `WRONG_BYTES` is not served, and `UNVERIFIED` says that
-nothing could verify the bytes.
+After objects were copied from MinIO's drives, a job verifies the copies. It calls `fetch_again` to
+replace wrong bytes, and `set_mark` if it cannot replace them. `write_again` repeats a correction
+for another cluster that could not accept it the first time.
 
-A correction writes the version again under its id and date, with its tags, access list and locks.
-The replication log then carries the write to the other nodes and regions like any other write.
-Because the latest write of a key is its current version, rewriting an old version would make it
-current. So the key's newer versions are written again too, unchanged.
+An `Entry` is the metadata of one version, and its *body* is the bytes. A *mark* is a field in the
+dictionary `entry.headers.imported`. A version with the mark `WRONG_BYTES` is not served, and the
+mark `UNVERIFIED` says that nothing could verify the bytes.
 
-Of two conflicting writes, the one with the higher logical timestamp (`hlc`) wins. Each rewritten
-version gets the timestamp directly after its old one, and not the present time. So a correction
-does not undo what a client has written at a site that could not be reached, and a bucket's history
-shows the right bytes for earlier times too.
+All three functions *rewrite* the version: they write it again under its id and date, with its tags,
+access list and locks. Replication then carries the write to the other nodes and regions (clusters)
+like any other write. Two rules keep a rewrite from changing anything else:
+
+- The latest write of a key is its current version, so rewriting an old version would make that
+  version current. Therefore the key's newer versions are rewritten too, unchanged.
+- Of two conflicting writes, the write with the higher logical timestamp (`hlc`) wins. A rewritten
+  version gets the timestamp directly after its old timestamp, and not the present time. So a
+  rewrite does not undo what a client has meanwhile written on a node that could not be reached, and
+  a read of the bucket as of an earlier time gets the right bytes too.
 """
 
 from collections.abc import Callable, Mapping
@@ -37,21 +42,28 @@ def fetch_again(
 ) -> None:
     """Replace the bytes of a stored version with those of the version `listed` at the source.
 
-    The stored version keeps its metadata and encryption, and loses its additional checksums. This
-    raises the errors of `import_version`.
+    The stored version keeps its metadata and encryption, and loses its additional S3 checksums,
+    such as a CRC32. This raises the errors of `import_version`.
 
     Args:
         source: The store from which the version was imported.
-        transfer: Limits the bandwidth and the room that the fetch may use, and can abort it.
+        listed: The original version, as the source lists it.
+        stored: The version in `bucket` whose bytes are wrong.
+        transfer: Limits the bandwidth and the disk space that the fetch may use, and can abort it.
     """
 
     def save(_: SourceObject, fetched: Entry, inline: bytes | None) -> None:
         """Store the fetched bytes in the old version. `import_version` calls this after the fetch.
 
-        `inline` has the bytes of a small object, which are kept in the database and not in a file.
+        Args:
+            fetched: An entry that refers to the fetched bytes.
+            inline: The bytes themselves if the object is so small that they are kept in the
+                database; None if they are in files.
         """
 
         def with_fetched_bytes(entry: Entry) -> Entry:
+            """Return the stored entry, changed so that it refers to the fetched bytes."""
+            # `WRONG_BYTES` goes away. `UNVERIFIED` is set if nothing could verify the new bytes.
             mark = UNVERIFIED if UNVERIFIED in fetched.headers.imported else ""
             headers = replace(
                 entry.headers,
@@ -66,8 +78,8 @@ def fetch_again(
 
         _rewrite(bucket, stored, with_fetched_bytes, inline)
 
-    # This makes `import_version` encrypt the bytes like the stored version, and hand the result to
-    # `save` instead of writing a new version.
+    # With `exact_copy`, `import_version` encrypts the bytes like the stored version, and hands the
+    # result to `save` instead of writing a new version.
     exact_copy = ExactCopy(save=save, encryption=stored.headers.encryption)
     import_version(source, bucket, listed, transfer, exact_copy)
 
@@ -85,7 +97,7 @@ def set_mark(bucket: Bucket, stored: Entry, mark: str) -> None:
 
 
 def write_again(bucket: Bucket, stored: Entry) -> None:
-    """Rewrite a version unchanged, so that the log sends it to the other regions once more."""
+    """Rewrite a version unchanged, so that it is replicated to the other regions once more."""
     _fetch_moved_bodies([stored])
     _rewrite(bucket, stored, lambda entry: entry)
 
@@ -120,11 +132,11 @@ def _rewrite(
     # First fetch the changes of this key that other nodes have and this node lacks. `is_behind`
     # makes this node ask them even if it believes that it is up to date.
     read_repair.prepare_read(bucket, stored.key, is_behind=True)
-    # The caller has provided the body of `stored` itself.
+    # The first version is `stored`, whose body the caller has already fetched.
     newer_versions = _from_version_on(bucket, stored)[1:]
     _fetch_moved_bodies(newer_versions)
     # `WriteIndeterminate` means that too few nodes have confirmed the write. It is stored on this
-    # node all the same, and the log still delivers it to the others.
+    # node all the same, and replication still delivers it to the others.
     with suppress(WriteIndeterminate):
         # `keeps_times` gives each entry the timestamp directly after its old one.
         object_writes.write_entries(bucket, stored.key, make_entries, inline, keeps_times=True)
@@ -139,8 +151,8 @@ def _from_version_on(bucket: Bucket, stored: Entry) -> list[Entry]:
     entries = sorted(
         read_key_entries(bucket, stored.key), key=lambda entry: (entry.is_latest, entry.hlc)
     )
-    # A version id can have several entries, of which the last in this order counts. A tombstone is
-    # the entry that a deleted version leaves behind.
+    # After conflicting writes, a version id can have several entries, and the last in this order
+    # wins. A tombstone is the entry that a deleted version leaves behind.
     winners = {entry.version_id: entry for entry in entries}
     live = [
         entry for entry in entries if entry is winners[entry.version_id] and not entry.is_tombstone
@@ -153,10 +165,10 @@ def _from_version_on(bucket: Bucket, stored: Entry) -> list[Entry]:
 
 
 def _fetch_moved_bodies(entries: list[Entry]) -> None:
-    """Fetch back the bodies that were moved to another storage class (a tier), before a rewrite.
+    """Fetch back the bodies that were moved to an external store (a tier), before a rewrite.
 
-    The tier keeps a body only for the original write. The rewritten version would have no bytes
-    there.
+    A body's place in the tier belongs to the original write. A rewritten version cannot refer to
+    that place, so its body must be on the nodes again.
     """
     for entry in entries:
         if entry.headers.tier:
@@ -165,7 +177,7 @@ def _fetch_moved_bodies(entries: list[Entry]) -> None:
 
 def _for_rewrite(entry: Entry) -> Entry:
     """Prepare an entry for a rewrite: keep its date, and drop its reference to a storage tier."""
-    # The cause says why a write was made. With `UNDO`, a standby region (a protected copy of this
-    # region) does not mistake the rewritten delete marker for a new delete.
+    # A region that is a standby (a protected replica) of this region must not mistake a rewritten
+    # delete marker for a new delete. The header `cause`, which says why a write was made, tells it.
     cause = write_causes.UNDO if entry.is_delete_marker else ""
     return with_preserved_date(replace(entry, headers=replace(entry.headers, tier="", cause=cause)))

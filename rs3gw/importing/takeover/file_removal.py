@@ -1,17 +1,21 @@
-"""Runs the job that deletes MinIO's files after their objects were copied into rs3gw.
+"""Runs the background job that deletes MinIO's files after their objects were copied into rs3gw.
 
-The job has three phases. It waits until the copies are "protected", that is, have their redundant
-copies or erasure-coded pieces. It then walks the catalog (the list of all versions on MinIO's
-drives) in batches of keys, and lets `KeyRemoval` verify each copy once more and delete its
-original. Finally it records which files remain.
+A node that starts on the drives of a stopped MinIO copies the objects into its own format, beside
+MinIO's files. Afterwards an operator calls `start`, through the REST API or the admin, to free the
+space. A worker then calls `work` again and again, each time for one time slice (a `Turn`). The job
+has three phases:
 
-A worker runs the job in time slices called "turns". The job is a `HealingJob`, the model of the
-repair jobs, whose counters have other meanings here: `done_bodies` and `dropped_bodies` both count
-the removed versions, `done_bytes` is their size, `dropped_bytes` is the freed room, and
-`damaged_bodies` counts the keys whose files could not be deleted.
+1. Wait until the imported objects are *protected*: they have all their replicas or erasure-coded
+   pieces.
+2. Walk the *catalog*, the list of all versions on MinIO's drives, in batches of keys. `KeyRemoval`
+   verifies each imported copy once more, and deletes MinIO's files of the original.
+3. Record which files remain on the drives.
 
-The "check" is another job (see `recheck`). It compares the copies with the checksums that MinIO
-recorded, and fetches wrong or missing copies again.
+The *check* is another job (see `recheck`). It compares the imported copies with the checksums that
+MinIO recorded, and fetches wrong or missing copies again. After a check, the removal starts over.
+
+The job is stored as a `HealingJob`, the model of the repair jobs, so the names of its counters do
+not fit. `_remove_next_keys` says what they count here.
 """
 
 import json
@@ -41,14 +45,21 @@ from rs3gw.importing.takeover.key_removal import KeyRemoval
 
 # Why the job runs, as the list of jobs shows it.
 REASON = "their objects are verified and protected here"
-# The phases of the job. While the job waits for protection, its cursor is the opaque `mark` that
-# `goal_progress` has last returned. While the job removes files, the cursor is the bucket and the
-# last finished key, as JSON. The last phase records the files that remain.
+# The values of `job.phase`. The string `job.cursor` saves the position within a phase. In the first
+# phase it is an opaque token of `goal_progress`; see `_is_protected`. In the second phase it is the
+# JSON list `[bucket, last finished key]`. The third phase does not use it.
 _WAITING_FOR_PROTECTION, _REMOVING, _NAMING_WHAT_IS_LEFT = range(3)
 
 
 def start(author: str) -> HealingJob:
-    """Start the removal job, or resume the open job; raise `ControlError` if it may not run."""
+    """Start the removal job and return it. If an unfinished job exists, that job continues.
+
+    Args:
+        author: The name of the user who starts the job.
+
+    Raises:
+        ControlError: MinIO's files may not be removed now. The message says why.
+    """
     plan = removal_plan.current()
     if plan.obstacle:
         raise ControlError(plan.obstacle)
@@ -61,9 +72,14 @@ def start(author: str) -> HealingJob:
 
 
 def work(turn: Turn[HealingJob]) -> None:
-    """Continue to delete MinIO's files until the job's turn ends or an obstacle appears."""
+    """Work on the job until its time slice ends, it has to wait, or it is finished.
+
+    An obstacle, such as that MinIO has run on the drives again, is shown as the job's error. The
+    job stays open, and the next turn tries again.
+    """
+    # `threads` reads the copies in parallel for their verification.
     job, threads = turn.job, JobThreads(turn)
-    # When this job last looked for a check. At first, that is the last time at which it worked.
+    # When this job last looked whether a check has run. At first, that is its previous turn.
     last_look_at = job.worked_at or job.started_at
     while turn.should_continue():
         previous_look_at = last_look_at
@@ -91,7 +107,7 @@ def work(turn: Turn[HealingJob]) -> None:
 
 
 def _has_check_run(since: datetime) -> bool:
-    """Return whether a check of the copies is open, or has ended after this time."""
+    """Return whether a check of the copies is unfinished, or has ended after `since`."""
     checks = HealingJob.objects.filter(kind=JobKind.RECHECK)
     return checks.filter(Q(state__in=OPEN_STATES) | Q(finished_at__gte=since)).exists()
 
@@ -104,6 +120,8 @@ def _is_protected(turn: Turn[HealingJob]) -> bool:
     if protection_goal.current() is None:
         # Nobody has said how many disks may fail, so there is nothing to wait for.
         return True
+    # The first call, with the cursor "", returns a `mark` for what is stored at that moment.
+    # Passing the mark back keeps later writes out of the count.
     progress = goal_progress.current(turn.job.cursor)
     turn.job.cursor = progress.mark
     if progress.obstacles:
@@ -115,6 +133,13 @@ def _remove_next_keys(turn: Turn[HealingJob], threads: JobThreads) -> None:
     """Verify the copies of the next batch of keys, delete MinIO's files, and advance the cursor.
 
     At the end of a bucket, this only moves the cursor to the next bucket or begins the last phase.
+
+    The job's counters have these meanings:
+
+    - `done_bodies` and `dropped_bodies`: the number of removed versions;
+    - `done_bytes`: the size of those versions;
+    - `dropped_bytes`: the space that was freed on the drives;
+    - `damaged_bodies`: the number of keys whose files could not be deleted.
     """
     job = turn.job
     bucket_name, last_key = json.loads(job.cursor)
@@ -137,7 +162,8 @@ def _remove_next_keys(turn: Turn[HealingJob], threads: JobThreads) -> None:
         recheck.check_again([bucket_name])
         recheck.start_if_needed()
         return
-    # The copies and their records must survive a power loss before the originals are deleted.
+    # Wait until the database is flushed to disk, so that the copies survive a power loss once the
+    # originals are deleted.
     database.wait_for_sync()
     # The verification has taken time, in which an obstacle may have appeared. `work` reports it.
     obstacle = removal_plan.why_not_now()
@@ -153,14 +179,18 @@ def _remove_next_keys(turn: Turn[HealingJob], threads: JobThreads) -> None:
 
 
 def _name_what_is_left(turn: Turn[HealingJob]) -> None:
-    """Record the files that remain on the drives as remarks in the catalog, and end the job.
+    """Record in the catalog which files remain on the drives, and end the job.
 
-    A remark is a triple of its kind, a bucket or other top folder, and a path in that folder. If
-    the job is paused or cancelled meanwhile, this returns without ending it.
+    Each remaining path becomes a *remark*, a note in the catalog for the operator. A remark is the
+    triple (kind, bucket or other top folder, path in that folder). If the job is paused or
+    cancelled meanwhile, this returns without ending the job.
     """
+    # The catalog's summary has the names of MinIO's buckets. It exists, or `work` would have met an
+    # obstacle.
     state = minio_catalog.state()
     assert state is not None
     minio_catalog.delete_remarks(minio_catalog.NOT_REMOVED)
+    # A volume is the set of MinIO's drives.
     volume = open_drives.volume()
     # A missing drive keeps all its files.
     minio_catalog.add_remarks((minio_catalog.NOT_REMOVED, drive, "") for drive in volume.absent)
