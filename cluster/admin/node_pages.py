@@ -24,9 +24,9 @@ def page_at_node(request: HttpRequest, node_id: str, rest: str) -> HttpResponse:
 
     The node may be this one, which then answers in the same thread, without a network request.
 
-    If the node does not exist or does not answer, the result is an error page. The exception is a
-    button that was pressed on another page while the node is unavailable: the browser then goes
-    back to that page, which shows the error as a message.
+    If the node does not exist or does not answer, the result is an error page, with one exception.
+    When a button on another page has posted to an unavailable node, the browser is redirected back
+    to the page with the button, which shows the error as a message.
 
     Args:
         rest: The remainder of the address. It is unused, because the whole request is forwarded.
@@ -34,9 +34,10 @@ def page_at_node(request: HttpRequest, node_id: str, rest: str) -> HttpResponse:
     try:
         return relay.forward(request, node_id)
     except Rs3gwError as error:
-        # A request without a `Referer` header counts as coming from this same page.
+        # Redirecting back to this very page would only ask the unavailable node again. A request
+        # without a `Referer` header counts as coming from this page.
         referring_url = request.headers.get("Referer", request.path)
-        # The header is a full URL, so this page's own URL has the path somewhere within it.
+        # `Referer` is a full URL with scheme and host, hence the test for a substring.
         comes_from_this_page = request.path in referring_url
         is_button_on_other_page = request.method == "POST" and not comes_from_this_page
         if is_button_on_other_page and isinstance(error, relay.NodeUnavailable):

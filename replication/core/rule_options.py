@@ -38,7 +38,7 @@ class OnExit(StrEnum):
 
 
 class Group(Enum):
-    """A folded section of the admin's form. The value is its title."""
+    """A collapsible section of the admin's form for a rule. The value is the section's title."""
 
     NAMES = "Names"
     WHICH_OBJECTS = "Which objects"
@@ -69,10 +69,12 @@ class Option:
         meaning: What the option does, for users. The manual, REST, the admin and `--help` show it.
         group: The section of the admin's form that shows the option.
         since: The release that added the option, such as "0.6.0"; "" for the options of 0.5.0.
-            Every new option must set this. The option then gets a default in the database, and
-            stays out of the rule's ETag while unused, so that nodes can be upgraded one by one.
+            Every new option must set `since`, so that nodes can be upgraded one by one. The
+            option's column then gets a default in the database. And while a rule does not use the
+            option, the rule's ETag (a hash of its options, to detect concurrent edits) is the same
+            as before the upgrade.
         minimum: The smallest number that is accepted. A `minimum` above 0 needs a `maximum`.
-        maximum: The largest number that is accepted; None for all that the column can store.
+        maximum: The largest number that is accepted; None if only the column limits the number.
         needs_64_bits: Whether the number may be larger than 2**31 - 1.
         chars_max: The length of the longest text or choice that is accepted.
         commands: The commands that offer the option.
@@ -83,7 +85,8 @@ class Option:
         form_help: Replaces `meaning` and `api_help` in the admin's form.
         flag_help: Replaces `meaning` in `rs3gw rules create --help`.
 
-    In the three `..._help` attributes, None means "do not replace", and "" means "show no text".
+    In `api_help`, `form_help` and `flag_help`, None means "do not replace", and "" means "show no
+    help text in that place".
     """
 
     default: Any
@@ -378,7 +381,8 @@ def is_limit_per_node(register: Mapping[str, Any]) -> bool:
     """Return whether a rule has a bandwidth limit that applies to each node separately.
 
     Before 0.6.0 every limit applied to each node. So a register that lacks `limit_per_node` means
-    True, although the default for new rules is False. A rule without any limit gives False.
+    True, although the default for new rules is False. The result is always False for a rule that
+    has neither a fixed limit nor a schedule of limits.
     """
     has_limit = bool(register.get("bandwidth_bytes_per_second") or register.get("schedule"))
     return has_limit and bool(register.get("limit_per_node", True))

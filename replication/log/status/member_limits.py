@@ -1,13 +1,16 @@
-"""Reads the other nodes' reports on shared bandwidth limits, and derives this node's share.
+"""Works out how much of a shared bandwidth limit this node may use for replication.
 
-Each node of a region owns an equal part of a shared limit, and lends what it does not use to the
-other nodes (see `limit_lending`). While a limit is in use, every node reports its demand and its
-loans about once a second, by gossip. A report counts for only a few seconds. A node that is cut off
-from the others therefore soon loses its loans, and falls back to its own part.
+A shared limit applies to all nodes of a region (a cluster) together. Each node owns an equal part
+of the limit, and lends what it does not use to the other nodes (see `limit_lending`). A node's
+"share" is its own part plus the loans that it has received. Parts, loans and shares are all
+fractions of the limit, from 0 to 1. `throttling` calls `own_share` to get this node's sending rate.
 
-A node's "share" is its own part plus the loans that it has received. Parts, loans and shares are
-all fractions of the limit, from 0 to 1. A limit's name has the form `scope/name`, such as
-`bucket/photos`.
+This module learns of the loans from the other nodes' reports. While a limit is in use, every node
+reports its demand and its loans about once a second, by gossip. A report is valid ("fresh") for
+only a few seconds. A node that is cut off from the others therefore soon loses the loans that it
+has received, and falls back to its own part.
+
+A limit's name has the form `scope/name`, such as `bucket/photos`.
 """
 
 from collections import defaultdict
@@ -28,13 +31,13 @@ FRESH_SECONDS_MIN = 5.0
 # For how many seconds the received loans are cached. The code that sends data asks for the share
 # very often.
 LOANS_REFRESH_SECONDS = 0.25
-# One node's report for each limit, by the limit's name.
+# What one node has reported about each limit (its demand and its loans), by the limit's name.
 Limits = Mapping[str, ReportedLimit]
 
 
 def _fresh_limits(node_id: str) -> Limits:
     """Return the limits in a node's last report, or {} if that report is missing or too old."""
-    # `SECTION` is the part of the gossip that carries these reports.
+    # `SECTION` is the section of each gossip message that carries these reports.
     received = link_reports.SECTION.received(node_id)
     report = received.value
     seconds_max = max(FRESH_SECONDS_MIN, FRESH_ROUNDS * settings.RS3GW_GOSSIP_INTERVAL_SECONDS)
@@ -71,6 +74,6 @@ _loans = Expiring(_read_loans, LOANS_REFRESH_SECONDS)
 
 
 def own_share(name: str) -> float:
-    """Return the fraction of a shared limit that this node may use now; `name` is `scope/name`."""
+    """Return the fraction of the limit `name`, such as `bucket/photos`, for this node's use now."""
     loans_by_limit = _loans.get()
     return limit_lending.allowed_share(loans_by_limit.get(name, []), sharing_nodes())

@@ -1,16 +1,18 @@
-"""Decides whether the bodies of a batch are so new that the receiving region cannot have them yet.
+"""Decides whether replication may send new bodies without first asking if the receiver has them.
 
-A body is the bytes of an object, stored once under its SHA-256 hash. Before it sends bodies to
-another region, a node normally makes an offer: it lists their hashes, and the receiver answers
-which ones it lacks. For brand-new bodies the offer is skipped, which saves a round trip.
+A body is the bytes of an object, stored once under its SHA-256 hash. Before a node sends bodies to
+another region (another cluster), it normally makes an "offer": it lists their hashes, and the
+receiver answers which bodies it lacks. The receiver is unlikely to have a body that was written
+moments ago, so the offer can then be skipped, which saves a round trip.
 
-The offer is still needed for a body that the other region may have in whole or in part: that of a
-copy, a rename, a repair, or a transfer that was broken off. A wrong guess in either direction costs
-only time or bytes.
+The offer is still needed if the receiver may have a body in whole or in part, as after a copy or
+rename of an object, a repair, or a transfer that was broken off. A wrong guess in either direction
+costs only time or bytes.
 
-A batch is a group of events (records of changes) that are sent together. A very small body is
-"inline": it is kept with its object's metadata, and is never offered. This module calls all other
-bodies "files". A `Body` is the pair of a hash and a size in bytes.
+`region_sender` calls `begin_sending` for each batch, which is a group of events (records of
+changes) that are sent together. A very small body is "inline": it is kept with its object's
+metadata, and is never offered. This module calls all other bodies "files". The type `Body` is the
+pair of a hash and a size in bytes.
 """
 
 import threading
@@ -27,14 +29,16 @@ from rs3gw.bodies.transfers.span_streams import CHECKED_AT_ONCE_BYTES_MAX
 from rs3gw.common import clock, database, process_state
 from rs3gw.storage.disks.body_locations import Body
 
-# For this many milliseconds a write and its body count as new. A healthy link begins to send much
+# For this many milliseconds a write and its body count as new. Replication normally begins much
 # sooner. For a write that has waited longer, one more round trip makes little difference.
 NEW_MS = 3000
 # The most entries in `begun`. This is more bodies than a process sends within `NEW_MS`.
 REMEMBERED_MAX = 4096
-# Returns a row if one of the given bodies is used by two objects or parts, or if this region's
-# table of bodies has listed it since before a given time. `_has_known_body` replaces `{marks}` with
-# one SQL placeholder for each hash.
+# This query returns a row if one of the given bodies is not new, for either of two reasons:
+# - The body has two or more uses, as an object version or as a part of a multipart object.
+# - The table of this region's bodies has listed the body since before a given time.
+# `NOT (sha256 = '')` repeats the condition of the partial index on that column. `_has_known_body`
+# replaces `{marks}` with one SQL placeholder for each hash.
 _KNOWN_BODY = (
     "SELECT sha256 FROM ("
     "SELECT sha256 FROM storage_objectversion WHERE sha256 IN ({marks}) AND NOT (sha256 = '') "
@@ -43,8 +47,8 @@ _KNOWN_BODY = (
     "UNION ALL SELECT sha256 FROM replication_regionbody "
     "WHERE sha256 IN ({marks}) AND since_ms < %s LIMIT 1"
 )
-# The bodies that this process has begun to send, as an ordered set of (region, SHA-256) with the
-# oldest first.
+# The bodies that this process has begun to send, as an ordered set of (receiving region, SHA-256)
+# with the oldest first.
 begun: OrderedDict[tuple[str, str], None] = process_state.resettable(OrderedDict())
 _lock = threading.Lock()
 
@@ -54,20 +58,24 @@ def begin_sending(
 ) -> bool:
     """Record that these events are being sent to a region; return whether to skip the offer.
 
-    The offer is skipped only if all bodies belong to recent original writes in this region, none
-    was sent before or is used by another object, and they fit into a single request: at most
-    `SPANS_MAX` bodies with at most `CHECKED_AT_ONCE_BYTES_MAX` bytes in all. The result is also
-    False if the batch has no file to send apart from the attached ones.
+    The offer is skipped only if all of the following is true of the batch's files:
+
+    - This process has not begun to send any of the files to that region before.
+    - All files belong to writes that were made in this region within the last `NEW_MS`.
+    - There is at least one file that is not attached, and those files fit into a single request.
+    - None of those unattached files is shared with another object, or was in this region earlier.
 
     Args:
+        region: The name of the receiving region.
         events: The records of the changes in the batch.
-        attached: The hashes of the bodies that travel inside the batch, which need no offer anyway.
+        attached: The hashes of the files whose bytes are packed into the batch itself. These files
+            need no offer anyway.
     """
     oldest_ms = clock.now_ms() - NEW_MS
     events_with_files = [event for event in events if _files_of([event])]
     recent_events = [event for event in events_with_files if event.created_at_ms >= oldest_ms]
     are_all_recent = len(recent_events) == len(events_with_files)
-    # The files of the other events need not be remembered, because their age requires an offer.
+    # The files of older events need not be remembered: their age alone will cause an offer.
     files = _files_of(recent_events)
     is_first_attempt = _remember(region, files)
     unattached = [(sha256, size_bytes) for sha256, size_bytes in files if sha256 not in attached]
@@ -93,7 +101,10 @@ def _files_of(events: Sequence[ReplicationEvent]) -> set[Body]:
 
 
 def _is_local_write(event: ReplicationEvent) -> bool:
-    """Return whether an event is an original write in this region, and not a copy of a version."""
+    """Return whether an event is the original record of a write that was made in this region.
+
+    `is_copy` is true for an event that was rebuilt from a stored version long after the write.
+    """
     return event.origin_region == settings.RS3GW_REGION and not entry_conversion.is_copy(event)
 
 

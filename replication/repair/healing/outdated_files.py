@@ -1,22 +1,21 @@
-"""Releases the unknown files on a taken-over disk that provably belong to no lost object.
+"""Lets garbage collection delete the leftover files on a used disk that this node has taken over.
 
 When a node takes over a used disk, such as that of a dead node, it finds files that no object in
-its index refers to. `unknown_files` puts them on a list, which protects them from garbage
-collection, because they may be the only copies of objects whose entries were lost. Most of them are
-merely left over from deleted objects.
+its index (its database of objects) refers to. Each file is a copy or an erasure-coded piece of a
+"body", the bytes of an object, and has the body's SHA-256 in its name. Most of these files are left
+over from deleted objects. But some may be the only copies of objects that the index has lost, so
+`unknown_files` puts them all on a list that protects them from garbage collection.
 
-This module asks the other members (nodes of the region), and takes a file off the list in three
-cases. The last two apply only to a file that came with the disk.
+The background task `run_disk_jobs` calls `take_turn`, which asks the other members (the nodes of
+this cluster, or "region") about the listed files. A file is taken off the list in three cases:
 
-- An object refers to the file again.
-- A member has seen the file's object being deleted (`deleted_bodies`).
-- The members can prove that no acknowledged write from the time when the file was written has been
-  lost (`majority_writes`). If the file's object still existed, a member would then know it.
+1. An object refers to the file again, so the file no longer needs the list's protection.
+2. A member has seen the file's object being deleted (`deleted_bodies`).
+3. No member knows an object for the file, and the members can prove that they have lost no
+   acknowledged write from the time when the file was written (`majority_writes`).
 
+Cases 2 and 3 apply only to a file that was already on the disk when the node took the disk over.
 Any other file stays on the list until a person releases it.
-
-The index is the node's database of objects. A file is a copy or an erasure-coded piece of a "body",
-the bytes of an object, and its name contains the body's SHA-256.
 """
 
 from collections.abc import Mapping, Sequence
@@ -34,12 +33,13 @@ from rs3gw.storage.disks import body_locations, disk_list, unknown_files
 from rs3gw.storage.disks.body_references import is_referenced
 from rs3gw.storage.models import UnknownFile
 
-# For how many seconds one call of `take_turn` goes on with further pages of the list.
+# For how many seconds one call of `take_turn` goes on reviewing pages (batches) of the list.
 TURN_SECONDS = 1.0
-# After how many seconds a pass through the list is repeated if it has left questions open.
+# After how many seconds a pass through the list is repeated if some files remain undecided.
 RETRY_SECONDS = 30.0
-# How many milliseconds after its object's deletion a file may have been written, and still belong
-# to that object. A piece may be finished just after the deletion. A later file is from a new write.
+# A file that was written up to this many milliseconds after an object's deletion still counts as
+# that object's file, because a piece may be finished just after the deletion. A file that was
+# written later is from a new write of the same bytes.
 LATE_FILE_MS = 10_000
 
 
@@ -60,17 +60,18 @@ class _Pass:
     is_done: bool = False
 
 
-# The present pass, as the only entry. Its key is made of the taken-over disks and the reachable
-# members, so that a new pass begins when either changes.
+# This dict has a single entry, the current pass. Its key is made of the taken-over disks and the
+# reachable members, so that a new pass begins when either changes.
 _passes: dict[object, _Pass] = process_state.resettable({})
 
 
 def take_turn() -> None:
     """Review the list of unknown files for about a second, from where the last call stopped.
 
-    It does nothing unless this node has lately taken over a disk, and is an active member of a
-    region with several nodes. The list is gone through once, and again whenever the disks or the
-    reachable members change.
+    Nothing happens unless this node has lately taken over a disk, and is an active member of a
+    region with several nodes. One pass through the list may take many calls. A new pass begins when
+    the taken-over disks or the reachable members change, and `RETRY_SECONDS` after a pass that has
+    left files undecided.
     """
     takeover_ms_by_disk = _recent_takeovers()
     if not takeover_ms_by_disk or not _is_active_among_several_nodes():
@@ -81,7 +82,8 @@ def take_turn() -> None:
         _passes.clear()
     current = _passes.setdefault(pass_key, _Pass())
     ends_at = clock.monotonic() + TURN_SECONDS
-    # `FOLDERS` selects the files on this node's disks.
+    # `waiting` gives the listed files that no person has released, and `FOLDERS` selects those on
+    # this node's disks.
     listed = unknown_files.waiting().filter(store=unknown_files.FOLDERS).order_by("name")
     while not current.is_done and current.due_at <= clock.monotonic() < ends_at:
         page = list(listed.filter(name__gt=current.last_name)[: unknown_files.BATCH_ROWS])
@@ -101,8 +103,8 @@ def take_turn() -> None:
 def _recent_takeovers() -> dict[str, int]:
     """Return when this node took over each disk, in Unix milliseconds, by the disk's ID.
 
-    A disk counts once all its files are in the index, and only as long as the members still
-    remember the deletions from the time of its takeover, which they do for `KEPT_MS`.
+    A disk is included once the index has recorded all its files. It is left out again `KEPT_MS`
+    (14 days) after the takeover, because the members remember deletions only for that long.
     """
     return {
         disk.id: disk.taken_ms
@@ -126,12 +128,13 @@ def _review(page: Sequence[UnknownFile], takeover_ms_by_disk: Mapping[str, int])
     hashes = sorted({pieces.hash_of(row.name) for row in page})
     peers = body_requests.reachable_peers()
     replies = call_many(peers, DELETED_BODIES, hashes)
-    # The times at which no acknowledged write can have been lost; None if a member is silent.
+    # `safe_times.covers(time)` is true if no write that was acknowledged at that time can be lost.
+    # `safe_times` is None if a member has not answered.
     safe_times = majority_writes.ask_witnesses()
     if replies.errors or safe_times is None:
         return False
-    # One answer for each node. It maps a hash to the time at which the body lost its last object,
-    # or to `IN_USE` if an object still needs the body.
+    # One answer for each node, including this node. An answer maps a hash to the time at which the
+    # body's last object was deleted, or to the special value `IN_USE` if an object needs the body.
     answers = [deleted_bodies.times_of(hashes), *replies.answers.values()]
     disk_id_by_file = body_locations.disks_of([row.name for row in page])
     # A region that was restored from a backup has forgotten the objects that were written after
@@ -141,7 +144,8 @@ def _review(page: Sequence[UnknownFile], takeover_ms_by_disk: Mapping[str, int])
     for row in page:
         sha256, written_ms = pieces.hash_of(row.name), clock.to_ms(row.written_at)
         deletions_ms = [answer[sha256] for answer in answers if sha256 in answer]
-        # This is 0 if the file's disk is unknown, or was not taken over lately.
+        # `takeover_ms` is 0 if the file's disk is unknown, or was not taken over lately. The file
+        # then does not count as having come with its disk.
         takeover_ms = takeover_ms_by_disk.get(disk_id_by_file.get(row.name, ""), 0)
         came_with_disk = written_ms <= takeover_ms
         can_be_judged = came_with_disk and written_ms > restored_ms

@@ -1,18 +1,19 @@
-"""Sets a region's first protection goal from the settings, and warns if several disks have none.
+"""Sets a region's first protection goal automatically, and warns of disks without protection.
 
-The *goal* says how many disks and nodes may fail without a loss of objects. It is stored once for
-the whole region, and normally a person sets it. The settings `RS3GW_INIT_PROTECTION_*` let an
-automated installation set it instead. They apply only while the region has no goal, and only when
-that is safe. It is not safe if another node might know of a goal, or if the new goal might delete
-copies.
+The *goal* says how many disks and nodes of a region (a cluster) may fail without a loss of objects.
+It is stored once for the whole region, and normally a person sets it. This module sets the goal
+without a person, and only while the region has none. There are two ways:
 
-A background task calls `record_if_possible` until the goal is set. `record_for_new_drives` is for
-the first start of a single node with several drives.
+- `record_if_possible` stores the goal that the settings `RS3GW_INIT_PROTECTION_*` ask for. The
+  background task `update_map` calls it repeatedly. It does nothing while another node might know of
+  a goal, or if the new goal might delete copies of objects.
+- `record_for_new_drives` runs when a new single node starts. It stores the goal from the settings,
+  or else a default that suits the number of drives.
 
-A region is a cluster of nodes. A *disk* is a storage folder of a node, and a *drive* is the
-hardware beneath it, so several disks may share one drive. Objects are stored as whole copies, or as
-the *pieces* of an erasure code; a goal with `copies_only` rules out pieces. The *index* is the
-database of the objects, which a new node copies from the other nodes.
+A *disk* is a storage folder of a node, and a *drive* is the hardware beneath it, so several disks
+may share one drive. Objects are stored as whole copies, or as the *pieces* of an erasure code; a
+goal with `copies_only` rules out pieces. The *index* is the database of the objects, which a new
+node copies from the other nodes.
 """
 
 import logging
@@ -48,18 +49,21 @@ WARNINGS_MAX = 20
 DEFAULT_DISKS_MAX = 4
 # The warnings that this process has logged already.
 _warnings: set[str] = process_state.resettable(set())
-# Each pair of a number of disks and a number of separate drives for which the warning about a
-# missing protection was logged already.
+# The pairs (number of disks, number of drives) for which `_warn_of_unprotected_disks` has warned.
 _warned_counts: set[tuple[int, int]] = process_state.resettable(set())
 
 
 def awaited() -> Goal | None:
-    """Return the goal in this node's settings; None if there is none, or the region has a goal."""
+    """Return the goal that this node's settings ask for, if it is still waiting to be set.
+
+    The result is None if the settings ask for no goal, or if the region already has a goal.
+    """
     disks, nodes = settings.RS3GW_INIT_PROTECTION_DISKS, settings.RS3GW_INIT_PROTECTION_NODES
     if not (disks or nodes) or protection_goal.current():
         return None
     copies_only = settings.RS3GW_INIT_PROTECTION_COPIES_ONLY
-    # If only a number of nodes is set, the same number of disks may fail.
+    # If only a number of nodes is set, the same number of disks may fail. If `nodes` is None
+    # (unset), the replication factor decides how many nodes may fail.
     return Goal(disks=disks or nodes or 0, nodes=nodes, copies_only=copies_only)
 
 
@@ -69,13 +73,15 @@ def why_it_waits(goal: Goal) -> str:
         return "This node has not joined the other nodes yet."
     if absent_nodes := [node.node_id for node in cluster.absent_peers()]:
         return f"Start {', '.join(absent_nodes)}, which may know of another protection."
+    # `incomplete` names the nodes whose lists of stored files this node has not fully read yet.
     uncounted_nodes = copy_counts.coverage().incomplete
     if uncounted_nodes:
         return "The files on the disks are not counted yet."
+    # The preview tells what setting the goal would do, without changing anything.
     preview = goal_changes.preview(goal)
     has_objects = preview.before.used_bytes > 0
     lowers_protection_of_objects = preview.is_lowering and has_objects
-    # Pieces without a goal exist if an index from before the goal was restored.
+    # Pieces exist without a goal if the index comes from a backup made before a goal was set.
     if goal_status.has_pieces_without_goal() or lowers_protection_of_objects:
         return "It may delete copies or pieces, so a person must set it."
     # The obstacle says why the region would refuse this goal; it is "" if there is none.
@@ -125,7 +131,8 @@ def record_for_new_drives(disks: int | None = None) -> Goal | None:
     if protection_goal.current() or has_other_nodes or Bucket.objects.exists():
         return None
     goal = awaited()
-    # RS3GW_INIT_PROTECTION_DISKS=0 also gives no goal, but it switches the default off.
+    # `awaited` treats RS3GW_INIT_PROTECTION_DISKS=0 like an unset variable. But an explicit 0
+    # switches the default goal off, so the default applies only if the variable is really unset.
     if goal is None and not env.is_set("RS3GW_INIT_PROTECTION_DISKS"):
         working_disks = [disk for disk in disk_list.all_disks() if disk.is_working]
         drive_count = len(by_drive(working_disks))
@@ -156,8 +163,8 @@ def _awaits_other_nodes() -> bool:
 def _warn_of_unprotected_disks() -> None:
     """Log a warning if this node has several disks, but keeps each object on only one of them.
 
-    There is no warning if other nodes keep further copies. It is repeated only when the number of
-    disks or drives changes.
+    There is no warning if other nodes keep further copies. The warning is repeated only when the
+    number of disks or drives changes.
     """
     disk_count = own_disk_count()
     if disk_count < 2 or protection_goal.current() or _awaits_other_nodes():

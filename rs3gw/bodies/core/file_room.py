@@ -1,13 +1,18 @@
-"""Computes which disks and nodes have room for the files of one body that a repair must make.
+"""Estimates which disks and nodes have room for the files of a body that is repaired or moved.
 
-A body is the stored bytes of an object. Its files are whole copies (`k` = 1), or pieces of an
-erasure code, each of which has 1/`k` of the body's size. A `Piece` names a file of either kind.
+A body is the stored bytes of an object. Its files are either whole copies, or pieces of an erasure
+code. `k` is the number of files that are needed to read the body, so each file has 1/`k` of the
+body's size, and a whole copy has `k` = 1. The type `Piece` stands for a file of either kind.
 
 No two files of a body may share a *device*, which is a group of a node's disks that fail together.
 So where this module counts disks, the disks of one device count as one. A `Room` is the free and
 the total bytes of a device or of a whole node.
 
-`body_steps` and `wanted_files` use these pure estimates to plan the work of the repair queue.
+Repairs normally leave a few percent of each disk free, the *headroom*, so that clients can still
+write.
+
+`body_steps` and `wanted_files` use these estimates to plan background repairs. The module only
+computes from the values that it is given, and reads no disk.
 """
 
 from collections.abc import Sequence
@@ -22,16 +27,18 @@ from rs3gw.storage.core.pieces import Piece
 class FileRoom:
     """Estimates how many files of one body fit on each node.
 
-    For this node it knows the free space of each device. For another node it knows only the total.
+    The free space of each device is known only for this node. For another node, the estimate uses
+    the free space of the whole node.
 
     In the methods, `wanted` are the files that the body should have on a node; all have the same
-    `k`. Repairs normally leave a part of each disk free, so that clients can still write.
+    `k`.
 
     Args:
-        body: The body's size and history.
-        region: The cluster. `own` is this node's name, `devices` has the room of each of this
-            node's devices by its number, and `members` has the state of each node by its name.
-        present: The body's existing files: `here` on this node, and `held` on each node.
+        body: The body's size and state.
+        region: The cluster. `region.own` is this node's name, `region.devices` has the room of each
+            of this node's devices by number, and `region.members` has each node's state by name.
+        present: The body's existing files. `present.here` has this node's files, and `present.held`
+            has the files of every node, disk by disk.
     """
 
     __slots__ = ("_body", "_present", "_region")
@@ -40,10 +47,10 @@ class FileRoom:
         self._body, self._region, self._present = body, region, present
 
     def kept_share(self, k: int) -> float:
-        """Return the fraction of a disk that a new file must leave free for the writes of clients.
+        """Return the headroom that a new file must leave for clients, as a fraction of a disk.
 
-        The fraction is 0 for a body that never had all its files, and for a body whose fetch was
-        requested after damage. Such a body may take all the room.
+        The headroom is smaller for a piece than for a whole copy. There is no headroom for a body
+        that has never had all its files, or that was requested to be fetched again after damage.
         """
         never_had_all_files = not self._body.was_protected
         is_fetch_requested = self._body.requested is Step.FETCH
@@ -62,8 +69,9 @@ class FileRoom:
         return {device for device, room in rooms if file_bytes < self.usable_bytes(k, room)}
 
     def files_max(self, node: str, k: int, wanted: Sequence[Piece]) -> int:
-        """Return how many disks of a node have one of the `wanted` files, or room for a new file.
+        """Return the most files of the body that a node could hold, with one file on each disk.
 
+        A disk counts if it has one of the `wanted` files already, or has room for a new file.
         For a node that is down or unknown, only the files that it already has count.
         """
         state = self._region.members.get(node)
@@ -75,22 +83,24 @@ class FileRoom:
             own_files = self._present.here.items()
             devices_with_file = {file.device for piece, file in own_files if piece in wanted}
             return len(devices_with_file | self.own_devices(k))
-        # Each file takes 1/k of the body's size, and a node can have one file on each working disk.
+        # For another node, divide its usable bytes by the size of a file, which is 1/k of the body.
+        # The node can hold no more than one file on each working disk.
         fitting_count = self.usable_bytes(k, state.room) * k // max(1, self._body.size_bytes)
         possible_count = min(state.working_disks, present_count + fitting_count)
         return max(present_count, possible_count)
 
     def keeps(self, node: str, wanted: Sequence[Piece]) -> int:
-        """Return how many of the `wanted` files a node has on separate disks, or has room for."""
+        """Return how many of the `wanted` files a node can hold, counting those that it has."""
         k = wanted[0].k
         return min(len(wanted), self.files_max(node, k, wanted))
 
     def is_ample(self, node: str, wanted: Sequence[Piece]) -> bool:
-        """Return whether a node can take these files without using the room kept for clients.
+        """Return whether all `wanted` files fit on a node without using the clients' headroom.
 
-        Room is required for all of `wanted`, even for files that the node already has.
+        Unlike `keeps`, this test always leaves the headroom of a whole copy free, whatever
+        `kept_share` allows. It also requires room for the files that the node already has.
         """
-        # `rebuild_bytes` is the free space minus the room that is kept for clients.
+        # Below, `rebuild_bytes` is the free space minus that headroom.
         file_bytes = self._body.size_bytes // wanted[0].k
         if node != self._region.own:
             return len(wanted) * file_bytes < self._region.members[node].room.rebuild_bytes

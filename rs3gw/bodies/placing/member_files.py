@@ -1,18 +1,18 @@
-"""Asks other nodes of the region to write, discard or keep files of bodies.
+"""Sends the requests by which this node stores the bytes of objects on the other nodes.
 
-A body is the stored bytes of an object. Its files are whole copies, or pieces of an erasure code,
-and are written in *segments* of about 2 MiB. A *member* is a node of this region. This module is
-the client of the endpoints in `file_endpoints`, which `own_files` serves on each member.
+A *body* is the stored bytes of an object, and a *member* is a node of this region (the cluster). A
+body's files are whole copies, or pieces of an erasure code. This module is the client of three
+endpoints in `file_endpoints`, which `own_files` serves on each member:
 
-To *keep* a body means that a member reports its files of the body and restarts their grace period,
-so that they are not deleted as garbage before a new object refers to them.
+- Write (`start_write`, `write_together`): a body is sent in *segments* of about 2 MiB, which the
+  member collects in temporary files. The `Result` of each segment lists those temporary files in
+  `files`. After the last segment, the `Result` lists the finished files in `holding` instead. The
+  `Result` of a failed write has neither.
+- Discard (`discard`): the member deletes the temporary files of a write that was given up.
+- Keep (`keep`, `keep_here_and_at`): the member reports which files of a body it has, and restarts
+  their grace period, so that garbage collection spares them until a new object refers to them.
 
-A `Holding` is the files that one node has of a body, and a `Report` is its form on the wire. A
-*patient* write resends its segment while the member is unreachable.
-
-A member collects a body's segments in temporary files. The `Result` of a write lists these in
-`files`. After the last segment, it lists the finished files in `holding` instead. The result of a
-failed write has neither.
+A `Holding` is the files that one node has of a body, and a `Report` is its form on the wire.
 """
 
 import logging
@@ -48,7 +48,8 @@ from rs3gw.storage.disks.segment_writes import TemporaryFile
 from rs3gw.storage.errors import StorageError
 
 logger = logging.getLogger(__name__)
-# For how many seconds a patient write resends a segment to an unreachable member.
+# For how many seconds a *patient* write (see `start_write`) keeps resending a segment to an
+# unreachable member.
 RESEND_SECONDS_MAX = 60.0
 # The pause between two such attempts.
 RESEND_PAUSE_SECONDS = 1.0
@@ -80,9 +81,10 @@ def start_write(node_id: str, request: SegmentWrite, *, is_patient: bool) -> Fut
 
     The future never raises. After a failure, its result has neither `files` nor a `holding`.
 
-    Bodies of a single segment share a request if they are ready at the same time. That does not
-    apply to background writes, such as repairs. Nor does it apply to a far member, where the wait
-    for an earlier request would cost a long round trip.
+    Small bodies, which have only one segment, are batched into one request if they are ready for
+    the same member at the same time. Background writes, such as repairs, are never batched. Nor are
+    writes to a member that is not near, because a batch waits for the previous request, which would
+    cost a long round trip.
 
     Args:
         is_patient: Resend the segment while the member is unreachable, so that the body's earlier
@@ -117,7 +119,7 @@ def _start_with_others(node_id: str, write: _Write) -> None:
             results = _results_of(node_id, writes)
         _hand_over(node_id, writes, results)
 
-    # Each key has its own threads, which refuse a task if too many are waiting for them.
+    # Each `threads_key` has its own pool of threads, which refuses a task if too many are queued.
     threads_key = (node_id, WRITE_FILES.path, "write")
     is_accepted = peer_threads.threads.submit(threads_key, send_batch)
     if not is_accepted:
@@ -141,10 +143,11 @@ def _start_alone(node_id: str, write: _Write) -> None:
 
 
 def _hand_over(node_id: str, writes: Sequence[_Write], results: Sequence[Result]) -> None:
-    """Give each write its result, or send it again alone if a shared request has not stored it.
+    """Complete each write's future with its result, but retry a write that failed in a batch.
 
-    The cause of such a failure may be another body in that request, or a slow disk that the member
-    did not wait for.
+    The retry is a request of its own. It may succeed, because the batch may have failed on another
+    body, or on a slow disk that the member did not wait for. There is no retry if disks were full
+    or the member was unreachable.
     """
     was_sent_alone = len(writes) == 1
     for write, result in zip(writes, results, strict=True):
@@ -161,8 +164,8 @@ def _results_of(node_id: str, writes: Sequence[_Write]) -> list[Result]:
     requests = [write.request for write in writes]
     unreachable = None
     try:
-        # Patience pays only if the member already has temporary files from earlier segments.
-        # `start_write` sends each such segment alone, so the first write speaks for the request.
+        # Resending is worthwhile only if the member has temporary files from earlier segments.
+        # Such a segment is never batched, so it is enough to look at the first write.
         first_write = writes[0]
         continues_body = bool(first_write.request.files)
         if first_write.is_patient and continues_body:
@@ -211,7 +214,7 @@ def _result_of(answer: WriteAnswer) -> Result:
 
 
 def _holding_in(report: Report) -> Holding:
-    """Return the files that a member's report on a body names."""
+    """Return the files that are listed in a member's report on a body."""
     _size_bytes, holding = holdings.from_report(report)
     return holding
 
@@ -228,14 +231,15 @@ def is_near(node_id: str) -> bool:
 def _client(node_id: str) -> transport.PeerClient:
     """Return a client for a member; raise `PeerUnreachable` if the node has left the region.
 
-    It also releases this thread's database connections, because a wait for the network follows.
+    This thread's database connections are released, because a wait for the network follows.
     """
     node = cluster_selectors.member(node_id)
     if node is None:
         raise PeerUnreachable(f"{node_id} is no longer a member.")
     database.release_connections()
-    # A request about files reveals nothing of this node's database, so it need not wait for the
-    # database to be synced.
+    # A request normally waits until this node's commits are flushed to disk, so that it tells the
+    # member nothing that a power loss could undo. A request about files tells nothing of the
+    # database, and need not wait. `level` is the release that the member runs.
     return transport.PeerClient(
         node.address, node_id=node_id, level=node.level, waits_for_sync=False
     )
@@ -257,11 +261,13 @@ def keep(
     until: Callable[[Found], bool] = lambda _: False,
     seconds_max: float = math.inf,
 ) -> Found:
-    """Have this node and some members keep their files of up to 200 bodies; return those files.
+    """Protect the files of some bodies from garbage collection, and return the files that exist.
 
-    Members that are down or do not answer in time are left out of the result.
+    This is done on this node and on the given members. Members that are down or do not answer in
+    time are left out of the result.
 
     Args:
+        hashes: The SHA-256 of each body; at most `file_endpoints.KEPT_BODIES_MAX` (200).
         node_ids: The members to ask.
         until: Gets the files found so far, and returns True if further answers are not needed.
         seconds_max: The longest wait for the answers.
@@ -288,7 +294,7 @@ def keep(
 
 
 def keep_here_and_at(node_id: str, hashes: Sequence[str]) -> Found:
-    """Have this node and one member keep their files of some bodies, and return those files.
+    """Do the same as `keep` on this node and one member, but require that member's answer.
 
     Raises:
         PeerError: The member does not answer.

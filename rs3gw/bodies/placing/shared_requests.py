@@ -5,8 +5,9 @@ request to a member is under way, further bodies for that member gather in a bat
 out as one request when the earlier request ends. A body that finds no request under way goes out at
 once, so a single client never waits here.
 
-This module only does the batching and the timing. `member_files` sends the requests. It calls `add`
-for each body. Whenever that returns a batch, it sends the batch in `with queue.sending(batch)`.
+This module only does the batching and the timing, and `member_files` sends the requests. That
+module has a `MemberQueue` for each member, and calls the queue's `add` for each body. Whenever
+`add` returns a batch, the caller sends it inside `with member_queue.sending(batch)`.
 """
 
 import queue
@@ -19,9 +20,9 @@ from rs3gw.bodies.placing.file_endpoints import WRITES_MAX
 from rs3gw.common import clock
 from rs3gw.storage.core.file_segments import SEGMENT_BYTES
 
-# For how many seconds at most a request holds back the next request. Even a busy member answers
-# sooner. A request that takes longer is probably waiting for a slow disk, and the next bodies may
-# be meant for other disks.
+# The longest time in seconds that a batch waits for the earlier request to end. Even a busy member
+# answers sooner. A request that takes longer is probably waiting for a slow disk, and the bodies in
+# the batch may be meant for other disks.
 HOLD_SECONDS_MAX = 0.1
 
 
@@ -31,9 +32,10 @@ class Batch[Item]:
 
     Attributes:
         due_at: When the request goes out at the latest, by `clock.monotonic`.
-        items: One entry for each body.
+        items: The caller's object for each body. This module does not look into the items.
         size_bytes: The total size of the bodies.
-        release: A signal: a value in this queue lets the request go out before `due_at`.
+        release: Used like an event. The sending thread waits on this queue, so putting a value
+            into it lets the request go out before `due_at`.
     """
 
     due_at: float
@@ -63,9 +65,11 @@ class MemberQueue[Item]:
     def add(self, item: Item, size_bytes: int) -> Batch[Item] | None:
         """Add a body to the batch that is gathering, or begin a new batch if that one is full.
 
-        Return the batch if it is new. The caller must then send it, inside `sending`. Return None
-        if the body has joined a batch that an earlier caller will send. A full batch is released,
-        so that it goes out at once.
+        A batch that has no room for the body goes out at once, without further waiting.
+
+        Returns:
+            The batch if it is new; the caller must then send it, inside `sending`. None if the body
+            has joined a batch that an earlier caller will send.
         """
         with self._lock:
             batch = previous_batch = self._gathering

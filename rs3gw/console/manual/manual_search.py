@@ -1,9 +1,11 @@
-"""Finds pages of the manual for the admin's search, by their titles, headings and text.
+"""Finds pages of the manual for the search box of the admin (the web console).
 
-Only the pages that the manual's index lists for users are searched. The pages on internals and on
-design decisions are for maintainers, who reach them from the index.
+The manual is the Markdown files in `docs/`, and its index is its table of contents. The search
+looks at titles, headings and text, but only in the pages that the index lists for users. The pages
+on internals and on design decisions are for maintainers, who reach them from the index.
 
-Each typed word becomes a regular expression, and `patterns` is always the list of these.
+Each typed word becomes a regular expression (`_pattern_of`). Throughout the module, `patterns` is
+the list of these expressions, and "the words" are the typed words.
 """
 
 import re
@@ -23,7 +25,8 @@ WORDS_MAX = 8
 # The excerpt below a result has this many words, of which a few come before the first match.
 EXCERPT_WORDS = 14
 EXCERPT_WORDS_BEFORE = 4
-# A typed word also finds its other forms with these endings, if at least three letters remain.
+# A typed word also finds its other forms: one of these endings is cut off, provided that at least
+# three letters remain, and the remaining stem then matches with any of the endings or with none.
 _ENDINGS = "ing|ed|es|e|s"
 _ENDING_OF_WORD = re.compile(rf"(?<=\w{{3}})(?:{_ENDINGS})$", re.IGNORECASE)
 
@@ -41,8 +44,9 @@ class _Page:
     sections: Sequence[Section]
 
 
-# A lower `rank` is listed earlier among the kinds of results. `knows_members` lets the members of
-# teams use this search too, which is safe because the manual is the same for everybody.
+# The admin's search shows the results of each registered finder as a group, the lowest `rank`
+# first. `knows_members=True` also offers this finder to users who are only members of a team. That
+# is safe, because the manual is the same for everybody.
 @register_finder("Manual", icon="manual", rank=95, knows_members=True)
 def find_in_manual(text: str) -> Iterator[Hit]:
     """Yield the best section of each page that has all words of `text`, the best page first.
@@ -104,10 +108,14 @@ def _mentions(text: str, patterns: Sequence[re.Pattern[str]]) -> int:
 def _best_section(page: _Page, patterns: Sequence[re.Pattern[str]]) -> Section | None:
     """Return the section to link to, or None if the page does not match.
 
-    The first of these places that has all the words decides: the page's title or file name, a
-    section's heading, the page's summary, or a section's heading and text together. A match in the
-    title, file name or summary links to the top of the page. Among equally good sections, the one
-    that mentions the words most often wins.
+    The first of these places that contains all the words decides:
+
+    1. The page's title and file name. The result is the first section, the top of the page.
+    2. A section's heading.
+    3. The page's summary. The result is again the first section.
+    4. A section's heading and text together.
+
+    If several sections qualify, the section whose text mentions the words most often wins.
     """
     if _title_matches(page, patterns):
         return page.sections[0]
@@ -138,9 +146,10 @@ def _title_matches(page: _Page, patterns: Sequence[re.Pattern[str]]) -> bool:
 def _rank(page: _Page, section: Section, patterns: Sequence[re.Pattern[str]]) -> tuple[int, ...]:
     """Return the key by which results are sorted; the best match has the smallest key.
 
-    Matches in a page's title come first. Matches in a heading or in the page's summary come next.
-    Both are in the order of the index. Matches in the text come last, the most frequent first.
-    Each key ends with the page's position, so no two pages have the same key.
+    The key's first number is the kind of match: 0 in the page's title, 1 in a heading or in the
+    page's summary, and 2 in the text. Within kinds 0 and 1, pages are in the order of the index.
+    Within kind 2, the section with the most mentions comes first. Each key ends with the page's
+    position, so no two pages have the same key.
     """
     if _title_matches(page, patterns):
         return 0, page.position

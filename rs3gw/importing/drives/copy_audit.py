@@ -1,17 +1,25 @@
-"""Checks the copies of a batch of MinIO's keys, repairs wrong copies, and records the results.
+"""Verifies the copies of the object versions from MinIO's drives, and records the results.
 
-A takeover copies the object versions on the drives of a stopped MinIO into this region (the
-cluster, "here"). The catalog lists MinIO's versions, each as a `ListedVersion`. An `Entry` is a
-version stored here, or the tombstone of a deleted one. The audit gives each of MinIO's versions a
-`TakenVersion` record with a state. A state is "settled" (verified, repaired, or replaced by a
-client) if MinIO's files of the version are no longer needed.
+A "takeover" copies the object versions on the drives of a stopped MinIO into this region (the
+cluster, also called "here"). MinIO's files of a version may be removed only when they are no longer
+needed. So this audit compares each of MinIO's versions with what is stored here, repairs a wrong
+copy, and saves the outcome as a `TakenState` in a `TakenVersion` row, the version's "record".
 
-An import runs the audit after it has copied a batch of keys. A later check of the whole takeover
-runs the audit for all keys. The audit reads a stored copy only if the copy was not just fetched and
-has no record in a settled state.
+Three states are "settled", which means that MinIO's files are no longer needed: `VERIFIED`,
+`REPAIRED`, and `REPLACED` (a client has overwritten or deleted the version here). The audit skips a
+version whose record is already settled.
 
-An imported entry has a dictionary `headers.imported` with the version's ID, date and entity tag at
-MinIO. In a bucket without versioning, every object has the version ID `null`.
+The import calls `CopyAudit.check` after it has copied a batch of keys. `recheck` calls it later for
+all keys of the takeover.
+
+The two sides of the comparison are:
+
+- A `ListedVersion` is a version at MinIO. It comes from the "catalog", the list that was made by
+  scanning MinIO's drives.
+- An `Entry` is a version stored here, or the tombstone of a deleted version. If the import wrote
+  the entry, the dictionary `entry.headers.imported` has the version's ID, date and ETag at MinIO.
+
+In a bucket without versioning, every object has the version ID `null`.
 """
 
 from collections import defaultdict
@@ -40,6 +48,7 @@ from rs3gw.storage.models import Bucket
 
 # Maps each version id of one key to the entry or tombstone that is in force for it in this region.
 Versions = Mapping[str, Entry]
+# The state to record for a version that has no entry here, by the reason for its absence.
 _STATE_OF_ABSENT = {
     Absence.NEVER_ARRIVED: TakenState.MISSING,
     Absence.DELETED_HERE: TakenState.REPLACED,
@@ -48,7 +57,10 @@ _STATE_OF_ABSENT = {
 
 
 def versions_here(bucket: Bucket | None, keys: Sequence[str]) -> dict[str, Versions]:
-    """Return the entries and tombstones of each key; a deleted bucket has none."""
+    """Return the versions and tombstones that are stored here, by key and then by version id.
+
+    `bucket` is None for a bucket that was deleted. Each key then has no versions.
+    """
     entries = defaultdict(list)
     # `key_problem` says why a key cannot be stored here; such a key has no entries.
     storable = [key for key in keys if not key_problem(key)]
@@ -59,7 +71,7 @@ def versions_here(bucket: Bucket | None, keys: Sequence[str]) -> dict[str, Versi
 
 
 def as_listed(entry: Entry) -> ListedVersion:
-    """Return a stored version as a listing would show it."""
+    """Convert a version that is stored here to the form in which the catalog lists versions."""
     return ListedVersion(
         key=entry.key,
         tag=entry.etag,
@@ -90,19 +102,22 @@ class CopyAudit:
         keys: Mapping[str, Sequence[ListedVersion]],
         fetched: Container[ListedVersion] = (),
     ) -> list[TakenVersion]:
-        """Check and repair the unsettled versions of these keys; store and return their records.
-
-        This raises the errors of `stored_copies.check_and_repair`.
+        """Check and repair the unsettled versions of these keys; save and return their new records.
 
         Args:
-            keys: The versions of each key in the catalog; none if the catalog lacks the key.
+            keys: Maps each key to its versions in the catalog. The list is empty if the catalog
+                lacks the key.
             fetched: The versions that were just copied. The import has already compared their bytes
                 with what MinIO recorded, so they are not read again.
+
+        Raises:
+            Rs3gwError: A repaired copy cannot be stored now, or its transfer was interrupted.
         """
         records = taken_versions.of_keys(self.name, list(keys))
-        # Explains why a version has no entry here: it never arrived, or a client has deleted it.
+        # `absent` tells why a version has no entry here: it never arrived, or a client deleted it.
         absent = AbsentVersions(self.name)
-        # First decide every state that needs no reading, and collect the other copies by key.
+        # First decide the states that follow from metadata alone. Collect the other copies, whose
+        # bytes must be read, by key.
         new_records = []
         to_read = defaultdict(list)
         for version, entry in _pairs(keys, versions_here(self.bucket, list(keys))):
@@ -147,7 +162,8 @@ def _pairs(
 ) -> Iterator[tuple[ListedVersion, Entry | None]]:
     """Yield each of MinIO's versions with the entry or tombstone that has its id here, or None.
 
-    The versions include those that were imported, but are no longer in the catalog.
+    Besides the versions in the catalog, this yields the imported versions that the catalog no
+    longer lists.
     """
     for key, listed in keys.items():
         for version in [*listed, *_unlisted_copies(listed, here[key])]:
@@ -157,7 +173,7 @@ def _pairs(
 def _unlisted_copies(listed: Sequence[ListedVersion], here: Versions) -> Iterator[ListedVersion]:
     """Yield the imported versions of a key that are stored here but not in the catalog.
 
-    Once MinIO's files are gone, no version is in the catalog.
+    Such versions still need an audit. Once MinIO's files are gone, the catalog lists none at all.
     """
     listed_ids = {version.version_id for version in listed}
     for version_id, entry in here.items():
@@ -174,17 +190,19 @@ def _state_without_reading(version: ListedVersion, entry: Entry) -> TakenState |
     The result is None if the entry is a copy of the version, whose bytes must be compared.
     """
     if not is_imported(entry):
-        # A client has written this entry. It replaces MinIO's version, unless MinIO's version is
-        # the later one and cannot be imported because both have the id `null`.
+        # A client has written this entry, which normally replaces MinIO's version. The exception
+        # is when both have the id `null` and MinIO's version is the later write. The client's entry
+        # then hides a newer version that can never be imported.
         is_hidden = has_newer_unversioned([version], [entry])
         return TakenState.MISSING if is_hidden else TakenState.REPLACED
     if is_missing(version, {version.version_id: entry}):
-        # The entry is the tombstone of an imported copy, or a copy of an outdated `null` version.
+        # The version must still be fetched. The entry is only a tombstone that an import wrote, or
+        # a copy of an earlier write with the id `null`.
         return TakenState.MISSING
     if version.is_delete and entry.is_delete_marker:
         return TakenState.VERIFIED
-    # The version with the id `null` is the only one that can be overwritten. If its entity tags
-    # differ, the entry here may be a later write at MinIO than the one that the drives show now.
+    # Only a version with the id `null` can be overwritten. If the two ETags differ at this point,
+    # the entry here was imported from a later write than the one that the drives show now.
     # `version.mark` is what an import of this version would put into `headers.imported`.
     has_other_etag = entry.headers.imported["etag"] != version.mark["etag"]
     return TakenState.REPLACED if has_other_etag and version.version_id == NULL_VERSION else None
@@ -195,8 +213,11 @@ def _state_of_fetched(
 ) -> TakenState:
     """Return the state of a version that was just copied.
 
-    A verified version counts as repaired if a finished earlier import should have copied it,
-    because the version already existed when that import scanned the drives.
+    The state is normally `VERIFIED`. It is `REPAIRED` if a finished earlier import should have
+    copied the version, because the version already existed when that import scanned the drives.
+
+    Args:
+        earlier: The bucket's import by release 0.5.0, which kept no records; None if it had none.
     """
     if UNVERIFIED in entry.headers.imported:
         # MinIO had recorded nothing that could verify the bytes.
@@ -207,4 +228,5 @@ def _state_of_fetched(
 
 
 def _size_of(copies: Sequence[tuple[ListedVersion, Entry]]) -> int:
+    """Return the total size in bytes of one key's copies."""
     return sum(version.size_bytes for version, _ in copies)

@@ -1,13 +1,19 @@
 """Finds the drives of a stopped MinIO, and reads the versions of a key from them.
 
-A drive is a folder, usually a mounted disk. MinIO groups its drives into "erasure sets", and
-spreads each key over all drives of one set. A "pool" is a group of sets that were added together.
-Each drive's `.minio.sys/format.json` has the drive's own id, and the ids of all drives in its pool,
-set by set. On each drive of its set, a key is the folder `BUCKET/KEY`, whose file `xl.meta` lists
-the key's versions. `agreed_versions` decides which versions exist if the drives differ.
+This lets rs3gw import objects straight from MinIO's files. `open_volume` examines the given
+folders, and returns a `Volume`, which is all the drives of one MinIO together. `Volume.versions`
+then looks up a key.
 
-A `Volume` is all the drives of one MinIO together. A drive is "healing" while MinIO fills it after
-a replacement. A `Copy` is one drive's list of a key's versions, or None if that is unreadable.
+MinIO lays out its data as follows:
+
+- A drive is a folder, usually a mounted disk. A drive is "healing" while MinIO fills it after a
+  replacement.
+- Drives are grouped into "erasure sets", and each key is spread over all drives of one set. A
+  "pool" is a group of sets that were added together.
+- Each drive's `.minio.sys/format.json` has the drive's own id, and the ids of all drives in its
+  pool, set by set.
+- On each drive of its set, a key is the folder `BUCKET/KEY`. The file `xl.meta` in that folder has
+  a "record" for each version. `agreed_versions` decides which versions exist if the drives differ.
 
 All reads through `drive_reads` have a time limit, and give None for a drive that hangs.
 """
@@ -39,17 +45,22 @@ FIRST_READ_BYTES = 4096
 _FORMATS = ("xl", "xl-single")
 # MinIO keeps this file on a drive that it is filling after the drive was replaced.
 _HEALING_FILE = f"{SYSTEM_FOLDER}/buckets/.healing.bin"
+# The reason that `Volume.absent` gives for a drive that hangs.
 NO_ANSWER = "it does not answer"
-# The folder of each drive of an erasure set; "" for one that is missing.
+# An erasure set, as the folder of each of its drives in MinIO's order; "" for a missing drive.
 DriveSet = tuple[str, ...]
 
 
 class VolumeUnusable(Rs3gwError):
-    """MinIO's drives cannot be taken as they are; the message says why."""
+    """MinIO's drives cannot be imported as they are; the message says why."""
 
 
 class _Healing(msgspec.Struct):
-    """The content of `_HEALING_FILE`. A MinIO from before 2025 deletes the file at the end."""
+    """The progress of a drive's healing, as MinIO records it in `_HEALING_FILE`.
+
+    A MinIO from before 2025 deletes the file when the healing ends, so a missing file also means
+    that the drive is not healing.
+    """
 
     is_finished: bool = msgspec.field(name="Finished", default=False)
     failed_objects: int = msgspec.field(name="ItemsFailed", default=0)
@@ -59,7 +70,8 @@ class Found(NamedTuple):
     """A version of a key, and where to read it.
 
     Attributes:
-        held: The version (`held.version`), and its record on each drive that has it.
+        held: The version (`held.version`), and its record on each drive that has the version
+            (`held.records`, by the drive's position in the set).
         drives: The drives of the version's erasure set.
         folders: The key's folder on each of these drives.
         files: The whole `xl.meta` of each drive, or b"" where it could not be read.
@@ -78,10 +90,10 @@ class Volume:
     Attributes:
         sets: The erasure sets. Each key is stored in one of them.
         pools: The number of pools of which at least one drive was found.
-        absent: The given folders that cannot be used as drives, each with the reason.
+        absent: Maps each folder that was named as a drive, but cannot be used, to the reason.
         healing: The replaced drives that MinIO had not finished filling. A version that a healing
             drive lacks may still exist.
-        master_key: The key that decrypts MinIO's encrypted objects and settings, if it is set.
+        master_key: The secret that decrypts MinIO's encrypted objects and settings, if it is set.
     """
 
     sets: Sequence[DriveSet]
@@ -132,21 +144,24 @@ class Volume:
             ValueError: The key may exist, but too few drives have readable metadata for it.
         """
         found: dict[str, Found] = {}
+        # The key may be in any erasure set, so every set is searched.
         for drives in self.sets:
             path = f"{bucket}/{xl_meta.folder_of(key)}"
             folders = [f"{drive}/{path}" if drive else "" for drive in drives]
             reads = [partial(_read_file, folder) for folder in folders]
             files = drive_reads.read_all(list(zip(drives, reads, strict=True)))
+            # Each copy is one drive's list of the key's records, or None if that is unreadable.
             copies = list(map(_parse, files))
             agreement = agreed_versions.agree(copies, self.healing_places(drives))
-            # `doubtful` has the versions that are on too few drives to be read.
+            # `agreement.versions` can be read. `agreement.doubtful` has the versions that may
+            # exist, but are on too few drives to be read.
             are_most_drives_unreadable = agreed_versions.is_unknown(copies)
             key_may_exist = bool(agreement.doubtful) or are_most_drives_unreadable
             if key_may_exist and not agreement.versions:
                 raise ValueError("it is damaged or in an older format on too many drives")
             contents = [file or b"" for file in files]
             for held in agreement.versions:
-                # While MinIO moves a key to another pool, both pools have it. The newer one wins.
+                # While MinIO moves a key to another pool, both pools have it. The later write wins.
                 version = held.version
                 other = found.get(version.version_id)
                 if other is None or other.held.version.modified_ns < version.modified_ns:
@@ -163,8 +178,9 @@ def open_volume(folders: Sequence[str]) -> Volume:
         VolumeUnusable: The drives have an older format or belong to several MinIOs, or the master
             key is malformed.
     """
-    # A layout is the drive ids of one pool, set by set. Each layout maps to the folders of its
-    # drives that were found, by drive id. `deployments` has the id of each MinIO that was seen.
+    # A layout identifies a pool: it is the pool's drive ids, set by set, from `format.json`.
+    # `layouts` maps each layout to {drive id: folder} for the pool's drives that were found.
+    # `deployments` collects MinIO's deployment ids, which differ between installations.
     layouts: dict[tuple[tuple[str, ...], ...], dict[str, str]] = {}
     deployments: set[str] = set()
     absent: dict[str, str] = {}
@@ -210,7 +226,8 @@ def open_volume(folders: Sequence[str]) -> Volume:
 def _read_drive(drive: str) -> tuple[bytes, bool]:
     """Return a drive's `format.json`, and whether MinIO was still healing the drive.
 
-    A drive also counts as healing if its progress is unreadable, or if some objects have failed.
+    A drive also counts as healing if `_HEALING_FILE` is unreadable, or if MinIO has failed to heal
+    some objects.
     """
     format_json = Path(drive, SYSTEM_FOLDER, "format.json").read_bytes()
     try:
@@ -234,7 +251,15 @@ def _master_key() -> MasterKey | None:
 
 
 def read_records(folder: str) -> list[xl_meta.Record]:
-    """Return the versions that one drive has in a folder; raise `OSError` or `BadFormat`."""
+    """Return the records in the `xl.meta` of a key's folder on one drive.
+
+    The scan of the drives uses this function, which reads little more than the list of versions.
+    `Volume.versions` reads the whole file instead, including the data of small objects.
+
+    Raises:
+        OSError: The file is missing or cannot be read.
+        BadFormat: The file cannot be decoded.
+    """
     descriptor = os.open(f"{folder}/{xl_meta.FILE_NAME}", os.O_RDONLY)
     try:
         data = os.read(descriptor, FIRST_READ_BYTES)
@@ -263,7 +288,10 @@ def _read_file(folder: str) -> bytes | None:
 
 
 def _parse(file: bytes | None) -> Copy:
-    """Return the records in a result of `_read_file`; None if it is unreadable or damaged."""
+    """Return the records in a result of `_read_file`.
+
+    The result is [] if the drive lacks the key, and None if the file is unreadable or damaged.
+    """
     if file is None:
         return None
     try:

@@ -1,16 +1,24 @@
 """Creates MinIO's buckets with their settings, and starts the jobs that copy their objects.
 
-This is one step of a move from MinIO. The settings come as the files of a bucket export (`mc admin
-cluster bucket export`), or were read from the drives of a stopped MinIO into the same form.
-The second case is called a takeover.
+This is one step of a move from MinIO to rs3gw ("here"), and `services` calls `import_buckets` for
+it. A move has one of two sources:
 
-`spec` is the operator's request. `spec.scanned_ms` is the time at which the drives were scanned, so
-it is set only in a takeover. `spec.name` is the account that gets the buckets, and `spec.region` is
-the name under which MinIO is registered here, as a remote region.
+- A running MinIO. The settings come as the files of a bucket export (`mc admin cluster bucket
+  export`).
+- The drives of a stopped MinIO, which is called a "takeover". The settings were read from the
+  drives into the same form as an export.
 
-Each bucket and setting is an item of the `Report`. Raising `Skipped` inside `report.item` marks
-that item as skipped with the given reason, and the import goes on. A repeated import adds only what
-is missing.
+`spec` is the operator's request:
+
+- `spec.scanned_ms` is the time at which the drives were scanned, and 0 for a running MinIO. So
+  `if spec.scanned_ms` means "if this is a takeover".
+- `spec.name` is the account that will own the buckets.
+- `spec.region` is the name under which the running MinIO is registered here as a remote region. It
+  is "" in a takeover.
+
+The `Report` for the operator has an item for each bucket and each setting. Raising `Skipped` inside
+`with report.item(...)` marks that item as skipped with the given reason, and the import goes on
+after the `with` block. A repeated import adds only what is missing.
 """
 
 from collections.abc import Mapping
@@ -47,10 +55,12 @@ def import_buckets(
     """Create each of MinIO's buckets, import its settings, and start to copy its objects.
 
     Args:
+        contents: Each bucket's files of settings, and the size of each bucket.
         target_names: The name here of each notification target that the buckets refer to.
         rules: The restrictions of access at MinIO, which can make a public bucket arrive private.
     """
-    # `files_by_bucket` has the exported buckets, and `bytes_by_bucket` those that MinIO still has.
+    # `files_by_bucket` has the buckets in the export, and `bytes_by_bucket` the buckets that MinIO
+    # has now. The two differ if buckets were created or deleted after the export.
     files_by_bucket, bytes_by_bucket = contents.buckets, contents.sizes
     room_bytes = _unclaimed_room_bytes()
     for name in sorted({*files_by_bucket, *bytes_by_bucket}):
@@ -68,8 +78,8 @@ def import_buckets(
                 item.result = Result.EXISTS
             elif not report.is_dry_run:
                 bucket_writes.create_bucket(name=name, owner=spec.name)
-            # `SETTINGS` maps the name of each known file to its setting, in the order in which they
-            # can be set. `UNUSED_FILE` is known too, but holds nothing that is imported.
+            # `SETTINGS` maps each known file name to the name of its setting, in the order in which
+            # the settings can be stored. `UNUSED_FILE` is known too, but is not imported.
             files = files_by_bucket[name]
             unknown_files = sorted(files.keys() - {*SETTINGS, UNUSED_FILE})
             item.notes += [f"The unknown file {file} is left out." for file in unknown_files]
@@ -88,6 +98,7 @@ def _unclaimed_room_bytes() -> int:
 
 
 def _require_room(size_bytes: int, room_bytes: int) -> None:
+    """Raise `Skipped` if a bucket of `size_bytes` does not fit into the remaining room."""
     if size_bytes > room_bytes:
         raise Skipped(
             f"It has {format_bytes(size_bytes)}, but the disks here have room for only "
@@ -104,7 +115,8 @@ def _is_job_due(spec: ImportRequest, job: CopyJob | None) -> bool:
         # Copy again if the drives were scanned anew since the job began.
         return Options.from_json(job.options).scanned_ms != spec.scanned_ms
     # A finished import is not repeated, because that would bring back what clients have deleted.
-    # Only an open import that waits for the operator has advice, and only that one is restarted.
+    # An unfinished import is restarted only if it is waiting for the operator. In that case
+    # `operator_advice` returns the operator's next step, and otherwise it returns "".
     waits_for_operator = bool(import_jobs.operator_advice(job))
     return waits_for_operator
 
@@ -113,7 +125,7 @@ def _earlier_job(spec: ImportRequest, name: str) -> CopyJob | None:
     """Return the bucket's last import job if it came from this MinIO, or else None.
 
     Raises:
-        Skipped: An import from another source is still open.
+        Skipped: An import into this bucket from another source has not ended yet.
     """
     # Jobs are ordered from the newest to the oldest.
     job = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=name).first()
@@ -166,7 +178,8 @@ def _import_setting(  # noqa: PLR0913  (the import, the setting, and what it ref
     bucket may not exist.
 
     Raises:
-        Skipped: A setting that protects objects cannot be imported, so the whole bucket is skipped.
+        Skipped: A setting that protects objects (versioning, object lock or encryption) cannot be
+            imported. The caller then skips the rest of the bucket, and does not copy its objects.
     """
     bucket, label = selectors.find_bucket(bucket_name), setting.replace("_", " ")
     with report.item("setting", f"{bucket_name}: {label}") as item:
@@ -184,10 +197,11 @@ def _import_setting(  # noqa: PLR0913  (the import, the setting, and what it ref
         is_policy = setting == "policy"
         ban = restriction_of_anonymous(rules.restrictions, bucket_name) if is_policy else None
         if not document:
-            # The file leaves nothing to set.
+            # The conversion has left nothing to set.
             item.result = Result.SKIPPED
         elif bucket and registers.settings_of(bucket).last_write_hlc(setting):
-            # The setting has the timestamp of a write, so it was set or deleted here before.
+            # `last_write_hlc` is the timestamp of the setting's last write. There is one, so the
+            # setting was set or deleted here before, and the import leaves it alone.
             item.result = Result.EXISTS
         elif ban:
             # MinIO forbade anonymous access despite the policy, so the policy is not stored. The
@@ -206,14 +220,18 @@ def _import_setting(  # noqa: PLR0913  (the import, the setting, and what it ref
             else:
                 handler.write(bucket, document, author=spec.author)
     if item.result == Result.SKIPPED and not item.notes:
-        # MinIO also exports settings that are empty. The report need not mention those.
+        # A skipped setting without notes was empty at MinIO, which exports such settings too.
+        # Take its item, the last one, out of the report.
         report.items.pop()
     elif item.result == Result.SKIPPED and handlers.get_handler(setting).setting.protects_objects:
         raise Skipped(f"Its objects are not copied without its {label}.")
 
 
 def _start_import_job(spec: ImportRequest, name: str, earlier: CopyJob | None) -> None:
-    """Start the job that copies all versions of a bucket with their ids, dates and locks."""
+    """Start the job that copies all versions of a bucket with their ids, dates and locks.
+
+    `earlier` is the bucket's previous import job from this MinIO, if there is one.
+    """
     limit = spec.bytes_per_second
     options = Options(source=name, has_versions=True, is_exact=True, bytes_per_second=limit)
     if spec.scanned_ms:
@@ -224,8 +242,9 @@ def _start_import_job(spec: ImportRequest, name: str, earlier: CopyJob | None) -
             # deleted some of MinIO's files and then started MinIO again.
             deletes=Deletes.KEEP.value,
             scanned_ms=spec.scanned_ms,
-            # Whether each copy is compared with MinIO's record. A restarted job keeps its earlier
-            # value, because it does not copy everything again. The jobs of 0.5.0 have False.
+            # Whether each copied object is verified against what MinIO recorded. A restarted job
+            # keeps its earlier value, because it does not copy everything again. The value is False
+            # in jobs that release 0.5.0 started.
             verifies_all=earlier is None or Options.from_json(earlier.options).verifies_all,
         )
     import_jobs.start(

@@ -1,11 +1,15 @@
-"""Turns the facts that a start has collected into sentences, for `rs3gw check` and for the log.
+"""Describes in sentences what a node has found out about its storage before it starts.
 
-The facts (the `Evidence`) cover the node's data directory, its database, its drives and its peers.
-The values of the enums that appear here are parts of sentences, such as "is empty".
+A starting node first examines its data directory, its database, its drives and its peers (the other
+nodes), and collects the findings in an `Evidence`. The command `rs3gw check` prints the `facts` and
+the `warnings` of this module. A node that starts to serve logs the warnings.
 
-An "index" is the database's metadata of all objects, of which the drives may have a backup. A
-`Folder` is what was found in the data directory or on one drive. A drive that a node has claimed
-for its objects is called a disk of that node.
+Several attributes of the evidence are string enums whose values are parts of sentences, such as
+"is empty". That is why `f"The database {database.contents}."` gives a whole sentence.
+
+A `Folder` is what was found in the data directory or on one drive. A drive that a node has claimed
+for its objects is called a disk of that node. An "index" is the database's metadata of all objects,
+of which the drives may have a backup.
 """
 
 from collections.abc import Iterator
@@ -16,7 +20,7 @@ from rs3gw.storage.core.generations import Age
 
 
 def facts(evidence: Evidence) -> list[tuple[str, str]]:
-    """Return a label and a sentence for the data directory, database, each drive and the peers."""
+    """Return (label, sentence) pairs for the data directory, database, each drive and the peers."""
     return [
         ("data directory", _describe_folder(evidence.data_dir)),
         ("database", _describe_database(evidence.database)),
@@ -28,7 +32,7 @@ def facts(evidence: Evidence) -> list[tuple[str, str]]:
 def warnings(evidence: Evidence) -> Iterator[str]:
     """Yield the warnings about settings that let an existing node start, but endanger its data."""
     settings = evidence.settings
-    # `unsafe_folder` is a whole message, about a folder of the node that MinIO could erase.
+    # `unsafe_folder` is a ready-made warning that MinIO could erase a folder of the node, or "".
     if settings.unsafe_folder:
         yield settings.unsafe_folder
     # `other_volume` is the path of a folder that MinIO would use, and this node does not.
@@ -67,6 +71,8 @@ def _states_of(folder: Folder) -> Iterator[str]:
         yield "has no data of a store"
     if folder.has_backup:
         yield "has a backup of an index"
+    # `age` compares a generation number that is stamped on the folder with the number that the
+    # database expects.
     if folder.age in (Age.OLDER, Age.NEWER):
         yield f"is {folder.age.name.lower()} than the database, and is read again"
     yield f"has {format_bytes(folder.free_bytes)} free" if folder.is_writable else "is read-only"
@@ -76,10 +82,10 @@ def _states_of(folder: Folder) -> Iterator[str]:
 
 
 def _describe_database(database: Database) -> str:
-    """Return sentences on whose the database is, its release, and a newer index on the drives."""
+    """Describe whose rows the database has, its tables, and any newer index on the drives."""
     text = f"The database {database.contents}."
-    # Only a database with a node's rows has tables worth describing. The rows may be this node's,
-    # those of an identity that it has since replaced, or another node's.
+    # The tables are described only if the database has a node's rows: this node's (`OWN`), this
+    # node's under an identity that it has since replaced (`FORMER`), or another node's (`FOREIGN`).
     if database.contents in {Contents.OWN, Contents.FORMER, Contents.FOREIGN}:
         text += f" Its tables are {database.tables}."
     # `newer_index` is a text such as "from 2026-01-02 03:04:05 UTC", or "".

@@ -1,15 +1,19 @@
-"""Remembers which bodies a paired region has shown that it possesses, until their objects arrive.
+"""Remembers that another region has proved to have an object's bytes, until the object arrives.
 
-A body is the stored bytes of an object, named by their SHA-256. A paired region is another cluster
-that replicates objects to this one, and sends each body ahead of its object. It may replicate an
-object only if it really has the object's body, because knowing a hash must not give access to bytes
-that are stored here. The region *shows* a body by sending its bytes, or a proof that can be
-computed only from the bytes. This module keeps a mark for each such pair of a region and a body.
+A body is the stored bytes of an object, named by their SHA-256. Another region (another cluster)
+that replicates an object to this region sends the body first, and the object's metadata afterwards.
+The metadata names the body only by its hash. Knowing a hash must not give access to bytes that are
+stored here, so the object is accepted only if the sender has *shown* the body: it has sent the
+bytes, or a proof that can be computed only from the bytes.
 
-A mark is an empty file in the data directory's folder `incoming`. So every process of the node sees
-the mark. The module `abandoned_files` deletes a mark that has not been touched for a grace period,
-the same as for an unused body. A mark is not synced to the disk: if it is lost, the region shows
-the body once more.
+This module keeps a *mark* for each pair of a region and a body that the region has shown. The code
+that receives bytes or proofs calls `add`. When the object arrives, `body_possession` looks for the
+mark with `renew`, and calls `remove` once the object is stored.
+
+A mark is an empty file in the data directory's folder `incoming`, so every process of the node sees
+it. The module `abandoned_files` deletes a mark that has not been touched for as long as the grace
+period of an unused body. A mark is not flushed to the disk: if a crash loses the mark, the region
+shows the body once more.
 """
 
 import hashlib
@@ -22,7 +26,8 @@ from rs3gw.storage.disks.abandoned_files import SHOWN_PREFIX
 from rs3gw.storage.disks.body_folders import data_folder
 
 logger = logging.getLogger(__name__)
-# The length of a digest in a file's name. Nobody can find a second text with the same 128 bits.
+# The length of the hash in a file's name. With 128 bits, a sender cannot craft a text that has the
+# same hash as the text of an existing mark.
 DIGEST_BYTES = 16
 
 
@@ -40,7 +45,7 @@ def add(region: str, sha256: str) -> None:
 
 
 def renew(region: str, sha256: str) -> bool:
-    """Return whether a body is marked for a region, and if so, begin the grace period anew."""
+    """Return whether a region has shown a body, and if so, restart the mark's grace period."""
     try:
         os.utime(_path(region, sha256))
     except OSError:
@@ -55,7 +60,10 @@ def remove(region: str, sha256: str) -> None:
 
 
 def name_digest(text: str) -> str:
-    """Return a digest of a text from another region, which is safe to use in a file's name."""
+    """Return a hex hash of a text, so that text from another region never gets into a file's name.
+
+    `partial_bodies` names its files with this function too.
+    """
     return hashlib.blake2b(text.encode(errors="replace"), digest_size=DIGEST_BYTES).hexdigest()
 
 

@@ -1,8 +1,12 @@
-"""Runs smartctl for each drive of this node, and stores its warnings in the list of disks.
+"""Asks each drive of this node for its SMART health, so that operators can be warned of a failure.
 
-A *disk* is a storage folder of the node, and a `Drive` is the hardware beneath it. A SMART query
-can keep a drive from falling asleep, and some USB bridges wake the drive in spite of `--nocheck`.
-So after its first query, a drive is queried only just after it has read or written anyway.
+The background task `check_disks` calls `check_due` every few seconds. That runs `smartctl` for each
+drive at most once an hour, and stores the drive's warning in the node's list of disks. A *disk* is
+a storage folder of the node, and a `Drive` is the hardware beneath it.
+
+A SMART query can keep a drive from falling asleep, and some USB bridges wake a sleeping drive even
+though `--nocheck=standby` forbids that. So after its first query, a drive is queried only just
+after it has read or written anyway.
 """
 
 import json
@@ -40,9 +44,9 @@ class _Check:
     Attributes:
         asked_at: When the last query began, by `clock.monotonic`.
         call: The query that is running, or whose result was not stored yet.
-        request_counts: The drive's counts of reads and writes when `_is_due` last read them. It
-            reads them only once the interval has passed, and until then this is None. A change of
-            the counts shows that the drive is awake.
+        request_counts: The kernel's counts of the drive's reads and writes, as `_is_due` last saw
+            them. A change between two calls of `_is_due` shows that the drive is awake. The value
+            is None from the start of a query until `INTERVAL_SECONDS` have passed.
     """
 
     asked_at: float = -math.inf
@@ -81,9 +85,11 @@ def check_due(disks: Iterable[Disk]) -> None:
 
 
 def _is_due(check: _Check, drive: Drive) -> bool:
-    """Return whether a drive was never queried, or the interval has passed and it is awake.
+    """Return whether to query a drive now.
 
-    It also stores the drive's present counts of requests in `check`, for the next call.
+    The first query is due at once. A later query is due when `INTERVAL_SECONDS` have passed, and
+    the drive has read or written since the previous call. To detect that, this function updates
+    `check.request_counts`.
     """
     if clock.monotonic() - check.asked_at < INTERVAL_SECONDS:
         return False
@@ -121,7 +127,10 @@ def _ask(drive: Drive) -> str | None:
 
 
 def _store(drive: Drive, warning: str | None) -> None:
-    """Save and log a drive's changed warning. With None, the former warning stays."""
+    """Save a drive's warning in every disk on that drive, and log the warning if it is new.
+
+    `warning` is "" to clear the stored warning, and None (no verdict) to leave it as it is.
+    """
     if warning is None or warning == drive.warning:
         return
 
