@@ -1,13 +1,13 @@
 """Opens TCP connections to other nodes with options that make a network cut end them quickly.
 
-A member is another node of the same region (cluster). TCP doubles its retransmission pause after
-each lost packet. After a network cut of one minute, a connection can therefore stay silent for
-another minute, and hold up every request that waits behind it. So the kernel is told to give up a
+A *member* is another node of the same cluster. TCP doubles its retransmission pause after each lost
+packet. After a network cut of one minute, a connection can therefore stay silent for another
+minute, and hold up every request that waits on that connection. So the kernel is told to give up a
 connection on which the member's machine acknowledges nothing for a few seconds. Such a connection
-is called *lost*, and `cluster.rpc` sends its request again over a new connection.
+is called *lost*, and `cluster.rpc` sends the request again over a new connection.
 
-A member that is only slow or frozen keeps its connections, because its kernel still acknowledges,
-unless a large request has filled its buffers.
+If only the member's process is slow or frozen, its kernel still acknowledges, so the connection
+stays. The exception is a request that is so large that it fills the member's receive buffer.
 """
 
 import errno
@@ -28,7 +28,7 @@ _RESET_AT_CLOSE = struct.pack("ii", 1, 0)
 
 
 def connect(host: str, port: int, timeout_seconds: float) -> socket.socket:
-    """Open a connection to a member, with keep-alive probes and a limit on unacknowledged data.
+    """Open a connection to a member, which the kernel gives up if the member falls silent.
 
     The attempt to connect takes at most `LOST_AFTER_SECONDS`. Later operations on the socket have
     the timeout `timeout_seconds`.
@@ -41,7 +41,7 @@ def connect(host: str, port: int, timeout_seconds: float) -> socket.socket:
         sock = socket.create_connection((host, port), min(timeout_seconds, LOST_AFTER_SECONDS))
     except TimeoutError:
         if timeout_seconds > LOST_AFTER_SECONDS:
-            # The caller has time left. Add the error number by which `is_lost` recognizes that.
+            # The caller has time for another attempt. Set the error number that `is_lost` tests.
             raise TimeoutError(errno.ETIMEDOUT, "timed out") from None
         raise
     sock.settimeout(timeout_seconds)
@@ -68,7 +68,8 @@ def allowing_pauses(sock: socket.socket, seconds: float) -> Iterator[None]:
     Use this to send a request body that cannot be sent a second time. Without it, the kernel would
     also give up the connection when the receiver merely stops reading, as it does with a slow disk.
 
-    If the block raises, the short limit is not restored: the caller closes the failed connection.
+    If the block raises, `LOST_AFTER_SECONDS` is not restored, because the caller then closes the
+    connection.
     """
     _give_up_after(sock, max(seconds, LOST_AFTER_SECONDS))
     yield
@@ -76,12 +77,12 @@ def allowing_pauses(sock: socket.socket, seconds: float) -> Iterator[None]:
 
 
 def discard_unsent(sock: socket.socket) -> None:
-    """Make the later closing of a connection drop the bytes that the member has not acknowledged.
+    """Make a later `close` reset the connection, and drop the bytes that are not acknowledged.
 
-    Otherwise the kernel delivers an abandoned request when a network cut ends. A request that locks
-    an object's key could then arrive after the request that unlocks it, and the key would be
-    blocked until the lock expires. The reset also lets a member that was frozen skip the requests
-    for which nobody waits any more.
+    Call this when abandoning a request. Otherwise the kernel delivers the request when a network
+    cut ends. A request that locks an object's key could then arrive after the request that unlocks
+    the key, which would stay blocked until the lock expires. The TCP reset also lets a member that
+    was frozen skip the requests for which nobody waits any more.
     """
     with suppress(OSError):
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_AT_CLOSE)

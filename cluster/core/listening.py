@@ -1,8 +1,9 @@
-"""Describes where the cluster port listens, and words the reasons why others may not reach it.
+"""Builds the warnings for a node that does not listen where other nodes are told to call it.
 
 The cluster port is the port on which a node answers other nodes. A node tells the others to call
 its advertised address, which may differ from the addresses on which it really listens. This module
-compares the two without any I/O; `cluster.cluster_port` supplies the addresses.
+compares the two without any I/O. `cluster.cluster_port` supplies the addresses, and the warnings
+appear in the node's system checks and in the explanations of failed connections.
 """
 
 import ipaddress
@@ -75,7 +76,8 @@ class Listening:
     def loopback_problem(self) -> str:
         """Return a warning if the port listens only on loopback but advertises another host.
 
-        The result is "" if there is no such problem.
+        The warning says why the node does not listen on the advertised host. The result is "" if
+        there is no such problem.
         """
         if not self.is_loopback_only or is_loopback(self.advertised.host):
             return ""

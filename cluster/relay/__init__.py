@@ -6,18 +6,23 @@ request. So a request for such data names its node. The receiving node checks th
 ("relays") the request, and the named node runs the view with the same person's rights. No other
 node ever answers in place of the named node.
 
-This file only exports the main names of `sending`. `forward` relays a request to one node, and
-raises `NoSuchNode` or `NodeUnavailable` if it cannot. `is_relayed` tells a view whether its request
-came through the relay. Most code needs neither, and uses the relay in one of these ways:
+This file only exports the main names of the submodule `sending`. `forward` relays a request to one
+node, and raises `NoSuchNode` or `NodeUnavailable` if that is not possible. `is_relayed` tells a
+view whether its request came through the relay.
+
+Most code calls neither function, and uses one of the following helpers. `node_views`, `node_urls`
+and `region_lists` are submodules of this package.
 
 - **A REST view.** Derive it from `node_views.NodeOwnedView`. The view then accepts `?node=NAME`,
   and for GET also `?node=all`.
 - **An admin page or button of one node.** Register its view with `@page(..., of_node=True)` from
   `rs3gw.common.web.pages`. The page then also has an address that names a node,
-  `/admin/node/NAME/...`. To link to that address, use `node_urls.at_node(url, node_id)`, the
-  template filter `at_node`, or `Button(node=...)`. While a node renders such a page, Django's
-  `reverse()` and `{% url %}` put the same node's name into links to other node-owned pages.
-  Django's messages and redirects work as usual, but a relayed request has no Django session.
+  `/admin/node/NAME/...`. Django's messages and redirects work there as usual, but a relayed request
+  has no Django session.
+- **A link to such a page.** Use `node_urls.at_node(url, node_id)`, the template filter `at_node`,
+  or `Button(node=...)` from `rs3gw.common.web.buttons`. Links between the pages of one node need
+  none of these: while a node renders such a page, Django's `reverse()` and `{% url %}` add that
+  node's name.
 - **An admin list of a table that each node has for itself.** Derive its admin class from
   `region_lists.NodeOwnedAdmin`.
 - **A page for the whole region.** Collect the data of all nodes with `cluster.region_pages` or

@@ -1,17 +1,18 @@
-"""Implements Django sessions and messages that work on every node of a region.
+"""Implements Django sessions and messages that work on every node of a region (a cluster).
 
 This module is Django's `SESSION_ENGINE`. Behind a load balancer each request of a browser may reach
 another node, and every node has its own database. So a session's data travel in its cookie, sealed
 (encrypted and authenticated) with a key that all nodes have. Showing a page writes nothing.
 
-Who is logged in is never taken from those data. The cookie names a login record, which is stored on
-the server (`login_records`), and holds a random secret that must match the record. A logout ends
-the record, and so makes the cookie worthless on every node.
+Who is logged in is never taken from those data. The cookie names a *login record*, which is stored
+on the server (`login_records`), and holds a random secret that must match the record. A logout ends
+the record, and so makes the cookie worthless on every node. The record is replicated to all nodes
+if possible. Otherwise it is *local*, and only the node that created it accepts the login.
 
-A region is a cluster of nodes. A login record is normally replicated to the whole region, and is
-otherwise *local* to the node that created it. A login is *complete* once it no longer waits for a
-second factor. Django's own references to the user are valid on one node only, so
-`session_contents.without_person` removes them from the data, and `with_person` fills them in again.
+Django and the login library keep the user's primary key in the session's data, but that key differs
+from node to node. So `session_contents.without_person` removes such references before the data are
+sealed, and `with_person` fills them in for the user of the login record. "Person" means that user.
+A login is *complete* once it no longer waits for a second factor.
 """
 
 import base64
@@ -56,7 +57,7 @@ class _Cookie:
         data: The session's data. None if they were too large, and are in the login record instead.
         record_name: The name of the login record; empty if nobody is logged in.
         secret: The random secret that proves that this browser owns the login record.
-        node_id: The node that created the login.
+        node_id: The node that created the login; empty without a login or without a cluster.
     """
 
     data: dict[str, Any] | None = None
@@ -66,7 +67,7 @@ class _Cookie:
 
     def sealed(self) -> str:
         """Return the encrypted text of the cookie."""
-        # Without its padding, the text needs no quotes in a header.
+        # Without its Base64 padding, the text needs no quotes in a header.
         return secretbox.seal_for_cluster(_pack(asdict(self)), purpose=PURPOSE).rstrip("=")
 
 
@@ -86,14 +87,17 @@ class SessionStore(SessionBase):
 
     Attributes:
         is_for_region: Whether a new login record is replicated to the other nodes.
-            `SessionMiddleware` turns this on before it saves the session.
-        other_node_id: If the cookie's login is stored only on another node, the ID of that node;
-            otherwise "".
+            `SessionMiddleware` turns this on, so only a session that is saved before or without
+            that middleware asks for a local record.
+        other_node_id: If the cookie's login record is local to another node, the ID of that node;
+            otherwise "". The login page tells the user about that node.
     """
 
     def __init__(self, session_key: str | None = None) -> None:
         super().__init__()
+        # The sealed text of the cookie; None if there is no cookie.
         self._text = session_key or None
+        # The opened cookie and its login. Both are filled in only for a verified or a new login.
         self._cookie = _Cookie()
         self._login: _Login | None = None
         # The name of the login record in the cookie, if this node does not have that record.
@@ -110,7 +114,7 @@ class SessionStore(SessionBase):
         return self._text is None and not self.keys()
 
     def person(self) -> User | AnonymousUser:
-        """Return the logged-in user; an anonymous one if the login is incomplete or blocked."""
+        """Return the user of a complete login, if that user is active; else `AnonymousUser`."""
         login = self._loaded_login()
         if login and login.record["is_complete"] and login.user.is_active:
             return login.user
@@ -131,7 +135,8 @@ class SessionStore(SessionBase):
         if not cookie.record_name:
             return session_contents.with_person(cookie.data or {}, None, is_complete=False)
         record = login_records.read(cookie.record_name)
-        # A record has no holder if its user is unknown, the secret wrong or the password changed.
+        # `holder_of` returns the record's user, or None if this node does not know that user, the
+        # secret is wrong, or the password has changed.
         user = login_records.holder_of(record, cookie.secret) if record else None
         if record is None or user is None:
             is_local_record = not login_records.is_in_region(cookie.record_name)
@@ -174,8 +179,9 @@ class SessionStore(SessionBase):
     def _fitting_text(self, data: dict[str, Any]) -> str:
         """Return the cookie's text for these data, shortened to `COOKIE_CHARS_MAX` if possible.
 
-        Old attempts at single sign-on are dropped first. If the data are still too large and
-        somebody is logged in, they are moved into the login record.
+        The data can hold several unfinished attempts at single sign-on, of which the oldest are
+        dropped first. If the data are still too large and somebody is logged in, they are moved
+        into the field `overflow` of the login record.
         """
         cookie = replace(self._cookie, data=data)
         # `cookie` refers to `data`, so it shrinks when an attempt is dropped from `data`.
@@ -201,7 +207,7 @@ class SessionStore(SessionBase):
         self.clear()
 
     def log_out(self) -> None:
-        """End the browser's login, even if its record has not reached this node yet."""
+        """End the browser's login, even if its record has not been replicated to this node yet."""
         self.flush()
         if self._unknown_record:
             login_records.end(self._unknown_record)

@@ -1,12 +1,14 @@
 """Restarts the node when the drive with its database fails, so that it recovers on another drive.
 
-Under `rs3gw server` with several drives, one drive has the data directory with the index, which is
-the SQLite database of all objects' metadata. Other drives have a backup of the index and a journal
-of its later changes. The node's main process (the supervisor) forks a child that calls `run`. After
-the restart, the start recovers the index onto a working drive.
+The *index* is the node's SQLite database, with the metadata of all objects. Under `rs3gw server`
+with several drives, the index is in the data directory on one drive. Other drives keep a backup of
+the index and a journal of its later changes. A drive has the *whole index* if its backup and
+journal together have every acknowledged change.
 
-The restart is requested only if another drive has the whole index. Otherwise the node goes on with
-what it can still read.
+The node's main process (the supervisor) calls `check_at_start` before serving, and then forks a
+child that calls `run` to watch the data directory's drive. If that drive fails and another drive
+has the whole index, the child asks for a restart, during which the node recovers the index onto a
+working drive. If no other drive has the whole index, the node goes on with what it can still read.
 """
 
 import fcntl
@@ -26,7 +28,7 @@ from rs3gw.storage.disks import disk_devices
 from rs3gw.storage.errors import NO_ROOM_ERRORS, DiskError
 
 logger = logging.getLogger(__name__)
-# The pause between two checks of the drive.
+# The pause between two checks of the drive, and between two looks at their result.
 CHECK_SECONDS = 1.0
 # After this many checks in a row have found the database's write or sync lock held, a test file is
 # written, to tell a busy database from a drive that no longer completes writes.
@@ -36,11 +38,11 @@ BUSY_CHECKS_MAX = 3
 def check_at_start() -> bool:
     """Return whether another drive has the whole index, before the node begins to serve.
 
-    This first resumes the journal, as the first request would, because only then is it known which
-    drives are up to date. The result is False if that fails.
+    Which drives are up to date is known only after the node has resumed writing the journal. So
+    this function resumes the journal first. The result is False if a drive or the database fails.
     """
     try:
-        # Waiting for the database's sync is what resumes the journal.
+        # Besides syncing the database, this writes the journal, and thereby resumes it.
         database.wait_for_sync()
         return _is_index_elsewhere()
     except OSError, OperationalError:
@@ -49,14 +51,15 @@ def check_at_start() -> bool:
 
 def _is_index_elsewhere() -> bool:
     """Return whether a drive other than the data directory's has a current backup and journal."""
-    # A disk is a folder for objects on a drive.
+    # A "disk" is a folder in which the node stores objects, and several disks may share a drive.
+    # `current_disks` are those with the whole index, by the stored state of the backups ("copies").
     disks_with_index = set(index_copies.current_disks(index_copies.load()))
     disks_on_watched_drive = disk_devices.beside_data_directory()
     return bool(disks_with_index.difference(disks_on_watched_drive))
 
 
 def run(*, is_elsewhere_at_start: bool) -> None:
-    """Wait until the drive of the index fails while another has the index; then ask for a restart.
+    """Ask for a restart once the watched drive fails and another drive has the whole index.
 
     Args:
         is_elsewhere_at_start: The result of `check_at_start`, which is used if the drive fails
@@ -118,14 +121,14 @@ class _Watch:
         """
         folder, index_file = settings.RS3GW_DATA_DIR, connection.settings_dict["NAME"]
         is_elsewhere = _is_index_elsewhere()
-        # That answer was read from the watched drive, so it is kept only if the drive passes the
-        # next two tests.
+        # `is_elsewhere` was read from the watched drive, so it is stored only if the drive passes
+        # two tests. First, the folder must be writable and have the marker file of a node's disk.
         folders.require_working(folder)
-        # The node's identity file must exist too. If the drive was unmounted, the node's
-        # background worker may have set the empty mount point up as a new disk, which would pass
-        # the test above.
+        # Second, the node's identity file must exist. If the drive was unmounted, the node's
+        # background worker may have set the empty mount point up as a new disk, with a marker.
         (folder / folders.IDENTITY).stat()
         self.is_index_elsewhere = is_elsewhere
+        # The node's processes lock these two files while they write or sync the database.
         write_lock, sync_lock = Path(f"{index_file}.lock"), Path(f"{index_file}.sync")
         is_busy = _is_locked(write_lock) or _is_locked(sync_lock)
         self._busy_count = self._busy_count + 1 if is_busy else 0

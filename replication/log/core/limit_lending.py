@@ -1,15 +1,17 @@
 """Computes how the nodes of a region share one bandwidth limit for replication.
 
-A region is a cluster of nodes. Each node owns an equal part of the limit, and may use that part
-at any time. It lends what it has left unused to the nodes that need more. A node lends only from
-its own part, so no agreement is needed, even if some nodes cannot reach each other. A loan does not
-slow the lender down. If the lender speeds up, the region can therefore exceed the limit briefly,
-until the lender has measured its new use and reduced its loans.
+A region is a cluster of nodes. Each node owns an equal *part* of the limit, and lends what it
+leaves unused to the nodes that need more. For example, each of two nodes owns 0.5 of the limit. If
+one node uses only 0.1, it lends 0.4, and the other node may send at 0.9 of the limit.
 
-Every node measures its own demand (`add_reading`, `demand_of`), computes its loans (`lend`), and
-sends both to the other nodes. A node's sending rate then follows from the loans that it has
-received (`allowed_share`). Demands and loans are fractions of the limit, so they stay right when
-the limit changes.
+A node lends only from its own part, so the nodes need no agreement, even if some cannot reach each
+other. A lender may still use its whole part at any time. If the lender speeds up, the region can
+therefore exceed the limit briefly, until the lender has measured its new use and reduced its loans.
+
+On every node, `limit_reports` regularly measures the node's demand (`add_reading`, `demand_of`) and
+computes its loans (`lend`), and both are sent to the other nodes. A node's sending rate follows
+from the loans that it has received (`allowed_share`). Demands and loans are fractions of the limit,
+so they stay right when the limit changes.
 """
 
 import math
@@ -30,7 +32,12 @@ WINDOW_SECONDS = 1.8
 
 @dataclass(frozen=True, slots=True)
 class Demand:
-    """A node's recent use of a limit and the amount that it asks for, as fractions of the limit."""
+    """How much bandwidth a node uses and wants, as fractions of the whole limit.
+
+    Attributes:
+        used: The node's recent sending rate.
+        need: The total rate that the node asks for, including its own part.
+    """
 
     used: float = 0.0
     need: float = 0.0
@@ -42,9 +49,9 @@ class Reading:
 
     Attributes:
         at: The time of the sample, in seconds of the monotonic clock.
-        paid_bytes: The total of the bytes that the limit has let pass on this node so far. Senders
-            "pay" for their bytes from the allowance that the limit gives them.
-        allowed_bytes_per_second: The node's allowed rate then: its own part plus its loans.
+        paid_bytes: The total of the bytes that the limit has let pass on this node so far.
+        allowed_bytes_per_second: The node's allowed rate at that time: its own part plus the loans
+            that it has received.
     """
 
     at: float
@@ -102,14 +109,15 @@ def lend(lender: str, demands: Mapping[str, Demand], nodes: int) -> dict[str, fl
     }
     if spare[lender] <= 0:
         return {}
-    # The borrowers, each with what it lacks. That is 0 for a node that is merely busy, which gets
-    # only a part of what is left over.
+    # The borrowers, each with the amount by which its need exceeds its own part. A busy node whose
+    # need fits into its part lacks 0, and so only shares in what remains after all needs are met.
     borrowers = {
         node: max(0.0, demand.need - part)
         for node, demand in demands.items()
         if demand.need > part or demand.used >= BUSY * part
     }
-    # The lenders see the same demands, so each covers its proportion of every loan.
+    # Every lender computes this same division from the reported demands. So the proportions that
+    # the lenders give to a borrower add up to the borrower's amount.
     pool = sum(spare.values())
     return {
         node: amount * spare[lender] / pool

@@ -1,9 +1,9 @@
-"""Links a backup on a node's disk to the journal that continues the backup.
+"""Defines the part of a backup that tells a recovery which changes to replay from the journal.
 
 A node can keep a backup of its database on the disks that store its objects, together with a
-journal of the later changes. Each change has a position, a number that only grows. The link is
-stored in the backup's manifest (its table of contents), and tells a recovery from which position to
-replay the journal.
+journal, which is a log of the later changes. Each change has a position, a number that only grows.
+When the node writes a backup, it stores a `JournalLink` in the backup's manifest (its table of
+contents). After the loss of the database, a recovery reads the link to match backup and journal.
 """
 
 from collections.abc import Mapping
@@ -16,21 +16,22 @@ from rs3gw.storage.disks.blind_periods import Period
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JournalLink:
-    """The section "journal" of a backup's manifest.
+    """A backup's positions in the journal, and the state of the disks when the backup was made.
 
-    A manifest without this section gets the default values, which mean that the backup has no
-    journal. Builds up to commit 6287348a wrote such manifests.
+    This is the section "journal" of the backup's manifest. Builds up to commit 6287348a wrote no
+    such section. Their manifests get the default values, which mean that there is no journal.
 
     Attributes:
         after: The backup has all changes up to this position, so the replay begins after it.
-        until: The backup may also have changes up to this position, which were made while it was
-            written. A replay must get at least this far to give a consistent database.
-        copy_count: On how many disks the journal is kept. Which of the `working_disks` those are
-            can change over time.
+        until: The database kept changing while the backup was written, so the backup may have some
+            changes up to this position. A replay must get this far to give a consistent database.
+        copy_count: The number of disks that keep the journal. If that many of the `working_disks`
+            are missing at a recovery, the newest changes may be lost with them.
         working_disks: The IDs of all disks that worked when the backup was made.
-        blind_periods: The time spans in which files may have been written that the database does
-            not know, such as before a restore. Each place of storage (a disk, the S3 body store or
-            a storage class) has one entry until the node has searched it for such files.
+        blind_periods: The node's pending searches for object files that its database does not
+            know, as can exist after a restore. Each key is a place that is still to be searched (a
+            disk, an S3 backend or a storage class). The value is the time span in which such files
+            may have been written there.
     """
 
     after: int = 0

@@ -1,15 +1,17 @@
 """Writes and reads the files of the journal on one disk.
 
-The journal is a log of changed database rows, which a node writes to several of its object disks so
-that it can recover a lost database. Its files are called segments. Each process appends to a
-segment of its own, in a folder that is named after the ID of the encryption key. Segments have
-random names, because the records carry their own order: each change has a position, a number that
-only grows, and a record has the changes between two positions.
+The journal is a log of changed database rows. A node writes it to several of the disks that store
+its objects, so that it can recover a lost database. The module `writing` appends to the journal,
+and `replay` reads it during a recovery.
 
-A segment is never continued after a failed write, so only its end can be half written.
+The journal's files are called *segments*, and lie in `<folder.root>/index/journal-<key ID>/`. There
+`folder` is the node's `Folder` on the disk, and the key is the one that encrypts the segments. Each
+process appends to a segment of its own. A segment is never continued after a failed write, so only
+its end can be half written.
 
-An object disk is a disk that stores the contents of objects. A `Folder` is the node's folder on one
-such disk, and the segments lie in `<folder.root>/index/journal-<key ID>/`.
+A segment is a series of encrypted *records*, each with a batch of changes. Every change has a
+*position*, a number that only grows, and a record's `span` is the range of its positions. So the
+records carry their own order, and segments can have random names.
 """
 
 import errno
@@ -29,12 +31,14 @@ from rs3gw.storage.disks import disk_probes, disk_reserve
 from rs3gw.storage.disks.body_folders import Folder, disk_folder
 
 SUFFIX = ".segment"
-# The suffix of an empty marker file, which says that the journal has gone on without this disk.
+# The suffix of an empty marker file, which says that the disk was "passed over": a write to it has
+# failed or was too slow, and the node has continued the journal without this disk.
 PASSED_OVER_SUFFIX = ".passed-over"
 # The size at which a process begins a new segment. A reader holds a whole segment in memory.
 SEGMENT_BYTES = 16 * 2**20
-# The fraction of a disk's reserved space that the journal leaves free. Objects and backups must
-# leave more, so the journal can still be written on a disk that is full for them.
+# Every disk has a small reserve of free space, which objects and backups normally leave alone. The
+# journal leaves only this fraction of the reserve free, so it goes on when the disk is otherwise
+# full.
 RESERVE_KEPT = 0.25
 # The number of bytes that may be appended before the disk's free space is checked again.
 UNCHECKED_BYTES = 128 * 1024
@@ -53,7 +57,7 @@ def key_id_of(record: Record) -> str:
 class Segment:
     """A new file of the journal, which the first `append` creates.
 
-    Call `append` in a thread that is allowed to hang, because the disk may hang.
+    `append` has no timeout. Call it in a thread that can be abandoned if the disk hangs.
     """
 
     def __init__(self, folder: Folder, key_id: str) -> None:
@@ -121,7 +125,8 @@ class OnDisk:
 
     Attributes:
         records: The intact records of all segments, in no particular order.
-        damaged: The paths of the files that cannot be read, or are damaged before their end.
+        damaged: The paths of the segments that cannot be read or are damaged. A half-written end
+            does not count as damage.
         may_lack_end: Whether the newest records may be missing here, because the journal has gone
             on without this disk, or a damaged file has yielded no record at all.
     """
@@ -136,7 +141,10 @@ class OnDisk:
 
 
 def read_disk(path: str, key_ids: Iterable[str] = ("*",)) -> OnDisk:
-    """Scan the segments on the disk at `path`: those of the given keys, or by default all.
+    """Find the intact records and the damaged segments on the disk at `path`.
+
+    Args:
+        key_ids: The IDs of the encryption keys whose segments are read; by default all keys.
 
     Raises:
         OSError: The disk does not answer.
@@ -173,6 +181,6 @@ def _scan(file: Path) -> tuple[list[Record], bool]:
 
 
 def read_record(record: Record) -> bytes:
-    """Return the stored, still encrypted bytes of a record."""
+    """Read a record's bytes, still encrypted. A `Record` holds only their location."""
     with open(record.file, "rb", buffering=0) as file:  # noqa: PTH123  (a `Path` costs too much)
         return os.pread(file.fileno(), record.size_bytes, record.offset)

@@ -1,19 +1,18 @@
-"""Writes this node's files of a body, and reports the files that a new object can rely on.
+"""Stores this node's share of an uploaded body, or keeps the files that it has of that body.
 
-A body is the stored bytes of an object. Its files are whole copies, or pieces of an erasure code.
-They are written in *segments* of about 2 MiB into temporary files, which the last segment moves
-into place. A `Holding` lists the files that one node has of a body, grouped by device (disks that
-fail together).
+A *body* is the stored bytes of an object, named by their SHA-256. The region (cluster) stores a
+body as several files: whole copies, or the shards of an erasure code. A `Piece` identifies one file
+of either kind. The node that distributes a body can ask two things of each node:
 
-A write on this node calls `write` and `keep` directly. The other nodes of the region reach the same
-functions through the `handle_...` functions, which serve the endpoints in `file_endpoints`.
+- `write` stores the next *segment* of the body's files, about 2 MiB. Segments go into temporary
+  files, which the last segment moves into place. The files must then be *recorded*, which means
+  that their rows are added to the database.
+- `keep` finds the files that the node already has of the same bytes, and protects them from garbage
+  collection, so that a new object can use them.
 
-A `Piece` identifies one file of a body, also if that file is a whole copy. A request's `terms` say
-how to choose the disks. Garbage collection deletes a file that no object uses after a *grace
-period*, and *marks* the file in the database before it *drops* (deletes) it. A file is
-*reliable* if it is on a disk, is not marked, and is not suspected of damage.
-
-A `Folder` is where one disk keeps its files. To *record* a file is to add its row to the database.
+Both report a `Holding`: the node's files of the body, grouped by *device* (a set of disks that fail
+together). Code on this node calls the two functions directly. Other nodes reach them through the
+`handle_...` functions, which serve the endpoints in `file_endpoints`.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -48,18 +47,18 @@ from rs3gw.storage.disks.parallel_disks import BEHIND_FACTOR
 from rs3gw.storage.disks.segment_writes import TemporaryFile
 from rs3gw.storage.errors import BodyStoreDown
 
-# A `Report` is a holding in its wire format, and has a field for the body's size. The answers
-# of this module do not tell the size, and put this value there.
+# A `Report`, the wire format of a holding, also has the body's size. The answers of this module do
+# not tell the size, and send this placeholder.
 _NO_SIZE = 0
 # The device of a file whose disk this node does not know.
 _UNKNOWN_DEVICE = -1
-# The key of the pool of threads that write the bodies of one request in parallel.
+# The name under which `peer_threads` keeps the thread pool for `_write_side_by_side`.
 _THREADS = ("own", "WRITE", "files")
 # For how many seconds the bodies of a request are written one after the other, before the rest are
 # written in parallel. A hard disk needs about this long for the two syncs of a single body.
 IN_TURN_SECONDS_MAX = 0.025
-# The least time for which parallel writes wait for a body that lags behind the others. It is well
-# below the two seconds after which the sender gives up on this node.
+# The minimum time for which parallel writes wait for a body that lags behind the others. This is
+# well below the two seconds after which the sender gives up on this node.
 BEHIND_SECONDS = 0.5
 
 
@@ -67,12 +66,14 @@ BEHIND_SECONDS = 0.5
 class Result:
     """The outcome of writing one segment on one node.
 
+    The sender of a segment also uses this class for the outcomes on other nodes.
+
     Attributes:
-        files: The temporary files that have taken the segment; empty after the last segment.
+        files: The temporary files to which the segment was written; empty after the last segment.
         full_disks: How many disks had no room.
-        holding: After the last segment, all files that the node has of the body.
+        holding: After the last segment, the node's new and reliable older files of the body.
         new_files: The files that this node has just moved into place. The caller must record them
-            in the database. It is None in the result of another node.
+            in the database. None before the last segment, and in the result of another node.
         error: Why this node has failed to write a file.
         unreachable: Why another node has not answered.
     """
@@ -88,7 +89,8 @@ class Result:
 def write(request: SegmentWrite) -> Result:
     """Write one segment to this node's files; after the last segment, move the files into place.
 
-    Errors of disks are returned in the result, and are not raised.
+    The request's `terms` say how to choose the disks. Errors of disks are returned in the result,
+    and are not raised.
     """
     segment, terms = request.segment, request.terms
     if request.files is None:
@@ -118,7 +120,7 @@ def write(request: SegmentWrite) -> Result:
 
 
 def _holding(folders: Mapping[Piece, Folder]) -> Holding:
-    """Return the holding that consists of the files in these folders."""
+    """Return the holding for these files, given the `Folder` (the place on a disk) of each."""
     if len(folders) == 1:
         # A single file is a group of its own, so its device need not be looked up.
         (only_piece,) = folders
@@ -144,17 +146,19 @@ def _holding_with(sha256: str, new: Mapping[Piece, Folder]) -> Holding:
 def keep(hashes: Sequence[str]) -> dict[str, Holding]:
     """Return this node's reliable files of some bodies, and protect them from garbage collection.
 
-    Bodies of which this node has no reliable file are left out.
+    `keep_reliable_files` defines "reliable". The result is keyed by the body's hash, and leaves out
+    the bodies of which this node has no reliable file.
     """
     devices_by_body = _keep_reliable_files(hashes)
     return {sha256: holdings.holding_of(devices) for sha256, devices in devices_by_body.items()}
 
 
 def _keep_reliable_files(hashes: Sequence[str]) -> dict[str, dict[Piece, int]]:
-    """Restart the grace periods of these bodies' files, and return the reliable files' devices.
+    """Call `keep_reliable_files` for all files of these bodies, and look up the files' devices.
 
-    The result is keyed by the body's hash, and then by the piece.
+    The result has the device of each reliable file, by the body's hash and then by the piece.
     """
+    # From the database: for each body, the names of its files with the IDs of their disks.
     recorded = body_locations.file_names(hashes)
     disk_by_file_name = {name: disk for files in recorded.values() for name, disk in files.items()}
     device_by_disk = disk_devices.by_disk()
@@ -169,7 +173,12 @@ def _keep_reliable_files(hashes: Sequence[str]) -> dict[str, dict[Piece, int]]:
 
 
 def keep_reliable_files(names: Collection[str]) -> set[str]:
-    """Restart the grace periods of the files with these names, and return the reliable ones."""
+    """Protect these files from garbage collection, and return the names of the reliable ones.
+
+    Garbage collection deletes an unused file after a grace period, which this function restarts. A
+    file is *reliable* if it is on a disk, is not marked in the database as about to be deleted, and
+    is not suspected of damage.
+    """
     present = list(filter(blobs.is_on_disk, names))
     if not present:
         return set()
@@ -178,7 +187,8 @@ def keep_reliable_files(names: Collection[str]) -> set[str]:
     for name in present:
         blobs.reset_age(name)
     marked_or_suspect = copy_proofs.doubtful_among(present)
-    # The disk is asked again, because a file may have been marked, dropped and unmarked meanwhile.
+    # Look at the disk again: since the first look, a file may have been marked and deleted, and its
+    # mark removed.
     return {name for name in present if name not in marked_or_suspect and blobs.is_on_disk(name)}
 
 
@@ -193,7 +203,8 @@ def handle_write_request(_: Caller, requests: Sequence[SegmentWrite]) -> list[Wr
         results = _write_all(requests)
     has_committed = _record(results)
     if not has_committed:
-        # The response need not wait until the database has synced its commits to its disk.
+        # A response normally waits until the database has synced its commits. This response reports
+        # no new rows, so it need not wait.
         database.answer_without_sync()
     return list(map(_answer_for, results))
 
@@ -221,8 +232,8 @@ def _write_side_by_side(requests: Sequence[SegmentWrite]) -> list[Result]:
     """Write the bodies of one request in parallel threads, and return a result for each body.
 
     A body that takes much longer than the others gets an empty result, which means "not stored".
-    A slow disk must not hold up the bodies on the other disks. The sender repeats a body that was
-    left behind in a request of its own.
+    A slow disk must not hold up the bodies on the other disks. The sender then sends the late body
+    again, in a request of its own.
     """
     futures = [peer_threads.start(_THREADS, partial(write, request)) for request in requests]
     # Do not occupy a database connection of the pool while waiting.

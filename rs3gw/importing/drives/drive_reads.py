@@ -1,7 +1,7 @@
 """Reads from MinIO's drives with a time limit, so that a drive that hangs counts as missing.
 
 A node reads these drives when it takes over the objects of a stopped MinIO. A drive is named by the
-path of its folder.
+path of its folder. A "read" is any function that accesses one drive, even one that deletes files.
 
 A call into a file system cannot be interrupted. So a separate thread makes the calls, and the
 caller abandons that thread if a call exceeds `RS3GW_DISK_TIMEOUT_SECONDS`. The drive then gets no
@@ -17,8 +17,8 @@ from rs3gw.common import clock, process_state
 
 # A drive, and a function that reads from that drive only.
 type Read[T] = tuple[str, Callable[[], T]]
-# For each drive that has not answered in time: an event that is set when the call has returned.
-# `resettable` returns the dict itself, and registers it to be cleared with other process state.
+# For each drive that has not answered in time, an event that is set when the stuck call returns.
+# `resettable` only registers the dict to be cleared with the other global state of the process.
 _stuck_calls: dict[str, threading.Event] = process_state.resettable({})
 
 
@@ -52,7 +52,7 @@ def note_progress() -> None:
 
 
 def is_hanging(drive: str) -> bool:
-    """Return whether a drive was given up, or has a timed-out read that has not returned yet."""
+    """Return whether a timed-out read of a drive is still stuck, or `give_up` was called for it."""
     return drive in _stuck_calls and not _stuck_calls[drive].is_set()
 
 
@@ -71,7 +71,8 @@ class _Reader[T](threading.Thread):
     The reads run in order. If one read exceeds the time limit, the caller abandons the thread.
 
     Attributes:
-        advanced_at: When the running read began or last noted progress. Its limit counts from then.
+        advanced_at: The monotonic time at which the running read began or last called
+            `note_progress`. The time limit counts from then.
     """
 
     def __init__(self, reads: Sequence[Read[T]]) -> None:

@@ -1,11 +1,12 @@
 """Reports on a takeover of MinIO's drives, and starts a new check of the copied versions.
 
-In a takeover, a node copies the objects on the drives of a stopped MinIO into this region ("here").
-Each of MinIO's versions gets a `TakenVersion` record with a state. The state is "settled" if the
-copy is verified or repaired, or a client has replaced it. The check is a job that tries the
-unsettled versions again.
+In a takeover, a node copies the objects on the drives of a stopped MinIO into this cluster
+("here"). Each of MinIO's object versions gets a `TakenVersion` record with a state. A version is
+*settled* if MinIO's files of it are no longer needed: its copy is verified or repaired, or a client
+has deleted or overwritten it here. The *check* is a background job that verifies the unsettled
+versions, and copies them again where needed. A later *removal* deletes MinIO's settled files.
 
-The REST API, the commands and the admin all use this module.
+The REST API and the admin page call `current` for the report, and `start_check` for the check.
 """
 
 from dataclasses import dataclass
@@ -20,7 +21,7 @@ from rs3gw.importing.takeover import recheck, removal_plan
 
 # The report's stage on a node that has no takeover to report.
 NO_TAKEOVER = "none"
-# How many versions of each state one report lists.
+# The maximum number of versions of each state that one report lists.
 LISTED_MAX = 1000
 
 
@@ -41,6 +42,7 @@ class VersionCount:
     """How many versions are in one state."""
 
     state: str
+    # The end of the sentence "These versions ...", such as "could not be copied".
     meaning: str
     count: int
 
@@ -60,8 +62,14 @@ class TakeoverReport:
     """The state of this node's takeover of MinIO's drives.
 
     Attributes:
-        left_count: How many of MinIO's files the last removal of those files has left.
-        left_files: The paths of the first of those files.
+        stage: A value of `takeover_status.Stage`, such as "copying", or `NO_TAKEOVER`.
+        headline: A line that describes the stage to the operator.
+        advice: What the operator should do next; may be empty.
+        counts: The number of versions in each state that has any.
+        unsettled: One page of the versions that still need MinIO's files.
+        repaired: One page of the versions that were wrong or missing, and were copied again.
+        left_count: How many of MinIO's files were still on the drives after the last removal.
+        left_files: The paths of the first few of those files.
     """
 
     stage: str
@@ -75,12 +83,12 @@ class TakeoverReport:
 
 
 def current(offset: int = 0) -> TakeoverReport:
-    """Return the takeover's stage, its counts of versions, and a page of the notable versions.
+    """Return the report on this node's takeover.
 
-    The page lists unsettled and repaired versions, up to `LISTED_MAX` for each state.
+    The report lists only unsettled and repaired versions, up to `LISTED_MAX` for each state.
 
     Args:
-        offset: The number of versions to skip in each state.
+        offset: The number of versions to skip in each state, for paging through those lists.
     """
     # `takeover` is None if this node has no takeover to report.
     takeover = takeover_status.current()
@@ -117,7 +125,7 @@ def _as_listed(record: TakenVersion) -> VersionState:
 
 
 def start_check(*, unexplained: Decision | None, author: str) -> HealingJob:
-    """Start or resume the job that checks unsettled versions again and fetches them if it can.
+    """Start or resume the check of the unsettled versions, and return its job.
 
     Args:
         unexplained: What to do with the versions in the state `unexplained`. None leaves them
@@ -127,7 +135,8 @@ def start_check(*, unexplained: Decision | None, author: str) -> HealingJob:
     Raises:
         ControlError: This node has taken over nothing.
     """
-    # Mark a bucket as unchecked if its import has left no records of its versions.
+    # An import by release 0.5.0 kept no records. Give each bucket without records a `TakenBucket`
+    # row, which marks the bucket as unchecked.
     recheck.adopt_unrecorded_imports()
     has_decision = unexplained is not None
     if has_decision:

@@ -1,17 +1,17 @@
-"""Removes MinIO's files for one batch of keys.
+"""Deletes MinIO's files of a batch of objects, once their copies in this cluster are verified.
 
-A takeover has copied the objects on the drives of a stopped MinIO into this region ("here"), and
-has given each version a `TakenVersion` record. The removal job (`file_removal`) creates a
-`KeyRemoval` for each batch, and calls `verify_copies` and then `remove`. A *key* is the name of an
-object. On each drive, it is a folder with the metadata file `xl.meta` and the data files of all its
-versions.
+In a takeover, a node has copied the objects on the drives of a stopped MinIO into this cluster
+("here"). The removal job (`file_removal`) then frees the drives. For each batch of object keys, it
+creates a `KeyRemoval`, and calls `verify_copies` and then `remove`.
 
-The files of a key are deleted only if each of its versions has a record in a settled state:
-verified, repaired, or replaced (deleted or overwritten here by a client). Each copy that is still
-stored here is read and verified once more, directly before its original is deleted.
+On each drive, a key is a folder with the data files of all its versions and one metadata file,
+`xl.meta`. So a key is removed as a whole, and only if all its versions are *settled*: the copy is
+verified or repaired, or a client has deleted or overwritten it here (`REPLACED`). A copy is not
+settled if its bytes differ from the original (`WRONG`), or nothing proves them right
+(`UNVERIFIED`).
 
-An *entry* is a version as this region stores it. A copy is *wrong* if its bytes are known to differ
-from the original, and *unverified* if nothing proves them right.
+Three objects describe a version. A `ListedVersion` is the original on MinIO's drives. An *entry* is
+the version in the database of objects here. A *record* (`TakenVersion`) has the takeover's state.
 """
 
 from collections.abc import Sequence
@@ -38,8 +38,8 @@ from rs3gw.importing.takeover.job_threads import JobThreads
 from rs3gw.storage.core.objects import WRONG_BYTES
 from rs3gw.storage.models import Bucket
 
-# The number of files that one call deletes. Each call must end within the disk timeout, which may
-# be too short for an object with 10,000 parts.
+# The maximum number of files to delete in one call on a drive. Each call must end within the disk
+# timeout, which may be too short for all files of an object with 10,000 parts.
 FILES_PER_CALL = 100
 # The versions of one key on MinIO's drives; never empty. A version's `tag` is its entity tag.
 Key = Sequence[ListedVersion]
@@ -75,13 +75,15 @@ class KeyRemoval:
         # The entries in this region, by key and then by version id.
         self._entries_here = copy_audit.versions_here(bucket, key_names)
         self._settled_keys = self._select_settled(keys)
+        # The paths to delete, by key and then by drive.
         self._files = self._find_files()
 
     def _select_settled(self, keys: Sequence[Key]) -> list[Key]:
-        """Return the keys for which the node no longer needs MinIO's files."""
+        """Return the keys whose versions are all settled, and not needed for another reason."""
         etags = {version.tag for versions in keys for version in versions}
-        # A client may have copied an imported object whose bytes were wrong. Such a copy has the
-        # same entity tag, and can be repaired only from MinIO's files.
+        # A client may have made an S3 copy (CopyObject) of an imported object whose bytes were
+        # wrong. The client's copy has the same entity tag, and can be repaired only from MinIO's
+        # files. So an original stays while any `WRONG` record has its entity tag.
         wrong = taken_versions.in_state(TakenState.WRONG).filter(etag__in=etags)
         needed_etags = set(wrong.values_list("etag", flat=True))
         # A quarantined version is set aside until a person decides about it. It looks deleted,
@@ -110,8 +112,8 @@ class KeyRemoval:
         if record is None:
             return False
         entry = self._entries_here[version.key].get(version.version_id)
-        # An entry that no import has written, and that is not marked as having wrong bytes, is a
-        # client's own write.
+        # The entry is the takeover's copy if an import wrote it, or if it is marked as having wrong
+        # bytes. Any other entry is a client's own write or delete.
         is_copy_still_here = entry is not None and (
             is_imported(entry) or WRONG_BYTES in entry.headers.imported
         )
@@ -129,8 +131,8 @@ class KeyRemoval:
             f"{self._bucket_name}/{xl_meta.folder_of(_key_name(versions))}"
             for versions in self._settled_keys
         ]
-        # For each key's folder, read the `xl.meta` that each drive has of it. Its `records` are
-        # MinIO's descriptions of the versions, or None if the drive is missing or hangs.
+        # For each key's folder, read the `xl.meta` on each drive. `meta.records` are MinIO's own
+        # descriptions of the versions (not `TakenVersion`s); None if the drive is missing or hangs.
         metas_of_keys = scan.read_folders([(drives, folder) for folder in folders])
         paths_by_key: dict[str, dict[str, list[str]]] = {}
         for versions, folder, metas in zip(self._settled_keys, folders, metas_of_keys, strict=True):
@@ -143,10 +145,11 @@ class KeyRemoval:
         return paths_by_key
 
     def verify_copies(self, threads: JobThreads) -> bool:
-        """Read the stored copies of the keys to remove, and return whether all are verified.
+        """Verify the copies once more before their originals are deleted; return whether all pass.
 
-        A copy that fails is recorded as unverified, so that MinIO's files of its key are kept.
-        Only versions that have files to delete and an imported copy here are read.
+        The record of a copy that fails becomes `UNVERIFIED`, so that MinIO's files of its key are
+        kept. A version is skipped if it is a delete marker, if its key has no files to delete, or
+        if it has no imported copy here any more.
         """
         originals, copies = [], []
         for versions in self._settled_keys:
@@ -158,7 +161,8 @@ class KeyRemoval:
                     originals.append(version)
                     original = (self._bucket_name, version)
                     copies.append(StoredCopy(self._bucket, entry, originals=[original]))
-        # Through `transfer`, the job can interrupt the reads. `run` keeps the order of `copies`.
+        # Through `transfer`, the job can interrupt the reads. `parallel.run` calls `verify` for
+        # each copy in a thread, and returns the results in the order of `copies`.
         verify = partial(stored_copies.is_verified, transfer=threads.transfer)
         results = threads.parallel.run(verify, copies, lambda copy: copy.entry.size_bytes)
         failed = [
@@ -187,8 +191,8 @@ class KeyRemoval:
                 continue
             if paths_by_drive:
                 result.versions += versions
-            # A missing drive still has its files. The records then stay unmarked, so that the plan
-            # of a later removal counts these versions.
+            # A drive that is missing now still has its files. The records then stay unmarked, so
+            # that a later removal counts these versions as still to be removed.
             is_drive_missing = bool(self._volume.absent)
             if not is_drive_missing:
                 removed += map(self._record_of, versions)

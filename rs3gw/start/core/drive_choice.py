@@ -1,24 +1,24 @@
 """Decides which folders on the drives of `rs3gw server /data{1...4}` the node uses.
 
-That command gets only a list of drives, so it must work out two things. First, the node's files are
-either at the top of each drive, or, on drives taken over from MinIO, in a hidden folder beside
-MinIO's files. Second, one of these folders is the data directory, which has the index (the database
-with the metadata of all objects).
+That command gets only a list of drives. `drive_layout` examines them, and calls `choose` to work
+out three things:
 
-The drives decide by majority, because a single drive can mislead: the mount point of an unmounted
-drive may contain the files of a node that was once started before the drives were mounted.
+1. Whether the node's files are at the top of each drive, or, on drives taken over from MinIO, in a
+   hidden folder beside MinIO's files.
+2. Which node the drives belong to.
+3. Which of the node's folders is the *data directory*, the one with the node's identity and the
+   *index* (the database with the metadata of all objects). A wrong choice loses nothing, because
+   the start afterwards compares the chosen database with the index backups on the drives.
 
-A wrong choice of the data directory loses nothing, because the start afterwards compares the chosen
-database with the backups on the drives.
+The drives vote on the first two questions, because a single drive can mislead: the mount point of
+an unmounted drive may contain the files of a node that was once started without its drives.
 
-A `Folder` describes what was found in one folder. If the folder is a node's data directory, `node`
-has that node's name. If a node has claimed the folder as a disk, `disk_of` has the name. `name` is
-the first of the two that is not None, and "" stands for a name that cannot be read. A "trace" is a
-file of any object store in a folder that no node has claimed. A folder's `device` is the number of
-its file system, and is 0 for the root file system, where the mount points of unmounted drives lie.
+A `Folder` describes what was found in one folder. Three of its attributes hold a node's name, which
+is None if there is no such node, and "" if the name cannot be read:
 
-So a *drive* is a path from the command line, and a *disk* is a folder that a node has claimed for
-the files of its objects.
+- `node` is the node whose data directory the folder is.
+- `disk_of` is the node that has claimed the folder as a *disk*, a place for its objects' files.
+- `name` is `node`, or `disk_of` if `node` is None.
 """
 
 from collections import defaultdict
@@ -30,6 +30,8 @@ from typing import NamedTuple
 from rs3gw.start.core.evidence import Folder, Reach
 from rs3gw.start.core.new_nodes import OUR_STORE
 
+# A folder's `device` is the number of its file system. The root file system has this number, and is
+# where the mount points of unmounted drives lie.
 _ROOT_DEVICE = 0
 
 
@@ -69,12 +71,13 @@ class Layout:
     @property
     def is_of_another_store(self) -> bool:
         """Whether the folders have no node, but the data of another program."""
+        # A `trace` is a file that some object store has left in a folder that no node has claimed.
         traces = [folder.trace for folder in self.folders if folder.trace]
         return not self.has_node and any(trace.store != OUR_STORE for trace in traces)
 
     @property
     def older_indexes(self) -> list[str]:
-        """The paths of this node's other folders that have been its data directory before."""
+        """The paths of this node's former data directories, whose indexes are no longer used."""
         others = (
             folder for folder in self.folders if folder != self.data_dir and folder.node is not None
         )
@@ -83,6 +86,7 @@ class Layout:
     @property
     def must_wait(self) -> bool:
         """Whether the start must wait for a hanging drive, which may have the only index."""
+        # `Reach.SILENT` means that the folder did not answer when it was examined.
         has_hanging_drive = any(folder.reach is Reach.SILENT for folder in self.folders)
         # Before the takeover of MinIO's drives there is no index to wait for.
         is_before_takeover = self.is_beside_minio and not self.has_node
@@ -97,8 +101,9 @@ def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> L
         failed: The path of a folder whose failure has made the node restart. This folder is not
             chosen for the index.
     """
-    # First vote: the top folders or the hidden folders. If a single drive has a node in both, the
-    # node at the top was there before MinIO, and is preferred.
+    # First vote: does the node use the top folders or the hidden folders? If the command has only
+    # one drive, and that drive has a node in both places, the node at the top was there before
+    # MinIO, and is preferred.
     prefers_top = len(drives) == 1
     place_vote = partial(_is_beside_minio, prefers_top=prefers_top)
     place_winners, tie = _majority(drives, place_vote)
@@ -116,6 +121,7 @@ def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> L
     accepted_names = {None, "", *(folder_of(drive).name for drive in name_winners)}
 
     def is_stranger(drive: Drive) -> bool:
+        """Return whether a drive has the files of a node that lost one of the two votes."""
         has_outvoted_node = drive not in place_winners and drive.top.name is not None
         names_other_node = bool(name_winners) and folder_of(drive).name not in accepted_names
         return has_outvoted_node or names_other_node
@@ -148,7 +154,11 @@ def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> L
 
 
 def _is_beside_minio(drive: Drive, *, prefers_top: bool) -> bool | None:
-    """Return a drive's vote: True for the hidden folder, False for the top, None to abstain."""
+    """Return a drive's vote: True for the hidden folder, False for the top, None to abstain.
+
+    A drive votes for the top if a node is there. Otherwise it votes for the hidden folder if that
+    folder or MinIO's files exist. With a node in both folders, `prefers_top` decides.
+    """
     has_node_at_top = drive.top.name is not None
     has_hidden_node = drive.hidden.name is not None
     if has_node_at_top and (prefers_top or not has_hidden_node):
@@ -161,8 +171,9 @@ def _is_beside_minio(drive: Drive, *, prefers_top: bool) -> bool | None:
 def _voting_name(folder: Folder) -> str | None:
     """Return the name of the node for which a folder votes, or None if the folder abstains.
 
-    A disk of a cluster's member abstains, because a member may have been given the disks of a dead
-    member, which still bear the old name.
+    A folder abstains if it has no readable name. It also abstains if it is only a disk, and not the
+    data directory, of a node in a cluster (a member). A member may have been given the disks of a
+    dead member, which still bear the old name.
     """
     is_only_disk_of_member = bool(folder.cluster_id) and folder.node is None
     if is_only_disk_of_member:
@@ -178,8 +189,9 @@ def _majority(
     The tie is empty, or has the path of one drive from each of the two leading sides. A drive for
     which `vote_of` returns None abstains.
 
-    The number of separately mounted file systems counts before the number of drives, because the
-    mount points of unmounted drives all lie on the root file system.
+    The side with the most mounted file systems wins, and only then the side with the most drives.
+    The root file system is not counted, so one mounted drive outvotes any number of mount points
+    of unmounted drives.
     """
     sides: defaultdict[Hashable, list[Drive]] = defaultdict(list)
     for drive in drives:
@@ -209,7 +221,8 @@ def _choose_index(folders: Sequence[Folder], failed: str, *, may_recover: bool) 
     folders = [folder for folder in folders if folder.path != failed]
     disks = [folder for folder in folders if folder.disk_of is not None and folder.is_writable]
     if may_recover and disks and any(folder.has_backup for folder in folders):
-        # Any writable disk will do, because the index can be restored there.
+        # With a backup, the index can be restored on any writable disk, so all are candidates.
+        # `_rank` still puts the newest data directory among them first.
         return max(disks, key=_rank)
     data_dirs = [folder for folder in folders if folder.node is not None]
     return max(data_dirs, key=_rank, default=None)

@@ -1,34 +1,36 @@
 """Decides what a starting node does: create itself, upgrade, recover, serve, wait or refuse.
 
-`decide` is a pure function of the `Evidence`, the facts that were collected about the node's data
-directory, drives, database and settings. It tries a list of rules in order. Each rule returns a
-`Verdict`, or None to leave the decision to the later rules, so a rule may assume that no earlier
-rule applied. docs/reference/starts.md has the outcomes as a table.
+Every command that starts a node first collects the `Evidence`: facts about the node's data
+directory, its drives (which store the objects), its database and its settings. The pure function
+`decide` turns the evidence into a `Verdict`, which the start then carries out. `decide` tries a
+list of rules in order. Each rule returns a verdict, or None to leave the decision to the later
+rules, so a rule may assume that no earlier rule applied. docs/reference/starts.md has the outcomes
+as a table.
 
-The index is the metadata of all objects in the database; a node without peers can keep a backup of
-the index on its drives. A member is a node of a cluster, which can fetch the index from the other
-members. An unconfirmed node is a restored or copied node, which deletes and sends nothing until an
-operator confirms that it replaces the original.
+Terms:
 
-The rules mostly look at these parts of the evidence:
+- The *index* is the metadata of all objects in the database.
+- A *member* is a node of a cluster (a region), and can fetch a lost index from the other members. A
+  *lone* node has no other members, but can keep a backup of the index on its drives.
+- An *unconfirmed* node is a restored or copied node. It deletes and sends nothing until an operator
+  confirms that it replaces the original.
 
-- `way` is the command that is starting, such as `serve`, `worker` or `migrate`. `Way.COMMAND` is
-  any command without a value of its own. A node has a web process, which `serves`, and workers.
-  `SERVE_DRIVES` is `rs3gw server`. A command that `initialises` may create a missing node.
-- `data_dir` and the `drives`, which store the objects, are `Folder`s. A folder `is_unknown` if it
-  could not be examined: it is not mounted, cannot be read, or does not answer (`Reach.SILENT`).
+The parts of the evidence that many rules use:
+
+- `way` is the command that is starting, such as `Way.WORK` for a worker, or `Way.SERVE_DRIVES` for
+  `rs3gw server`. `Way.COMMAND` is any command without a value of its own. `way.serves` is true for
+  the node's web process, and `way.initialises` for a command that may create a missing node.
 - `is_new` says that the data directory has no identity yet, which is the file that names the node.
 - `database.contents` says whose rows the database has: those of this data directory (`OWN`), of
   another one (`FOREIGN`), or none (`EMPTY`). `FORMER` is a database that this data directory has
   used before, and `UNKNOWN` is one that cannot be used.
+- `database.tables` says whether the schema is `OLDER` or `NEWER` than that of this release.
 - `database.is_named` says that RS3GW_DATABASE_URL is set. Otherwise the database lies in the data
   directory.
-- `peers` is `NONE` for a lone node, `AWAITED` for a node that has yet to join, and `UNKNOWN` for a
-  node that has other members, since a start does not ask them for their state. It is
-  `UNDECIDED` if the settings have a cluster's addresses, but do not say whether to use them.
+- `peers` is `NONE` for a lone node, and `AWAITED` for a node that has a join token and has yet to
+  join. `UNKNOWN` means a member: the node has peers, and only their state is unknown.
 - `history.is_marked` says that the node is marked as unconfirmed already, and
   `history.stays_unconfirmed` that it can never be confirmed, as in the rehearsal of a restore.
-- `settings.takes_over` says that the node is to take over the drives of a stopped MinIO.
 """
 
 import shlex
@@ -62,7 +64,11 @@ CLUSTER_INCOMPLETE = (
 
 
 class Action(StrEnum):
-    """What a start does. The values are the words of `rs3gw check` and of the manual."""
+    """What a start does. The values are the words of `rs3gw check` and of the manual.
+
+    `TAKE_OVER` creates a node on the drives of a stopped MinIO. `GO_ON` is an ordinary start.
+    `REJOIN` makes a member catch up from the other members. `RECOVER` restores a backup.
+    """
 
     CREATE = "create"
     TAKE_OVER = "take over"
@@ -81,8 +87,9 @@ class Doubt:
     """The reason why a node is to be marked as unconfirmed.
 
     Attributes:
-        is_copy: True if the node may be a copy, which shares with its original the writer ID that
-            identifies its changes. False if the node was restored from a backup.
+        is_copy: True if the node may be a copy of another node. The two would then label their
+            replicated changes with the same writer ID. False if the node was restored from a
+            backup.
     """
 
     reason: str
@@ -160,9 +167,12 @@ def _wrong_name(evidence: Evidence) -> Verdict | None:
 def _folders_in_use(evidence: Evidence) -> Verdict | None:
     """Wait or refuse if a running process has locked one of the node's folders.
 
-    A server or worker waits for the lock, and other starts are refused. Workers and commands may
-    run beside the node that holds their own data directory, but a second server or a restore may
-    not.
+    A web process or a worker waits for the lock, and other starts are refused. The rule does not
+    apply in two cases:
+
+    - `Way.COMMAND` ignores all locks.
+    - If the data directory itself is locked, this same node is running. Only a second web process
+      or a restore must then stay out.
     """
     # A folder's `holder` describes the process that has locked it.
     locked = next((folder for folder in evidence.own_folders if folder.holder), None)
@@ -183,6 +193,7 @@ def _folders_in_use(evidence: Evidence) -> Verdict | None:
 def _unusable_data_directory(evidence: Evidence) -> Verdict | None:
     """Refuse a data directory that cannot be examined, or in which SQLite cannot map files."""
     data_dir = evidence.data_dir
+    # A folder `is_unknown` if it is not mounted, cannot be read, or does not answer.
     if data_dir.is_unknown:
         return _refuse(new_nodes.why_unknown(data_dir))
     return None if data_dir.can_map else _refuse(why_unmappable(data_dir.path))
@@ -227,6 +238,7 @@ def _join_by_token(evidence: Evidence) -> Verdict | None:
     what it stores.
     """
     awaits_join = evidence.peers is Peers.AWAITED
+    # `rs3gw init-node` does not join. Only the web process and `rs3gw join` do.
     if awaits_join and evidence.way is Way.INITIALISE:
         return _refuse(NOT_JOINED)
     joins_now = evidence.way is Way.JOIN or (awaits_join and evidence.way.serves)
@@ -266,13 +278,16 @@ def _lost_index(evidence: Evidence) -> Verdict | None:
     database, history = evidence.database, evidence.history
     if history.stays_unconfirmed:
         return None
-    # An unconfirmed node overwrites no backup, so it may start. The operator is warned of the newer
-    # index before confirming the node. A proven copy (`copy_reason`) is about to be marked.
+    # An unconfirmed node overwrites no backup, so it may start with an old database of its own. The
+    # operator is warned of the newer index before confirming the node. `copy_reason` is set if the
+    # data directory is proven to be a copy, and this start then marks the node as unconfirmed.
     is_unconfirmed = database.contents is Contents.OWN and bool(
         history.is_marked or history.copy_reason
     )
-    # The database is not the node's own, and the data directory says that drives have a backup.
+    # The node's own database is gone, and the data directory says that the drives have a backup.
+    # That counts even if no backup is found now, because those drives may not be mounted.
     expects_drive_backup = database.contents is not Contents.OWN and database.expects_backups
+    # `newer_index` is not empty if the drives have a newer index than the database.
     is_behind = not is_unconfirmed and bool(database.newer_index or expects_drive_backup)
     if _recovers_unasked(evidence, is_behind=is_behind):
         return Verdict(Action.RECOVER, "The index is lost or old, and the drives have a backup.")
@@ -284,8 +299,8 @@ def _lost_index(evidence: Evidence) -> Verdict | None:
 def _refuse_lost_index(evidence: Evidence) -> Verdict:
     """Return the refusal for a database that lacks what the backup on the drives has."""
     database = evidence.database
-    # Each value of `Contents` is a text that completes the sentence "The database ...". Two of them
-    # are replaced here.
+    # Each value of `Contents` is a text that completes the sentence "The database ...". The text of
+    # `OWN` would name no problem, and a `FORMER` database is described like a `FOREIGN` one.
     replaced_texts = {Contents.OWN: "is older than the disks", Contents.FORMER: Contents.FOREIGN}
     database_state = replaced_texts.get(database.contents, database.contents)
     found = "It has kept a backup of its index on its disks: mount them."
@@ -303,8 +318,9 @@ def _refuse_lost_index(evidence: Evidence) -> Verdict:
 def _recovers_unasked(evidence: Evidence, *, is_behind: bool) -> bool:
     """Return whether the start may recover the index from the drives without an operator's order.
 
-    Only `rs3gw server` with SQLite does that, and never over an intact database of another
-    identity.
+    Only `rs3gw server` with SQLite does that, and only if a drive has a backup. It then recovers if
+    the data directory has no node, or an earlier recovery did not finish. It also recovers if the
+    database is behind, unless that database is `FOREIGN` or `FORMER`.
 
     Args:
         is_behind: Whether the drives have, or should have, a newer index than the database.
@@ -313,7 +329,6 @@ def _recovers_unasked(evidence: Evidence, *, is_behind: bool) -> bool:
     can_recover = evidence.way is Way.SERVE_DRIVES and evidence.database.is_sqlite and has_backup
     if not can_recover:
         return False
-    # `was_interrupted` says that a recovery has begun, but did not finish.
     if evidence.is_new or evidence.history.was_interrupted:
         return True
     return is_behind and evidence.database.contents not in {Contents.FOREIGN, Contents.FORMER}
@@ -322,8 +337,8 @@ def _recovers_unasked(evidence: Evidence, *, is_behind: bool) -> bool:
 def _new_node(evidence: Evidence) -> Verdict | None:
     """Decide whether to create a node, if the data directory has none yet."""
     data_dir, database = evidence.data_dir, evidence.database
-    # A restore that was killed just before its end leaves a complete database, but only a proposed
-    # identity in the data directory. Such a node is not new.
+    # A restore that was killed just before its end leaves the node's own, complete database, while
+    # the data directory's identity is not final yet. Such a node is not new, in spite of `is_new`.
     if not evidence.is_new or database.contents is Contents.OWN:
         return None
     is_member = evidence.peers in {Peers.UNKNOWN, Peers.AWAITED}
@@ -340,8 +355,10 @@ def _new_node(evidence: Evidence) -> Verdict | None:
     if not may_create:
         return _refuse(f"{data_dir.path} has no node. This creates one:\n  rs3gw init-node")
     unexamined = next((drive for drive in evidence.drives if drive.is_unknown), None)
+    # `takes_over` says that the node is to take over the drives of a stopped MinIO.
     if unexamined and not is_member and not evidence.settings.takes_over:
-        # The drive that could not be examined may hold all that is left of an earlier node.
+        # The drive that could not be examined may hold all that is left of an earlier node. A web
+        # process waits for a drive that hangs (`SILENT`). In all other cases the start is refused.
         may_return = unexamined.reach is Reach.SILENT and evidence.way.serves
         return Verdict(
             Action.WAIT if may_return else Action.REFUSE, new_nodes.why_unknown(unexamined)
@@ -358,6 +375,7 @@ def _why_no_new_node(evidence: Evidence, *, is_member: bool) -> str:
         is_member: Whether the new node is going to join other nodes.
     """
     settings, data_dir = evidence.settings, evidence.data_dir
+    # `has_key` says that the node's secret key is set, or is stored in the data directory.
     if not settings.has_key and evidence.database.is_named:
         return NO_KEY
     # `unsafe_folder` is a refusal for a folder that MinIO would show as a bucket, and could erase.
@@ -378,6 +396,8 @@ def _why_no_new_node(evidence: Evidence, *, is_member: bool) -> str:
             "node of that file, name it:\n"
             f"  RS3GW_ENV_FILE={shlex.quote(settings.unread_file)} rs3gw serve --init --worker"
         )
+    # `other_volume` is a folder that MinIO's variables or container image use for data, but that
+    # this node would not use.
     if settings.other_volume and evidence.way.serves:
         return (
             f"MinIO's volume is at {settings.other_volume}, but a new node would keep its data in "
@@ -386,7 +406,8 @@ def _why_no_new_node(evidence: Evidence, *, is_member: bool) -> str:
             "To leave that volume alone, unset MINIO_VOLUMES and MINIO_DATA_DIR, or unmount it."
         )
     if evidence.peers is Peers.UNDECIDED and evidence.way.initialises:
-        # A member that joined by token and lost its disk would become an empty lone node.
+        # The settings have a cluster's addresses, but do not say whether to use them. Without this
+        # refusal, a member that joined by token and lost its disk would become an empty lone node.
         return (
             "RS3GW_CLUSTER_ENABLED must be set, because the settings have addresses of a cluster "
             "and the data directory is empty. Set true for a node of a region, or false for a new "
@@ -397,11 +418,10 @@ def _why_no_new_node(evidence: Evidence, *, is_member: bool) -> str:
 
 
 def _mismatched_stores(evidence: Evidence) -> Verdict | None:
-    """Refuse an existing node whose key or database is not the one that it has used."""
+    """Refuse an existing node whose secret key is missing, or whose database is wrong or lost."""
     path, contents = evidence.data_dir.path, evidence.database.contents
     # A node with other members may have an empty or a former database, because it catches up.
     is_alone = evidence.peers is not Peers.UNKNOWN
-    # `has_key` says that the node's secret key is set, or is stored in the data directory.
     if not evidence.settings.has_key and evidence.way is not Way.MIGRATE:
         return _refuse(NO_KEY)
     if contents is Contents.FOREIGN or (contents is Contents.FORMER and is_alone):
@@ -423,8 +443,8 @@ def _mismatched_stores(evidence: Evidence) -> Verdict | None:
 def _has_had_an_index(evidence: Evidence) -> bool:
     """Return whether the node should have rows in its database, so that an empty one is a loss.
 
-    This is false after a first start that was interrupted, and for a node that can never be
-    confirmed, because such a node can do no harm.
+    This is false if no start of the node has ever been completed. It is also false for a node that
+    can never be confirmed: such a node deletes and sends nothing, so an empty index does no harm.
     """
     return evidence.history.has_run and not evidence.history.stays_unconfirmed
 
@@ -433,6 +453,7 @@ def _existing_node(evidence: Evidence) -> Verdict:
     """Return the verdict for an existing node to which none of the other rules applied."""
     database, doubt = evidence.database, _doubt(evidence)
     if database.tables is Tables.OLDER and database.contents is not Contents.EMPTY:
+        # A copy may still name its original's database, whose tables an upgrade would change.
         if doubt and database.is_named and evidence.way is Way.SERVE:
             return _refuse(
                 f"This node may be a copy that shares the database of its original. {doubt.reason} "
@@ -441,6 +462,7 @@ def _existing_node(evidence: Evidence) -> Verdict:
         return Verdict(Action.UPGRADE, "The tables are migrated to this release.")
     if database.contents is Contents.EMPTY and not _has_had_an_index(evidence):
         return Verdict(Action.CREATE, "The node has a name already, and gets its tables.", doubt)
+    # The earlier rules have left only a member with an empty or a former database for this case.
     if database.contents is not Contents.OWN:
         reason = f"The database {database.contents}, so the node catches up from the other members."
         return Verdict(Action.REJOIN, reason, doubt)
@@ -451,7 +473,10 @@ def _existing_node(evidence: Evidence) -> Verdict:
 
 
 def _doubt(evidence: Evidence) -> Doubt | None:
-    """Return why the node may be a copy or may have lost writes; None if nothing suggests that."""
+    """Return why this start must mark the node as unconfirmed; None if no new mark is needed.
+
+    A node is marked if it may be a copy of another node, or may have lost writes.
+    """
     history = evidence.history
     if history.copy_reason:
         return Doubt(history.copy_reason)
@@ -464,13 +489,14 @@ def _doubt(evidence: Evidence) -> Doubt | None:
         return Doubt("It was restored from a backup.", is_copy=False)
     if ahead := _drives_ahead_of_lone_node(evidence.drives):
         return Doubt(generations.describe_newer_disks(ahead))
+    # `original_at` is this node's former address, if a node of the same name still answers there.
     if history.original_at:
         return Doubt(f"A node with the same name and data runs at {history.original_at}.")
     return None
 
 
 def _drives_ahead_of_lone_node(drives: tuple[Folder, ...]) -> list[str]:
-    """Return the paths of the drives that are newer than the database.
+    """Return the paths of the drives that have changes which the database does not know.
 
     The list is empty if any of these drives was last written by a member of a cluster, because the
     other members then have the changes that the database lacks.

@@ -1,14 +1,15 @@
-"""Decides why a version on MinIO's drives is not here, after an import that kept no records.
+"""Decides whether an absent version was missed by an old import, or deleted by a client since.
 
-Release 0.5.0 copied the objects from the drives of a stopped MinIO into this region ("here")
-without recording which versions had arrived. If such a version is absent now, either the import
-missed it, or a client has deleted it and its tombstone (the record of the delete) has expired.
+An import copies the objects from the drives of a stopped MinIO into this cluster ("here"). Release
+0.5.0 did that without recording which versions had arrived. So a version may be on MinIO's drives,
+but have neither an *entry* (a row in the database of objects) nor a *tombstone* (the record of a
+delete) here. Either the import missed the version, or a client has deleted it and the tombstone has
+expired. `absent_versions` gathers the evidence, and calls `explain_absence` to tell which.
 
-Fetching a deleted version undoes a client's delete, and removing MinIO's files of a missed version
-loses data. So the answer is "unknown" unless the evidence decides. The main evidence is the
-import's catalog, which is the list of versions that its scan of the drives found.
-
-An "entry" is a version's row in this region's index, the database of objects.
+Both mistakes do harm: copying a deleted version again undoes a client's delete, and removing
+MinIO's files of a missed version loses data. So the answer is `UNKNOWN` unless the evidence
+decides. The main evidence is the import's *catalog*, the list of the versions that it found when it
+scanned the drives.
 """
 
 from collections.abc import Callable, Sequence
@@ -31,19 +32,19 @@ class EarlierImport:
     """The facts that remain of an import from MinIO's drives that kept no record per version.
 
     Attributes:
-        is_finished: Whether the import has run to its end. Until then, no tombstone of its bucket
-            expired.
+        is_finished: Whether the import has run to its end. While an import is under way, the
+            tombstones of its bucket do not expire.
         was_cancelled: Whether the import was cancelled. Its bucket's tombstones could then expire
             although the import was not finished.
-        scanned_ms: When the drives were listed for the import.
-        since_ms: The import skipped the versions up to this date, because a previous import should
-            have copied them. With 0, no version was skipped.
-        failed_count: How many keys the import could not copy.
-        failed_keys: The keys that the import could not copy. If there were many, this has only the
-            first ones.
-        is_index_the_same: False if the node has lost its records, and perhaps objects with them, as
-            in a restore without the index. A version that the import listed may then be absent
-            although no client deleted it.
+        scanned_ms: When the import scanned the drives, in Unix milliseconds.
+        since_ms: The import skipped the versions modified up to this time (in Unix milliseconds),
+            because a previous import should have copied them. With 0, no version was skipped.
+        failed_count: How many object keys the import could not copy.
+        failed_keys: Those keys, or only the first of them if there were many.
+        is_index_the_same: Whether the node still has the index (the database of objects) that the
+            import wrote to. False if the import did keep records and the node has lost them, as in
+            a restore without the index. Copied versions may then have been lost too, so their
+            absence does not prove a delete.
     """
 
     is_finished: bool
@@ -67,9 +68,9 @@ def explain_absence(
     Args:
         was_listed: Whether the earlier import's catalog has the version; None if that catalog is
             lost.
-        is_on_write_quorum: Reads the drives to tell whether the version may be on as many drives
-            as MinIO needs for a write. If it is on fewer, release 0.5.0 could mistake it for
-            deleted and leave it out.
+        is_on_write_quorum: Reads the drives, and returns False if the version is certainly on fewer
+            drives than MinIO needs for a write. Release 0.5.0 could mistake such a version for
+            deleted, and leave it out.
     """
     is_catalog_lost = was_listed is None
     was_missed_by_scan = was_listed is False
@@ -78,8 +79,8 @@ def explain_absence(
     # Whether the import was to copy this version, and did not skip it because of its date.
     was_due = not earlier.since_ms or version.modified_ms > earlier.since_ms
     if was_due and not earlier.is_finished:
-        # While an import is open, a client's delete leaves a tombstone that does not expire. So
-        # the lack of a tombstone rules a delete out, unless the import was cancelled.
+        # During an import, a client's delete leaves a tombstone that does not expire. So the
+        # lack of a tombstone rules a delete out, unless the import was cancelled.
         return Absence.UNKNOWN if earlier.was_cancelled else Absence.NEVER_ARRIVED
     # The version's key is not among `failed_keys`. That proves a successful copy only if the list
     # names all failures.
@@ -87,8 +88,9 @@ def explain_absence(
     was_surely_copied = was_due and was_listed and are_all_failures_named
     if was_surely_copied and earlier.is_index_the_same:
         return Absence.DELETED_HERE
-    # Nothing proves a delete. But the scan may have missed the version, because it was written
-    # later or is on too few drives.
+    # Nothing proves a delete. The version still counts as missed if it is on too few drives, or is
+    # newer than the scan. The dates are compared only without a catalog, since `was_listed` has
+    # otherwise told whether the scan saw the version.
     is_written_after_scan = is_catalog_lost and version.modified_ms > earlier.scanned_ms
     if is_written_after_scan or not is_on_write_quorum(version):
         return Absence.NEVER_ARRIVED

@@ -1,15 +1,16 @@
-"""Applies the deletions that Silo, a fork of MinIO, records in its IAM files.
+"""Tells an import which users, keys and rights were revoked in Silo, a fork of MinIO.
 
-The IAM files are the JSON records of users, groups, policies and keys that an import from MinIO
-reads. A "mapping" attaches policies to a user or a group. The import must not revive rights that
-Silo had revoked.
+An import from MinIO or Silo reads the server's IAM files. These are JSON records of users, groups,
+policies, *mappings* (which attach policies to a user or a group) and *service accounts* (access
+keys that belong to a user). Silo leaves revoked entries in these files, and the import must not
+revive them. Silo shows a deletion in two ways:
 
-Silo keeps a file with the field `deleted` for each deleted user, key, group, policy and mapping. If
-the name of a user or a group is used again, its field `revokedBefore` has the time of the deletion,
-and the memberships, policy mappings and service accounts from before that time are void. Such a
-deletion is a "revocation". A service account is an access key that belongs to a user.
+- The record of a deleted entry stays, with the field `deleted`.
+- If a user or a group is deleted and its name is used again, the new record has the time of the
+  deletion in `revokedBefore`. That deletion is a *revocation*: the group memberships, mappings and
+  service accounts from before that time are void.
 
-`ZERO_TIME` is the timestamp of the year 1 that Go writes for a time that is not set.
+MinIO and Silo are written in Go, which writes an unset time as `ZERO_TIME`, a date in the year 1.
 """
 
 import re
@@ -32,11 +33,12 @@ def is_deleted(record: Record) -> bool:
 def is_granted_after_revocation(granted_at: str | None, *principals: Record) -> bool:
     """Return whether a group membership or a policy mapping is still valid in Silo.
 
-    A grant is valid if it is newer than the last deletion of each user or group in `principals`.
-    MinIO records no deletions, so all its grants are valid.
+    Such a grant is valid if it is newer than the last revocation of each of the `principals`.
+    MinIO itself records no revocations, so all its grants are valid.
 
     Args:
-        granted_at: When the membership or the mapping was made; None if that is not recorded.
+        granted_at: When the membership or the mapping was made. None, for an unrecorded time,
+            counts as older than any revocation.
         principals: The records of the users and groups that the grant concerns.
     """
     revocations = (principal.get("revokedBefore") or ZERO_TIME for principal in principals)
@@ -50,8 +52,9 @@ def is_key_revoked(claims: Record, user: Record) -> bool:
     """Return whether a service account belongs to an earlier, deleted user of the same name.
 
     Args:
-        claims: The fields of the service account's token. Silo notes in them the user's last
-            revocation at the time when the account was made.
+        claims: The fields of the service account's token. When Silo creates the account, it notes
+            the time of the user's last revocation in `siloParentRevocation`. A later revocation
+            makes the account void.
         user: The present record of the user to whom the account belongs.
     """
     revocation_known_to_key = _exact_time(claims.get("siloParentRevocation"))
@@ -60,9 +63,10 @@ def is_key_revoked(claims: Record, user: Record) -> bool:
 
 
 def _exact_time(text: str | None) -> tuple[datetime, int]:
-    """Parse a timestamp into whole seconds and nanoseconds; a missing timestamp is the zero time.
+    """Parse a timestamp into a comparable pair: the time in whole seconds, and the nanoseconds.
 
-    Silo's changes can be one nanosecond apart, and `datetime` keeps only microseconds.
+    Silo's changes can be one nanosecond apart, and `datetime` keeps only microseconds. A missing
+    timestamp counts as `ZERO_TIME`.
     """
     text = text or ZERO_TIME
     fraction = _FRACTION.search(text)
