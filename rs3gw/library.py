@@ -1,8 +1,12 @@
-"""Lets a Python program of your own use the packages `cluster` and `replication` on a node.
+"""Lets your own Python program use rs3gw's packages `cluster` and `replication` on a node.
 
 Those packages need Django, configured with the settings of a node (one server of the object store).
-`setup` finds these settings as the command `rs3gw shell` does: in the environment, the current
-folder, the demo (a trial cluster on this machine), or the systemd service, in that order.
+So call `setup` first. Like the command `rs3gw shell`, it uses the first of these that applies:
+
+1. the node that the `RS3GW_*` environment variables describe,
+2. the node that `rs3gw setup` has created in the current folder,
+3. a node of the demo (the trial cluster of `rs3gw demo`), if this machine has no real node,
+4. the node that is installed as this machine's systemd service.
 """
 
 import os
@@ -14,12 +18,13 @@ from django.apps import apps
 from rs3gw.common.environment import folder_node, systemd_node
 from rs3gw.server.devcluster import demo_node
 
-# While the settings are found and read, the program pretends to be this `rs3gw` command.
+# The code that finds and reads the settings depends on which `rs3gw` command is running. Your
+# program is no such command, so `setup` pretends to be this one.
 _COMMAND = "shell"
 
 
 def setup() -> None:
-    """Load Django with the node that `rs3gw shell` would use here; do nothing if Django is loaded.
+    """Find the node's settings, and set up Django with them; do nothing if Django is set up.
 
     Call this before you import anything that reads the node's database. If root calls it and the
     node is the systemd service, the whole process switches to the service's user.
@@ -29,11 +34,12 @@ def setup() -> None:
     """
     if apps.ready:
         return
-    # Each `use_node_settings` puts the settings of its kind of node into the environment, if such a
-    # node applies here.
+    # Each `use_node_settings` looks for its kind of node, and points an environment variable at
+    # that node's settings file, unless another node has been chosen already.
     folder_node.use_node_settings(_COMMAND)
-    # Ask first, because the next call can set or remove the variable that points at a demo. A shell
-    # in which a demo was activated must never fall back to the machine's real node.
+    # A user activates a demo in a shell, which sets that variable. Such a shell must never fall
+    # back to the machine's real node. Test for this now, because the next call can change the
+    # variable.
     was_demo_activated = demo_node.is_active()
     demo_node.use_node_settings(args=[_COMMAND])
     if not was_demo_activated:

@@ -1,9 +1,11 @@
-"""Formats the advice about failed disks for the terminal: which data is safe, and what to do.
+"""Formats a node's disks, and its advice about failed disks, for the terminal.
 
-The node writes the advice itself, and sends it as the field `guide` of the response to `GET
-/api/disks/`. A guide has a headline, a detail, the number of unreadable objects, and a list of
-steps for the operator, such as replacing a disk. The commands `rs3gw disks` and `rs3gw protection`
-print it with the functions here. A `Report` is a decoded JSON object from the node.
+The node writes the advice itself, and sends it as the field `guide` of the response to
+`GET /api/disks/`. A guide says which data is still safe (`headline` and `detail`), counts the
+unreadable objects, and lists `steps` for the operator, such as replacing a disk. The commands
+`rs3gw disks` and `rs3gw protection` print the guide with the functions here.
+
+A `Report` is any decoded JSON object from the node: a whole response, a guide, or one disk.
 """
 
 from collections.abc import Iterator
@@ -14,25 +16,26 @@ from rs3gw.common.units import format_duration
 
 
 def row_for_people(disk: Report) -> Report:
-    """Return a disk of the REST response as a row of the table that a person sees.
+    """Return one disk of the REST response as a row for the table of `rs3gw disks`.
 
     A disk is a folder in which the node stores files, and its drive is the hardware under it. The
-    row has all fields of the disk, but five are replaced, mostly to show a related field that has
-    no column of its own.
+    table has no column for some fields, so this function merges them into related columns. For
+    example, `drive_warning` (why SMART expects the drive to fail) appears under `problem`.
     """
     # A disk is "assumed separate" if the node cannot see whether it shares hardware with another
-    # disk. That is not worth saying if it is known to share a file system with one.
+    # disk. The remark is left out for a disk that is known to share its file system.
     is_assumed = disk.get("is_assumed_separate") and not disk["same_file_system_as"]
     drive_texts = [disk.get("drive"), "assumed separate" if is_assumed else ""]
     return {
         **disk,
+        # A disk that was replaced or removed may have only a former path.
         "path": disk["path"] or disk.get("former_path"),
         "drive": ", ".join(text for text in drive_texts if text),
         # A disk is being read while the node is still finding out which files it has.
         "state": "being read" if disk.get("is_being_read") else disk["state"],
         "problem": disk["problem"] or disk.get("drive_warning"),
         # `job_problem` says what blocks the job on a disk, such as its rebuild. For a failed disk,
-        # the guide's step below the table already says so, as its `obstacle`.
+        # `steps` prints that text below the table as the `obstacle`, so it is not repeated here.
         "job_problem": "" if disk["has_failed"] else disk["job_problem"],
     }
 

@@ -1,11 +1,11 @@
 """The admin page "Running work", which lists long-running jobs and lets a person control them.
 
 A job belongs either to the whole region (the cluster), such as the copy of a bucket, or to one
-node, such as the check of a disk. Every node knows the region's jobs, whose `node` is "".
+node, such as the check of a disk. `job.node` is the ID of that node, or "" for a job of the region.
+Every node knows the region's jobs, but a node's own jobs are known only to that node. So the node
+that serves the page asks all other nodes for their jobs.
 
-`with_node_values` collects a `NodeWork` from each node, so that the page shows all jobs whichever
-node serves it. The view gets them as `nodes`, in which `known` has the `NodeWork` of each node that
-has answered, by the node's ID. `@page(path, name)` serves a view as the URL `admin:<name>`.
+`@page(path, name)` serves a view in the admin, under the URL name `admin:<name>`.
 """
 
 from collections.abc import Callable
@@ -58,7 +58,12 @@ def _own_work(request: HttpRequest) -> NodeWork:
 @page("work/", "work")
 @with_node_values(NodeWork, _own_work)
 def work_page(request: HttpRequest, nodes: NodeValues[NodeWork]) -> HttpResponse:
-    """Show the unfinished jobs, the running ones first, and the most recently ended jobs."""
+    """Show the unfinished jobs, the running ones first, and the most recently ended jobs.
+
+    Args:
+        nodes: Supplied by `with_node_values`, which has each node run `_own_work`. `nodes.known`
+            has the `NodeWork` of each node that has answered, by the node's ID.
+    """
     unfinished = _jobs_of_all(nodes, lambda work: work.unfinished)
     ended = _jobs_of_all(nodes, lambda work: work.ended)
     context = {
@@ -67,14 +72,21 @@ def work_page(request: HttpRequest, nodes: NodeValues[NodeWork]) -> HttpResponse
         "under_way": sorted(unfinished, key=lambda job: job.state is not WorkState.RUNNING),
         "ended": sorted(ended, key=lambda job: str(job.ended_at), reverse=True)[:ENDED_MAX],
     }
-    # The `live` parts are those that the page's script reloads.
+    # `live` names the parts of the page that a script in the browser keeps refreshing.
     return respond(request, "console/work.html", context, live=("under_way", "ended"))
 
 
 def _jobs_of_all(
     nodes: NodeValues[NodeWork], select: Callable[[NodeWork], list[JobSummary]]
 ) -> list[JobSummary]:
-    """Return the region's jobs once, as this node knows them, and then the jobs of each node."""
+    """Merge the jobs that the nodes have reported into one list, with the region's jobs first.
+
+    Every node reports the region's jobs, so those are taken only from this node, to avoid
+    duplicates.
+
+    Args:
+        select: Picks either the unfinished or the ended jobs from a node's report.
+    """
     own_work = nodes.known.get(identity.load().node_id)
     own_jobs = select(own_work) if own_work else []
     region_jobs = [job for job in own_jobs if not job.node]
@@ -85,10 +97,13 @@ def _jobs_of_all(
 @page("work/<str:action>/", "work-action")
 @require_POST
 def job_action_view(request: HttpRequest, action: str) -> HttpResponse:
-    """Apply an action of `ACTION_MESSAGES` to the job in the field `work`, and redirect back.
+    """Pause, resume, finish or cancel a job, and redirect back with a message.
 
-    An action on one node's job is refused unless the request's address names that node, or the
-    region has only one node. The success message offers to undo the action, if that is possible.
+    `action` is a key of `ACTION_MESSAGES`, and the form's field `work` has the job's ID. The
+    success message offers to undo the action, if that is possible.
+
+    An action on one node's job must be posted to `/admin/node/<id>/...`, which is forwarded to that
+    node. Without this prefix the action is refused, unless the region has only one node.
     """
     work_id = request.POST.get("work", "")
     is_job_of_one_node = not running_work.is_of_region(work_id)
@@ -107,7 +122,7 @@ def job_action_view(request: HttpRequest, action: str) -> HttpResponse:
     text = template.format(node=on_this_node, title=job.title)
     undo = None
     if undo_action:
-        # `at_node` makes the address name the job's node, if the job has one.
+        # `at_node` adds the prefix `/admin/node/<id>/`, unless the job belongs to the region.
         undo_url = at_node(reverse("admin:work-action", args=[undo_action]), job.node)
         undo = Undo(undo_url, field="work", value=work_id)
     show_success(request, text, undo)

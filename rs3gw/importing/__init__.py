@@ -1,16 +1,21 @@
-"""Imports buckets from other S3 servers, and moves a whole MinIO into this region.
+"""Imports buckets from other S3 servers, and moves a whole MinIO into this region (cluster).
 
-Each folder builds on the folders that are listed after it:
+An *import* copies one bucket from a source, while clients already use the bucket here. The source
+is either a running S3 server, or the drives of a stopped MinIO. In a *takeover*, a node starts on
+such drives, and imports all their buckets and users.
+
+Each subpackage builds on those that are listed after it:
 
 - `minio` imports MinIO's users, policies, bucket settings and notification targets. It also has the
-  pages and the REST API of a move from MinIO, and begins a takeover when a node starts.
-- `takeover` has the jobs that end a takeover of MinIO's drives: the check of the copied objects,
-  and the removal of MinIO's files.
-- `buckets` has the job that imports one bucket, and serves the objects that have not arrived yet.
-- `s3_source` reads a bucket at an S3 server of any provider, and `drives` reads a bucket from the
-  drives of a stopped MinIO. These are the two sources of an import.
-- `objects` says what a source must offer, and stores the versions that an import has fetched.
-- `core` decides what happens to each key, and parses MinIO's metadata.
+  admin pages and the REST API for a move from MinIO, and begins a takeover when a node starts.
+- `takeover` has the two jobs that end a takeover: one verifies the copied objects, and the other
+  deletes MinIO's files.
+- `buckets` has the job that imports one bucket. While that job runs, this subpackage also lets
+  clients read the objects that are still only at the source.
+- `s3_source` reads a bucket from an S3 server, and `drives` reads a bucket from MinIO's drives.
+- `objects` defines the interface of a source, and stores the object versions fetched from a source.
+- `core` decides what an import does with each object key, and parses MinIO's metadata.
 
-This package lies above `rs3gw.s3`, which reaches it through `rs3gw.s3.imported_objects`.
+This package depends on `rs3gw.s3`, so `rs3gw.s3` must not depend on this package. S3 requests reach
+the code here through the callbacks that `rs3gw.s3.imported_objects` declares.
 """

@@ -1,19 +1,21 @@
-"""Replicates the records of browser logins to all nodes of a region (one cluster).
+"""Makes a browser's login valid on all nodes of a region (one cluster), but not in other regions.
 
-The records are not sent to the other regions with which this one is paired.
+A session cookie is valid only together with a *login record* on the server.
+`rs3gw.people.login_records` calls `create`, `read`, `update` and `end` here to keep that record in
+a *register*: a small named value that is replicated to all nodes. `LOGINS`, at the end of this
+file, declares these registers and reads them.
 
-A browser's session cookie is valid only together with a login record
-(`rs3gw.people.login_records`). So that the login works on every node, the record is stored in a
-register: a small named value that the replication log copies to all nodes.
+Each node numbers its own registers, and reuses a register when the login in it has ended or
+expired. So the number of registers does not grow with time. Each use of a register has a higher
+number, the `turn`. There are therefore two kinds of name:
 
-Each node numbers its own registers, as `NODE/0`, `NODE/1` and so on. It reuses a register when the
-login in it has ended or expired, so the number of registers does not grow with time. Each use of a
-register has a higher `turn`, and a record's name is `NODE/NUMBER/TURN`. An old cookie therefore
-never matches a later login in the same register.
+- A register's name is `NODE/NUMBER`. Variables call it `register`.
+- A record's name is `NODE/NUMBER/TURN`. Parameters call it `name`. A cookie refers to this name, so
+  an old cookie never matches a later login in the same register.
 
-A logout normally empties the register. If this node cannot write the register, it revokes the login
-through `rs3gw.people.sources` instead, which keeps a list of revoked IDs that is checked at each
-use of a login.
+A logout normally removes the record from its register. If this node cannot write the register, the
+node instead adds the login to the list of revoked IDs in `rs3gw.people.sources`, which `read`
+checks at each use of a login.
 """
 
 import hashlib
@@ -80,8 +82,8 @@ def create(record: LoginRecord) -> str:
         return ""
     now_ms, expires_ms = clock.now_ms(), clock.now_ms() + 1000 * settings.SESSION_COOKIE_AGE
     with suppress(WriteRefused), transaction.atomic():
-        # This lock orders all changes that belong to no bucket. It keeps two concurrent logins from
-        # choosing the same register.
+        # Keep two concurrent logins from choosing the same register. `CONTROL_SHARD` is the lock
+        # for all changes that belong to no bucket, and is held until the transaction ends.
         lock_shard(CONTROL_SHARD)
         register = _free_register(record["username"])
         former = LOGINS.read(register)
@@ -127,7 +129,7 @@ def read(name: str) -> LoginRecord | None:
     _, value = _find(name)
     if value is None:
         return None
-    # The turn is also the time of the login.
+    # The turn is also the time of the login, so this refuses a login from before the last restore.
     if value["turn"] < _restored_ms():
         return None
     is_revoked = sources.has_ended([_source_of(name)])
@@ -140,7 +142,8 @@ def _restored_ms() -> float:
     Logins from before that time are refused, because the backup lacks the later logouts.
     The result is 0 if no restore is noted.
     """
-    # A restored node is marked as unconfirmed, with the time in seconds.
+    # A restored node has this mark until an operator confirms that the node replaces the original.
+    # `mark.since` is a Unix time in seconds.
     mark = node_confirmation.unconfirmed_mark()
     node_restored_ms = 1000 * mark.since if mark else 0
     # The time of a whole region's restore is kept with the list of its removed members.
@@ -157,7 +160,7 @@ def update(name: str, record: LoginRecord) -> None:
 
 
 def end(name: str) -> None:
-    """End a login on all nodes, by emptying its register or else by revoking its source ID."""
+    """End a login on all nodes, by emptying its register or else by listing it as revoked."""
     register, value = _find(name)
     if value is not None:
         with suppress(WriteRefused):
@@ -183,24 +186,25 @@ def _find(name: str) -> tuple[str, LoginValue | None]:
 
 
 def _source_of(name: str) -> str:
-    """Return the ID under which `sources` can revoke a login without writing its register."""
+    """Return the ID that stands for a login in the list of revoked IDs, which `sources` keeps."""
     return hashlib.sha256(f"login/{name}".encode()).hexdigest()
 
 
 def _write(register: str, value: LoginValue) -> None:
     """Write a login's register, and after the commit wait briefly for the other nodes."""
-    # Collecting the change and discarding it keeps it out of the audit log, which already has
-    # entries for the login and the logout.
+    # Keep this write out of the audit log, which already has entries for the login and the logout.
+    # `collect_changes` diverts the changes of its block into a collection, which is ignored here.
     with audit_trail.collect_changes():
         event = write_register(LOGINS, register, value)
     transaction.on_commit(partial(write_modes.wait_for_members, event))
 
 
 def _keeps(current: LoginValue | None, other: LoginValue | None) -> bool:
-    """Return whether the stored value of a login's register wins over a concurrent one.
+    """Return whether a register keeps its `current` value although a later write, `other`, arrives.
 
-    The higher turn wins. Within one turn, a logout (a value without a record) wins over the login,
-    whatever the clocks say. The result is False for a tie, and if either value is absent.
+    The replication calls this to resolve a conflict, in which the later write would otherwise win.
+    The stored value stays if it has the higher turn. Within one turn, a stored logout (a value
+    without a record) stays, so that a concurrent `update` cannot bring the login back.
     """
     if current is None or other is None:
         return False
@@ -210,6 +214,6 @@ def _keeps(current: LoginValue | None, other: LoginValue | None) -> bool:
     return is_current_logout and not is_other_logout
 
 
-# Declares the registers of logins, and reads them. Their history keeps no former values, and the
-# admin does not list them among the settings. This comes last because it needs `_keeps`.
+# `forgets_values` keeps former values out of the registers' history, and `is_listed=False` keeps
+# the registers out of the admin's list of settings. This comes last because it needs `_keeps`.
 LOGINS = registers.Kind("login", LoginValue, keeps=_keeps, forgets_values=True, is_listed=False)

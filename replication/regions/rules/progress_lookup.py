@@ -1,9 +1,12 @@
-"""Collects the figures from which the progress of replication rules is computed.
+"""Collects the figures for the progress that the admin and the REST API show for each rule.
 
-A rule copies one bucket to another region. Its new changes are sent from each node's queues
-(lanes), and the objects that existed before the rule are sent by a backfill job. This module
-combines the queues of all nodes, the jobs and the buckets' sizes for the admin and the REST API.
-The calculation itself is in `core.rule_progress`.
+A replication rule copies one bucket to another region (another cluster), in two ways:
+
+- Each node sends new changes from its own queues, which are called *lanes*.
+- A *backfill job* sends the objects that existed before the rule.
+
+This module finds out how much the lanes of all nodes and the job still have to send.
+`core.rule_progress` then turns these figures into a percentage and a remaining time.
 """
 
 from collections.abc import Sequence
@@ -31,7 +34,8 @@ def by_rule_name(rules: Sequence[BucketReplicationConfig]) -> dict[str, RuleProg
     if not rules:
         return {}
     buckets = {rule.bucket for rule in rules}
-    # The backlog (the changes that wait to be sent) can be asked for one bucket or for all.
+    # The backlog is the changes that wait to be sent. The nodes can report the backlog of either
+    # one bucket or all buckets.
     backlog_scope = rules[0].bucket if len(buckets) == 1 else region_traffic.ALL_BUCKETS
     traffic = region_traffic.read(backlog_of=backlog_scope)
     bytes_by_bucket = _bucket_bytes(buckets)
@@ -44,7 +48,8 @@ def by_rule_name(rules: Sequence[BucketReplicationConfig]) -> dict[str, RuleProg
         )
         for job in jobs
     }
-    # For these rules, some existing objects are not known to be in the other region.
+    # For these rules, some existing objects are not known to be in the other region. Only enabled
+    # rules are listed, so a disabled rule must be ruled out separately below.
     incomplete = {rule.name for rule, _ in coverage.incomplete_rules()}
     progress_by_rule = {}
     for rule in rules:
@@ -52,13 +57,13 @@ def by_rule_name(rules: Sequence[BucketReplicationConfig]) -> dict[str, RuleProg
         are_old_objects_copied = rule.is_enabled and rule.name not in incomplete
         progress_by_rule[rule.name] = progress_of(
             changes=backlog.changes,
-            # Parked changes are not sent until an operator acts.
+            # A change that the other region has refused is parked until an operator acts.
             parked=traffic.parked.get(rule.name, 0),
             waiting_bytes=backlog.size_bytes,
             # This is None for a rule without an unfinished job.
             job_bytes=job_bytes_by_rule.get(rule.name),
             bucket_bytes=bytes_by_bucket.get(rule.bucket, 0),
-            # Rates are in bytes per second, and are keyed like bandwidth limits.
+            # The bytes per second that all nodes together are sending for the rule.
             rate=traffic.rates.get(f"rule/{rule.name}", 0.0),
             # This has one sentence for each node whose figures are missing.
             unknown=traffic.unknown,
@@ -68,7 +73,7 @@ def by_rule_name(rules: Sequence[BucketReplicationConfig]) -> dict[str, RuleProg
 
 
 def _bucket_bytes(names: set[str]) -> dict[str, int]:
-    """Return the size in bytes of each of these buckets that is being served, by its name."""
+    """Return the size in bytes of each bucket by its name, omitting deleted and hidden buckets."""
     served = Bucket.objects.filter(name__in=names, state__in=SERVED_STATES)
     name_by_id = dict(served.values_list("pk", "name"))
     usage_by_id = usage.of_buckets(name_by_id)
@@ -78,19 +83,22 @@ def _bucket_bytes(names: set[str]) -> dict[str, int]:
 def _bytes_left_of_job(job: CopyJob, bucket_bytes: int, runs: Sequence[tuple[float, int]]) -> int:
     """Estimate the bytes that a backfill job still has to send.
 
-    The job's own count lags, because the job counts a page of keys only when it has sent all of
-    them, and lanes may send some of its objects first. So a second estimate subtracts from the
-    bucket's size all bytes sent for the rule since the job began, and the smaller estimate is used.
+    There are two estimates, and the smaller one is returned:
+
+    1. The job's total minus the job's own progress. This can be too high, because the job's
+       counters lag behind, and because lanes may send some of the job's objects first.
+    2. The bucket's size minus all bytes that the nodes have sent for the rule since the job began.
 
     Args:
-        runs: For each node, the Unix time since which it has been sending for the rule without a
-            long pause, and the bytes that it has sent since then.
+        runs: One pair for each node that sends for the rule: the Unix time since which the node has
+            been sending without a long pause, and the bytes that the node has sent since then.
     """
     job_began = job.started_at.timestamp() - START_SKEW_SECONDS
     rule_sent_bytes = sum(size_bytes for run_began, size_bytes in runs if run_began >= job_began)
     # Until the job has worked for the first time, the bucket's size stands in for its total.
     total_bytes = job.total_bytes if job.worked_at else bucket_bytes
-    # `done_bytes` are those that the job has gone through, and `sent_bytes` those that it has sent.
+    # `done_bytes` grows only when the job has finished a whole page of keys, while `sent_bytes`
+    # grows with each batch that is sent. Use whichever counter is ahead.
     left_bytes = total_bytes - max(job.done_bytes, job.sent_bytes)
     if rule_sent_bytes:
         left_bytes = min(left_bytes, bucket_bytes - rule_sent_bytes)

@@ -1,13 +1,15 @@
 """Writes the instructions that tell an operator what to do about a failed disk.
 
-A *disk* is a folder in which a node stores objects, and a *drive* is the hardware beneath it. Each
-node reports its disks' problems to the other nodes as `DiskProblem`s. `step_for` turns such a
-report into a `DiskStep`, which the admin, the command line and the REST API all show. This module
-does no I/O.
+Each node reports its disks' problems as `DiskProblem`s to the other nodes of its region (cluster).
+`step_for` turns such a report into a `DiskStep`, which the admin, the command line and the REST API
+all show. This module does no I/O.
 
-A *region* is a cluster of nodes. To *pull* a drive is to take it out of its machine. A disk is
-*given up* when the operator runs `rs3gw disks replace`; a job then *rebuilds* its files from the
-copies on other disks.
+A *disk* is a folder in which a node stores the files of objects, and a *drive* is the hardware
+beneath that folder. The usual repair has three stages:
+
+1. The operator *pulls* the broken drive (takes it out of the machine), and mounts a new drive.
+2. The operator runs `rs3gw disks replace`. The old disk then counts as *replaced*, or *given up*.
+3. A job *rebuilds* the old disk's files from the copies on other disks.
 """
 
 import shlex
@@ -17,7 +19,8 @@ from typing import NotRequired, TypedDict
 
 from rs3gw.storage.core.disk_states import DiskState, DiskUse
 
-# The reason that is shown while a node scans a disk, whose files do not yet count as copies.
+# The reason that is shown while a node scans a disk to learn which files the disk has. Until the
+# scan ends, those files do not count as copies of their objects.
 BEING_READ = "The node reads which files the disk has. They count again when that is done."
 # The states of a failed disk from which the node still tries to copy files, although those files no
 # longer count as copies.
@@ -42,7 +45,7 @@ class DiskProblem(TypedDict):
         is_being_read: Whether the node is still scanning the disk to learn which files it has.
         may_fail: Whether SMART expects the drive to fail.
         also_on_drive: What else is stored on the same drive.
-        was_never_used: Whether the folder has never been set up as a disk.
+        was_never_used: Whether the node has never set the folder up as a disk.
     """
 
     path: str
@@ -96,9 +99,9 @@ def step_for(
 
     Args:
         has_unreadable: Whether some objects of the region cannot be read. The failed disk may then
-            have their only copies, so the advice is to save it.
-        can_be_named: Whether the suggested command may name the node with `--node`, which a node
-            understands from 0.6.0 on.
+            have their only copies, so the advice is to try to save the disk before replacing it.
+        can_be_named: Whether the suggested command may have the option `--node`. Pass False for a
+            node that runs a release before 0.6.0, which does not understand the option.
     """
     disk_label = f"{disk['path']} of {node_id}"
     # Each case below returns a copy of this step, in which some fields are changed.
@@ -120,9 +123,10 @@ def step_for(
         )
     if disk["kind"] == DiskUse.REPLACED:
         return _after_replacing(step, disk_label, may_have_only_copies=may_have_only_copies)
-    # A node refuses a folder that holds another disk than the one that it expects there.
+    # `REFUSED` means that the folder holds a different disk from the one that the node expects.
     if disk["kind"] == DiskState.REFUSED or disk.get("was_never_used"):
         return replace(step, title=f"Check what is mounted at {disk_label}")
+    # In all other cases, the disk has failed and is still to be saved or replaced.
     node_flag = f" --node {shlex.quote(node_id)}" if can_be_named else ""
     return replace(
         step,

@@ -1,27 +1,20 @@
-"""Builds the inputs of a repair `Decision`: the state of the region, and the state of a body.
+"""Collects what this node must know to decide whether an object's data needs a repair.
 
-A body is the stored bytes of an object, kept as whole copies or as pieces of an erasure code on the
-members (the nodes of this region). `core.body_steps.Decision` is pure code that chooses this node's
-next step for a body, such as a fetch or a drop. This module collects what that code needs from the
-database, the list of disks and the membership.
+A *body* is the stored bytes of an object, and is named by their SHA-256. The *members* (the nodes
+of this region, or cluster) keep a body as *files*: whole copies, or pieces of an erasure code.
 
-It has two callers: the census, which counts the files of bodies and queues the steps, and the
-workers of the repair queue, which decide again just before they carry out a step.
+A `Decision` chooses this node's next *step* for a body, such as fetching a missing file or dropping
+a surplus file. That class does no I/O, so this module reads its two inputs:
 
-A step is normally chosen by the census, but an error or a job can also *request* one.
+- `current_view` returns what is the same for all bodies: the members and this node's disks.
+- `state_of` and `read` return the state of a body: which files exist, and where they belong.
 
-Terms:
+The main caller is the *census*, a background task that counts the files of each body, and puts the
+needed step into the repair queue as an *item*. Before a worker carries out an item, the worker
+calls `still_wanted`, which decides again with fresh inputs.
 
-- A body's `facts` are what the database has on it: this node's files, the result of the last count,
-  the newer reports of other members, and its `item` (entry) in the repair queue.
-- A `Piece` identifies one file of a body, also if that file is a whole copy. `WHOLE` is the first
-  whole copy.
-- `k` is the number of pieces from which a body can be rebuilt. It is 1 for whole copies.
-- A *device* is a number that is shared by disks that fail together.
-- A node's *holding* is its files of one body, grouped by device.
-- A file's `Place` says where it is: in the database, or on a disk that works, is being drained
-  (emptied), has failed or was replaced. The first three are the `COUNTED_PLACES`, in which a file
-  counts towards the body's protection.
+Despite its name, a `Piece` identifies any file of a body, even a whole copy. The piece `WHOLE` is
+a node's first whole copy.
 """
 
 from collections.abc import Mapping, Sequence
@@ -55,10 +48,12 @@ from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
 # For how many seconds a queue item is postponed when its step is no longer the right step. The
 # census replaces or removes the item meanwhile.
 STALE_SECONDS = 5.0
-# The device of a file that is in the database, or on a disk that this node no longer lists.
+# A *device* is a number that is shared by disks that fail together. This is the device of a file
+# that is in the database, or on a disk that this node no longer lists.
 _NO_DEVICE = -1
-# Call this to get the kind, the disk and the ID of each open job that refills a replaced disk
-# (`REFILL`), drains a disk (`UNLOAD`), or drains this whole node (`DRAIN`).
+# `prepared` turns the query into a function. Its rows are the unfinished jobs that rebuild the
+# files of a replaced disk (`REFILL`), drain (empty) a disk (`UNLOAD`), or drain this node
+# (`DRAIN`).
 _disk_jobs = prepared(
     HealingJob.objects.filter(
         state__in=OPEN_STATES, kind__in=(JobKind.REFILL, JobKind.UNLOAD, JobKind.DRAIN)
@@ -87,10 +82,10 @@ class View:
 
     Attributes:
         plan: The placement map, which says on which nodes each body belongs.
-        region: The state of each member, and the protection that the region asks for.
+        region: The state of each member, and how many copies or pieces a body should have.
         places: By the ID of each disk of this node, whether the disk works, is being drained, has
             failed or was replaced.
-        jobs: The ID of each open job on disks, by the job's kind and disk.
+        jobs: The ID of each job from `_disk_jobs`, by the job's kind and the ID of its disk.
         devices: By the ID of each disk, a number that is equal for disks that fail together.
     """
 
@@ -104,7 +99,8 @@ class View:
 def current_view() -> View:
     """Collect the present state of the region, of this node's disks and of the jobs on them."""
     jobs = {(kind, disk_id): job_id for kind, disk_id, job_id in _disk_jobs()}
-    # These IDs include stores that the list of disks lacks, such as an S3 endpoint.
+    # Begin with all working stores of bodies, because some of them are not in the list of disks,
+    # such as an external S3 endpoint.
     places = dict.fromkeys(body_locations.working_ids(), Place.DISK)
     for disk in disk_list.all_disks():
         if disk.is_working:
@@ -121,10 +117,11 @@ def current_view() -> View:
 
 
 def _region_state(plan: Plan) -> RegionState:
-    """Return the state of each member of the placement map, and the wanted protection.
+    """Return the state of each member of the placement map, and the redundancy that bodies need.
 
-    Every node has a table of its files, which the other members copy. A member is *known* if this
-    node has a complete and current copy of that table.
+    Every node lists its files in a table, which the other members copy. A member is *known* if this
+    node can tell which files the member has, because its copy of that table is complete and
+    current.
     """
     snapshot = cluster_selectors.snapshot()
     own_id = snapshot.own.node_id
@@ -132,17 +129,19 @@ def _region_state(plan: Plan) -> RegionState:
     tables = {table.node_id: table for table in member_tables.all_tables()}
     # `routable` are the members to which requests can be sent now.
     up = {own_id, *(node.node_id for node in snapshot.routable)}
-    # `is_whole` means that a table lists all files of its node. A member's table must also be the
-    # member's present one (`is_trusted`).
+    # `is_whole` means that a table lists all files of its node. `is_trusted` means that the copy
+    # here was made from the table that the member has now.
     known = {own_id} if body_locations.is_whole() else set()
     for name in tables.keys() & nodes:
         if tables[name].is_whole and member_tables.is_trusted(tables[name], nodes[name]):
             known.add(name)
-    # This node always gets a state, even if the map does not have it.
+    # A zone is a group of nodes that may fail together. This node needs a zone even if the map
+    # lacks this node, so begin with the default zone of a `Member`.
     zones = {own_id: Member(own_id).failure_domain}
     zones.update((member.node_id, member.failure_domain) for member in plan.members)
-    # `plan.pieces` is the part of the plan that spreads copies and pieces over single disks. It is
-    # None until a person has set the region's protection.
+    # `plan.pieces` is the part of the plan that spreads files over single disks. It is None until
+    # an operator has set how many disks and nodes may fail. Until then each node counts as one
+    # disk, and only `factor` applies: the number of nodes that get a whole copy.
     members = {
         name: MemberState(
             zone=zone,
@@ -159,7 +158,8 @@ def _region_state(plan: Plan) -> RegionState:
     if plan.pieces is None:
         return region
     # `copies` is one more than the number of disks that may fail, and `node_copies` is the same for
-    # nodes. `scheme` is the erasure code, if any. `devices` gets the room on each device here.
+    # nodes. `scheme` is the erasure code, if any. Any `k` files restore a body, so `k` is 1 for
+    # whole copies. `devices` has the free space on each of this node's devices.
     return replace(
         region,
         copies=plan.pieces.copies,
@@ -170,7 +170,7 @@ def _region_state(plan: Plan) -> RegionState:
 
 
 def read(names: Sequence[str], view: View) -> list[Known]:
-    """Return the present state of the bodies with these hashes; invalid hashes are left out."""
+    """Return the state of each body whose SHA-256 is in `names`; invalid hashes are left out."""
     return [
         Known(body.sha256, state_of(body, view), body.facts.is_marked, body.facts.last_count)
         for body in body_rows.read(names)
@@ -178,14 +178,17 @@ def read(names: Sequence[str], view: View) -> list[Known]:
 
 
 def state_of(body: Body, view: View) -> BodyState:
-    """Return the state of a body, from its facts in the database and from the placement map.
+    """Return which files of a body each node has, and on which nodes the files belong.
 
-    The files of other nodes come from the last count and from newer reports. This node's own files
-    count only if they are on a working disk and are not suspected of damage.
+    `body.facts` is what the database has on the body. The files of other nodes come from the
+    census's last count, and from what those nodes have reported since. The result has:
 
-    The census caches decisions under a key that consists of a body's `facts` and of what
-    `core.likeness.Likeness` derives. So if a decision is to depend on anything else, add that as a
-    field to `body_rows.Facts`, or bodies that differ in it would get the same decision.
+    - `files`: all of this node's files of the body, even those on failed disks.
+    - `held`: each node's *holding*, which is its usable files, grouped by device.
+
+    Take care when you add an input. The census reuses one decision for all bodies that have equal
+    `facts` and look alike to `core.likeness.Likeness`. So make the new input a field of
+    `body_rows.Facts`, or bodies that differ only in that input would get the same decision.
     """
     facts, item = body.facts, body.facts.item
     holding_by_node = dict(facts.last_count.held) if facts.last_count else {}
@@ -200,7 +203,8 @@ def state_of(body: Body, view: View) -> BodyState:
         use=facts.use,
         held=holding_by_node,
         files=files,
-        # With the factor 0, this lists the nodes on which the body belongs, then their stand-ins.
+        # The 0 asks for all nodes in order of preference: first the nodes on which the body
+        # belongs, then the nodes that can stand in for them.
         order=view.plan.holders(body.sha256, 0),
         is_small=facts.is_small,
         was_protected=facts.was_protected,
@@ -210,6 +214,7 @@ def state_of(body: Body, view: View) -> BodyState:
         # The body is to be erasure-coded, and `slots` names the node for each piece.
         state.slots = view.plan.pieces.slots(body.sha256)
     suspects = _apply_request(state, item) if item else ()
+    # `COUNTED_PLACES` are the database and the working disks, including those being drained.
     device_by_counted_piece = {
         piece: file.device
         for piece, file in files.items()
@@ -222,9 +227,10 @@ def state_of(body: Body, view: View) -> BodyState:
 
 
 def _own_files(disks: Mapping[Piece, str], view: View) -> dict[Piece, OwnFile]:
-    """Add the device and the state of its disk to each of this node's files of a body.
+    """Return each of this node's files of a body with its disk, its device and its disk's state.
 
-    A disk that this node no longer lists counts as replaced.
+    `disks` has the ID of each file's disk. A disk that this node no longer lists counts as
+    replaced.
     """
     return {
         piece: OwnFile(
@@ -237,8 +243,11 @@ def _own_files(disks: Mapping[Piece, str], view: View) -> dict[Piece, OwnFile]:
 def _apply_request(state: BodyState, item: Item) -> set[Piece]:
     """Copy the step that a queue item requests into `state`, and return the suspect files.
 
-    A file is suspect if it is known to be damaged, or if a check of its disk is requested. Suspect
-    files do not count as copies until the check has run.
+    The census chooses most steps itself. A step is *requested* if an error or a job has asked for
+    it instead. For example, `Step.CHECK` asks to verify the body's files on one disk.
+
+    A file is suspect if it is known to be damaged, or if it is on the disk of a requested check.
+    Suspect files do not count as copies until the check has run.
     """
     if item.is_requested:
         state.requested, state.requested_disk = Step(item.kind), item.disk

@@ -1,14 +1,16 @@
-"""Builds the `WritePlanner` for a write from what this node knows about the region now.
+"""Sets up the `WritePlanner` that chooses the nodes on which a write stores its data.
 
-A body is the stored bytes of an object. Its files are whole copies (`k` = 1), or pieces of an
-erasure code. Any `k` of the pieces restore the body. `core.write_plans` is pure code that chooses
-the nodes for these files. This module gives it the placement map (a `Plan`, which says where each
-body belongs), the reachable members (nodes of this region) and their free space. It also remembers,
-within this process, which members were lately too slow (*overdue*) or had a full disk.
+A *body* is the stored bytes of an object. The *members* (the nodes of this region, or cluster) keep
+a body as *files*: whole copies, or pieces of an erasure code. Any `k` files restore the body, so
+`k` is 1 for whole copies.
 
-A body's *holders* are the nodes on which the map wants its files. The *factor* is the number of
-nodes that get a whole copy, where 0 means all. A planner's `Obstacles` are what keeps nodes from
-taking files, such as being down or full. *Room* is free space in bytes.
+The placement map (a `Plan`) names the nodes on which each body belongs, the body's *holders*. But a
+holder may be down or full, so a `WritePlanner` works out where the files can go now. That class
+does no I/O. The `Placer`, which sends the files, therefore calls `for_body` to get a planner that
+is filled with the map, the members that are down, and each member's *room* (free bytes).
+
+The placer also tells this module which members were too slow (*overdue*) or had a full disk. This
+process remembers that for a short time, so that later writes can allow for it.
 """
 
 from collections.abc import Collection
@@ -30,13 +32,13 @@ from rs3gw.storage.disks.body_locations import Body
 
 # For how many seconds after a member was overdue, writes that can do without the member skip it.
 OVERDUE_KEPT_SECONDS = 10.0
-# For how many seconds after a failed request a member counts as unreachable, for bodies that no
-# client waits for.
+# For how many seconds after a failed request `need_without_client` treats a member as unreachable.
 FAILURE_KEPT_SECONDS = 2.0
 # For how many seconds it is remembered that a node has a full disk. A node reports only the space
 # of all its disks together, so only a refused file shows that a single disk is full.
 FULL_DISK_KEPT_SECONDS = 60.0
-# By node ID, the monotonic time until which each fact is remembered.
+# By node ID, the monotonic time until which the node counts as overdue, or as having a full disk.
+# `resettable` returns its argument, and only registers it so that tests can clear it.
 _overdue_until: dict[str, float] = process_state.resettable({})
 _has_full_disk_until: dict[str, float] = process_state.resettable({})
 
@@ -48,9 +50,9 @@ class Need:
     Attributes:
         rule: On how many nodes and zones the body must be before the write is acknowledged.
         reachable: The members that may be asked now.
-        waits: Whether the write waits for other nodes. If False, a copy on this node is enough, as
-            long as the region has ample room.
-        is_accepted: Whether an object already refers to the body, which is then not refused for
+        waits: Whether the write waits for other nodes. If False, the write is asynchronous: a copy
+            on this node is enough for now, as long as `has_ample_room` agrees.
+        is_accepted: Whether an object already refers to the body. Such a body is never refused for
             lack of room.
         is_patient: Whether to wait for a slow or interrupted connection, because no client waits.
     """
@@ -65,10 +67,11 @@ class Need:
 def need_without_client(*, is_accepted: bool, copies: int = 1) -> Need:
     """Return the requirements for a body that no client writes, such as a body from a backup.
 
-    The placer then stores all the body's files if it can, and fails with fewer than `copies` nodes.
+    The placer then stores all the body's files if it can.
 
     Args:
         is_accepted: Whether an object already refers to the body; see `Need`.
+        copies: The least number of nodes that must have the body for the write to succeed.
     """
     reachable = [
         node.node_id
@@ -88,9 +91,10 @@ def code_for(size_bytes: int) -> int:
 
 
 def copies_of(body: Body, stored: Holdings) -> Files:
-    """Return the whole copies that the map wants on each node, even on down or full nodes.
+    """Return the whole copies of a body that each node should have if no node is down or full.
 
     Args:
+        body: The body's hash and size.
         stored: The files of the body that each node has already.
     """
     sha256, size_bytes = body
@@ -102,6 +106,7 @@ def copies_of(body: Body, stored: Holdings) -> Files:
         size_bytes=size_bytes,
         k=1,
         factor=body_holders.replication_factor(plan),
+        # Nothing is written here, so there is no minimum of copies, and no node is ruled out.
         rule=CopyRule(copies=0),
         obstacles=Obstacles(),
     )
@@ -111,19 +116,24 @@ def copies_of(body: Body, stored: Holdings) -> Files:
 def for_body(name: str, size_bytes: int, need: Need, learnt: Obstacles) -> WritePlanner:
     """Return a planner for one body, with the present state of the members.
 
-    A member counts as down if it cannot be reached, or if it lacks room while its disks have failed
-    or are under maintenance. A member that was lately overdue counts as down if the write can do
-    without it.
+    The planner treats a member as down in each of these cases:
+
+    - The member cannot be reached, or has already failed during this write.
+    - The member lacks room, and either has no working disk or is under maintenance. Any other
+      member that lacks room counts as full instead, which can get the write refused.
+    - The member was lately overdue, and the write can succeed without all the overdue members.
 
     Args:
-        name: The body's hash, or a substitute while the hash is not known.
-        learnt: The failures that this write has met so far.
+        name: The body's hash, by which the map chooses the holders. While the hash is not known
+            yet, this is a substitute of the same format.
+        learnt: The failed nodes and full disks that this write has met so far.
     """
     plan, own_id, now = body_holders.current_plan(), identity.load().node_id, clock.monotonic()
     others = [member.node_id for member in plan.members if member.node_id != own_id]
     # `given_up` has the members that failed so long ago that their files are kept elsewhere.
     unreachable = {node for node in (*others, *plan.given_up) if node not in need.reachable}
     rooms = {node: write_room.free_bytes(node) for node in others}
+    # `has_its_disks` is True if a member has a working disk, and is not under maintenance.
     free_bytes = {
         node: room_bytes
         for node, room_bytes in rooms.items()
@@ -137,6 +147,7 @@ def for_body(name: str, size_bytes: int, need: Need, learnt: Obstacles) -> Write
         name=name,
         size_bytes=size_bytes,
         k=code_for(size_bytes),
+        # The number of nodes that get a whole copy, where 0 means all nodes.
         factor=body_holders.replication_factor(plan),
         rule=need.rule,
         obstacles=Obstacles(
@@ -181,13 +192,14 @@ def has_ample_room(planner: WritePlanner) -> bool:
     is_erasure_coded = planner.k > 1
     # This node's copy is spare if it is dropped once the holders have their files.
     is_spare = is_erasure_coded or own_id not in holders
-    # The copies of earlier writes that still wait here will take room on the others.
+    # Earlier asynchronous writes still wait here to be encoded, and will then take room on the
+    # other nodes. Their whole size is subtracted from the room of each node.
     due_bytes = _waiting_bytes(own_id, int(clock.monotonic())) if is_erasure_coded else 0
     rooms = {
         node: _room_beyond_margin(node, plan) - due_bytes for node in planner.obstacles.free_bytes
     }
-    # If this node has no room for a spare copy, wait for the holders, unless one of them is far
-    # away.
+    # If this node has no room for a spare copy, wait for the holders, but only if they are all
+    # near. `is_near` means that the round trip to a node is as short as within one site.
     if is_spare and _room_beyond_margin(own_id, plan) < size_bytes and all(map(is_near, holders)):
         return False
     if all(room >= size_bytes for room in rooms.values()):
@@ -204,8 +216,9 @@ def has_ample_room(planner: WritePlanner) -> bool:
 def _room_beyond_margin(node_id: str, plan: Plan) -> int:
     """Return a node's free bytes minus a safety margin; the result may be negative.
 
-    A node with less room than the margin may be full before this node hears of it. In a region
-    with a protection goal, a node that lately had a full disk counts as having no room.
+    A node with less room than the margin may be full before this node hears of it. The result is 0
+    for a node that lately had a full disk, but only if the region has a protection goal, which is
+    an operator's setting of how many disks and nodes may fail.
     """
     has_protection_goal = plan.pieces is not None
     if has_protection_goal and has_full_disk(node_id):
@@ -223,6 +236,7 @@ def _waiting_bytes(own_id: str, _second: int) -> int:
 
     The argument `_second` is only a cache key: the result is computed once a second.
     """
+    # This has the total size of the large bodies, grouped by the set of nodes that have them.
     totals_by_node_set = copy_counts.large_groups()
     only_here = totals_by_node_set.get(frozenset([own_id]))
     return only_here.size_bytes if only_here else 0

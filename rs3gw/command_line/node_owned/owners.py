@@ -1,14 +1,17 @@
-"""Finds the node that has a given disk or job, and chooses that node for the running command.
+"""Finds the node that has a given disk or job, so that the user can leave out `--node`.
 
-Disks and repair jobs belong to a single node of a region (a cluster). With this module, a command
-such as `rs3gw disks drain ID` works without `--node`: it asks all nodes who has the disk, and has
-`node_choice` send the command's further requests to that node.
+Disks and repair jobs belong to a single node of a region (a cluster), but a command's address may
+lead to another node, or to a load balancer. So a command such as `rs3gw disks drain ID` first calls
+`choose_for_disk`, which finds out which node has the disk.
 
-`node_choice.name_node` chooses the given node. `node_choice.choose` chooses the node of `--node`,
-or else the node that answers at the command's address. If that address is a load balancer
-(`is_balanced`), it instead calls the function that it was given for the possible owners, and raises
-`RemoteError` unless there is exactly one. An `Answer` has one node's JSON response in `answer`, or
-in `unknown` a sentence that says why the node gave none.
+To *choose* a node is to make all further requests of the command go to that node. The module
+`node_choice` has two ways to do so:
+
+- `name_node(node)` chooses the given node.
+- `choose(find_owners)` chooses the node of `--node`. Without that option, it chooses the *answering
+  node*, which is the node at the command's address. Behind a load balancer that node is random, so
+  `choose` instead requires `find_owners()` to return exactly one node, or raises `RemoteError`.
+  If `find_owners` is omitted, all nodes are candidates.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -33,11 +36,12 @@ def choose_for_disk(name: str) -> None:
     balancer. `--node` always takes precedence.
 
     Raises:
-        RemoteError: Behind a load balancer, no node or several nodes may have the disk.
+        RemoteError: The address is a load balancer, and the search finds no node or several nodes.
     """
     if name == DATA_DIRECTORY:
         node_choice.choose()
     elif "/" in name:
+        # The name is a path. In the remaining cases it is a disk ID.
         node_choice.choose(lambda: _nodes_with_path(name))
     elif not node_choice.given_node() and _may_be_elsewhere(name):
         _choose_for_disk_id(name)
@@ -46,15 +50,17 @@ def choose_for_disk(name: str) -> None:
 
 
 def _may_be_elsewhere(disk_id: str) -> bool:
-    """Return whether all nodes must be asked for the disk with this ID.
+    """Return whether to ask all nodes for the disk with this ID.
 
-    They need not be asked if the command talks directly to a node that has the disk. They cannot be
-    asked if the region has one node, or if the answering node cannot forward requests.
+    The result is False if the command talks directly to a node that has the disk. It is also False
+    if the region has no other nodes (`has_peers`), or if the answering node cannot forward requests
+    to them (`has_relay`).
     """
     region = node_choice.region()
     can_ask_other_nodes = region.has_relay and region.has_peers
     if not can_ask_other_nodes:
         return False
+    # `is_balanced` means that the command's address is a load balancer.
     if region.is_balanced:
         return True
     disks_of_answering_node = invocation.api().send("GET", DISKS)
@@ -64,16 +70,18 @@ def _may_be_elsewhere(disk_id: str) -> bool:
 def _choose_for_disk_id(disk_id: str) -> None:
     """Ask all nodes for their disks, and choose the node that has the disk with this ID.
 
-    If not exactly one node has the disk, `node_choice.choose` decides as for any other action.
-    Behind a load balancer, a disk that no node has is an error.
+    If no node or several nodes have the disk, the answering node is chosen. Behind a load balancer,
+    both of these cases raise `RemoteError` instead.
     """
     answers = node_answers.ask(DISKS)
+    # `rows_of` joins the disks of all nodes into one list, and adds the field `node` to each disk.
     nodes = [disk["node"] for disk in node_answers.rows_of(answers) if disk["id"] == disk_id]
     if len(nodes) == 1:
         node_choice.name_node(nodes[0])
     elif nodes or not node_choice.region().is_balanced:
         node_choice.choose(lambda: nodes)
     else:
+        # For a node that did not answer, `unknown` is a sentence that says why.
         problems = [reply.unknown for reply in answers if reply.unknown]
         missing = f"No node that answers has the disk {disk_id}. `rs3gw disks` lists them."
         raise RemoteError(" ".join([missing, *problems]))
@@ -91,6 +99,11 @@ def possible_owners(answers: Sequence[Answer], has_it: Callable[[Any], object]) 
     """Return the nodes whose answer satisfies `has_it`, and the nodes that did not answer.
 
     A node that did not answer may have the disk or job too, so it cannot be ruled out.
+
+    Args:
+        answers: One reply for each node. A reply has either the node's JSON response in `answer`,
+            or in `unknown` the reason why the node did not answer.
+        has_it: Returns a true value if a response lists the disk or job that is looked for.
     """
     return [reply.node for reply in answers if reply.unknown or has_it(reply.answer)]
 

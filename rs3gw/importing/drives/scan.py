@@ -1,21 +1,24 @@
 """Walks the drives of a stopped MinIO, and writes the catalog of all object versions on them.
 
-MinIO groups its drives into "erasure sets", and stores each key on all drives of one set. On each
-drive, the key is a folder `BUCKET/KEY` with the file `xl.meta`, which lists the key's versions. The
-folder's subfolders hold either the shards of a version, or further keys. The scan reads each folder
-from all drives of its set, and `agreed_versions` decides which versions exist.
+A node that takes over such drives calls `write_catalog` at its start. The import jobs then learn
+from the catalog what to copy. The catalog is an SQLite file (see `minio_catalog`). The scan writes
+a draft of that file, and renames the draft at the end. The queue of unread folders is a table in
+the draft, so a scan that was killed resumes where it was.
 
-The catalog is an SQLite file (see `minio_catalog`). The scan writes a draft of that file, and
-renames the draft at the end. The queue of unread folders is a table in the draft, so a scan that
-was killed resumes where it was. The parameter `say` receives lines for the log.
+MinIO's layout:
 
-Besides the versions, the catalog has "remarks" on what is left out: foreign files, and "leftovers",
-which are versions that remain on some drives although they were deleted or never completed. In a
-`DriveSet`, a missing drive has the path "". A "healing" drive is a replacement that MinIO had not
-finished filling. A drive's "traces" are file times that change whenever MinIO runs.
+- The drives (together a `Volume`) are grouped into *erasure sets*. A `DriveSet` has the paths of
+  one set's drives, with "" for a missing drive. Each key is stored on all drives of one set.
+- On each drive, a key is the folder `BUCKET/KEY`. Its file `xl.meta` has a *record* of each
+  version. Its subfolders hold either the shards (the erasure-coded data) of a version, or further
+  keys.
 
-A `Volume` is all drives of the MinIO, grouped in `sets`. A "record" is the entry for one version in
-one drive's `xl.meta`. An `Obstacle` is the reason why a version cannot be read or imported.
+The drives of a set can disagree. For example, a *healing* drive is a replacement that MinIO had not
+finished filling. So the scan reads each folder from all drives of its set, and `agreed_versions`
+decides which versions exist. A version that exists but cannot be imported is listed with the
+reason, an `Obstacle`.
+
+Wherever a function has the parameter `say`, that callback writes a line to the log.
 """
 
 import math
@@ -73,7 +76,8 @@ _ADD_VERSION = (
 )
 _ADD_FOLDER = "INSERT INTO unread_folders VALUES (?, ?, ?)"
 _NEXT_FOLDERS = "SELECT rowid, * FROM unread_folders ORDER BY rowid DESC LIMIT ?"
-# The keys that a catalog lists as leftovers of deletes, or as unreadable (with no version ID).
+# The keys that `update_old_catalog` reads again: those with a remark of the given kind, and those
+# with an unreadable version, which has no version ID.
 _MISJUDGED_KEYS = (
     "SELECT bucket, key FROM remarks WHERE kind = ? "
     "UNION SELECT bucket, key FROM versions WHERE version_id = ''"
@@ -88,8 +92,8 @@ class Folder:
     """The content of one folder on one drive.
 
     Attributes:
-        records: The versions in the folder's `xl.meta`. Empty without that file, and None if the
-            versions cannot be read.
+        records: This drive's copy of the list of versions, from `xl.meta`. Empty without that file,
+            and None if the versions cannot be read.
         obstacle: Why the versions cannot be read, if that is known.
         folders: The names of the subfolders.
         other_files: The names of the files that MinIO did not write.
@@ -150,6 +154,7 @@ def _read_metadata(path: str, found: Folder) -> None:
 
 
 def _obstacle_of(error: Exception) -> Obstacle:
+    """Return the obstacle to report for an error in reading a folder or its `xl.meta`."""
     if isinstance(error, PermissionError):
         return Obstacle.FORBIDDEN
     return Obstacle.OLDER_FORMAT if isinstance(error, xl_meta.OlderFormat) else Obstacle.DAMAGED
@@ -158,8 +163,9 @@ def _obstacle_of(error: Exception) -> Obstacle:
 def write_catalog(volume: Volume, before: traces.Traces, say: Callable[[str], None]) -> None:
     """Scan all drives, and replace the catalog with the result.
 
-    `before` says when MinIO last used each drive. An interrupted scan is resumed only if these
-    times are unchanged.
+    Args:
+        before: The drives' *traces*, read before the scan: for each drive, the time at which MinIO
+            last used it. An interrupted scan is resumed only if these times are unchanged.
     """
     with closing(_open_draft(volume, before)) as database:
         [(count,)] = database.execute("SELECT COUNT(*) FROM versions")
@@ -171,10 +177,10 @@ def write_catalog(volume: Volume, before: traces.Traces, say: Callable[[str], No
 
 
 def update_old_catalog(volume: Volume, say: Callable[[str], None]) -> None:
-    """Correct a catalog of release 0.5.0 by rereading the keys that it lists as deleted or damaged.
+    """Correct a catalog that rs3gw 0.5.0 has written, by reading some keys from the drives again.
 
-    Release 0.5.0 may have misjudged these keys. Rereading only them keeps the start of an upgraded
-    node short.
+    That release may have wrongly listed a key as unreadable, or as a leftover of a delete. Reading
+    only such keys, and not all keys, keeps the start of an upgraded node short.
     """
     _draft().unlink(missing_ok=True)
     _draft().touch(0o600)
@@ -186,6 +192,7 @@ def update_old_catalog(volume: Volume, say: Callable[[str], None]) -> None:
             database.execute("DELETE FROM remarks WHERE kind = ?", [minio_catalog.LEFTOVER])
             for bucket, key in keys:
                 folder = os.fsencode(xl_meta.folder_of(key))
+                # The catalog does not say which set has the key, so queue the folder on all sets.
                 places = ((number, bucket, folder) for number in range(len(volume.sets)))
                 database.executemany(_ADD_FOLDER, places)
         say(f"reading again what 0.5.0 took for deleted or damaged; keys: {len(keys):,}")
@@ -213,7 +220,8 @@ def _read_queued_folders(
         hanging = {drive for rows in rows_per_process for drive in rows.hanging_drives}
         if hanging:
             volume = _go_on_without(hanging, volume, say)
-            # Forgetting a drive's traces makes the next start scan again if the drive answers.
+            # Drop these drives from the catalog's traces. If such a drive answers at the next
+            # start, the catalog then counts as outdated, and the drives are scanned again.
             state.traces = {
                 drive: used_ns for drive, used_ns in state.traces.items() if drive not in hanging
             }
@@ -228,9 +236,10 @@ def _read_queued_folders(
         if clock.monotonic() - last_progress_at >= PROGRESS_SECONDS:
             say(f"listed {count:,} versions; now in the bucket {last_bucket}")
             last_progress_at = clock.monotonic()
-    # A draft that is a copy of a catalog of release 0.5.0 has the current format only now.
+    # A draft from `update_old_catalog` still has the old format number, and is up to date only now.
     state.format = minio_catalog.FORMAT
-    # Record the missing drives if they may have objects of which the other drives show nothing.
+    # If too many drives of a set are missing, the scan may have overlooked whole objects. In that
+    # case, record which drives were missing.
     state.hiding_drives = sorted(volume.absent) if volume.may_hide_objects else []
     with database:
         minio_catalog.write_state(database, state)
@@ -250,6 +259,7 @@ def _go_on_without(hanging: set[str], volume: Volume, say: Callable[[str], None]
 
 
 def _draft() -> Path:
+    """Return the path at which the catalog is built until the scan is complete."""
     return minio_catalog.path().with_suffix(".draft")
 
 
@@ -318,7 +328,16 @@ def _folders_and_links(drive: str) -> list[str]:
 
 @dataclass(slots=True)
 class _Rows:
-    """What some folders add to the tables of the catalog."""
+    """What one process has found in its share of a batch of folders.
+
+    Attributes:
+        versions: The rows for `_ADD_VERSION`.
+        folders: The subfolders to queue, as rows for `_ADD_FOLDER`.
+        remarks: The catalog's notes on what is not imported, as (kind, bucket, key or path). The
+            kind `OTHER_FILE` is a file that MinIO did not write. `LEFTOVER` is a key with a version
+            that remains on a few drives, although the version was deleted or never completed.
+        hanging_drives: The drives that have stopped answering.
+    """
 
     versions: list[Row] = field(default_factory=list)
     folders: list[Row] = field(default_factory=list)
@@ -351,9 +370,10 @@ def _rows_of(volume: Volume, folders: Sequence[Unread]) -> _Rows:
         key = xl_meta.key_of(name)
         prefix = f"{name}/" if name else ""
         bucket_and_key = bucket, _as_text(key)
-        # The versions of the key that this folder stands for.
+        # A folder that is only a prefix of other keys has no versions, and adds no rows here.
         rows.versions += (bucket_and_key + row for row in _versions(volume, bucket, key, agreement))
         if obstacle:
+            # The key's versions are unknown, so one row without a date stands for all of them.
             rows.versions.append(bucket_and_key + _unreadable(0, obstacle))
         if children := {child for copy in copies for child in copy.folders}:
             # Queue the subfolders, except those that hold the shards of a version.
@@ -387,8 +407,8 @@ def _versions(volume: Volume, bucket: str, key: str, agreement: Agreement) -> It
             )
         except Unreadable as error:
             yield _unreadable(version.modified_ns, error.obstacle)
-    # Too few drives have a doubtful version to read it. Missing or healing drives may be the
-    # reason, so it cannot be dismissed as a leftover.
+    # A version is doubtful if it is on too few drives to be read, and missing or healing drives may
+    # be the reason. Such a version is reported as damaged, and not dismissed as a leftover.
     for version in agreement.doubtful:
         yield _unreadable(version.modified_ns, Obstacle.DAMAGED)
 

@@ -1,18 +1,20 @@
-"""Verifies and repairs the copy that this region stores of an object from MinIO's drives.
+"""Verifies and repairs an object version that was copied from the drives of a stopped MinIO.
 
-Release 0.5.0 could store wrong bytes when it took over the drives of a stopped MinIO. The copy kept
-MinIO's entity tag, which is usually the MD5 of the bytes or of the parts. So the check first hashes
-the stored copy. If the MD5s do not give the entity tag, the check reads the "original" from MinIO's
-drives, and compares that with the copy and with MinIO's other checksums.
+The *copy* is the version that this region (cluster) stores, and the *original* is the version on
+MinIO's drives. Release 0.5.0 of rs3gw could store a copy with wrong bytes. So the job that checks
+the copied objects calls `check_and_repair`, and `is_verified` is called before MinIO's files are
+deleted. Both functions work in two stages:
 
-An `Entry` is the metadata of a stored version. Its `headers.imported` may have the mark
-`UNVERIFIED` (nothing can verify the bytes) or `WRONG_BYTES` (the version is not served). A
-`Transfer` limits the rate of the reads, and can interrupt them. A `TakenState` is the state of a
-version in the takeover's report.
+1. Hash the copy. The copy has kept MinIO's entity tag (ETag), which is usually made from the MD5
+   of the bytes or of the parts. If the MD5s give that entity tag, the copy is right.
+2. Otherwise read the original, verify the original against the checksums that MinIO recorded, and
+   compare its MD5s with those of the copy.
 
-A `Verdict` is the result of reading an original. It has the original's digests, and `is_verified`:
-True if they match what MinIO recorded, False if MinIO recorded nothing to compare them with. An
-original that contradicts MinIO's records, or cannot be read, raises `EventRefused` instead.
+The parameter `transfer` limits the rate of all these reads, and can interrupt them.
+
+A copy can carry a *mark* in `entry.headers.imported`. `WRONG_BYTES` keeps the copy from being
+served, and `UNVERIFIED` says that nothing could verify its bytes. A mark is not the same as a
+`TakenState`, which is the result that `check_and_repair` returns for the takeover's report.
 """
 
 from collections.abc import Sequence
@@ -42,6 +44,7 @@ class StoredCopy:
     """A version stored in this region that should have the bytes of a version on MinIO's drives.
 
     Attributes:
+        entry: The metadata of the stored version.
         originals: The versions on MinIO's drives that have the right bytes, each with the name of
             its bucket. An imported version has one original. A version that a client has made by
             copying may have several, or none.
@@ -53,7 +56,12 @@ class StoredCopy:
 
 
 class _Original(NamedTuple):
-    """A version on MinIO's drives that has been read, and does not contradict MinIO's records."""
+    """A version on MinIO's drives that has been read, and does not contradict MinIO's checksums.
+
+    Attributes:
+        verdict: The digests of the bytes that were read. `verdict.is_verified` is True if they
+            match what MinIO recorded, and False if MinIO recorded nothing to compare them with.
+    """
 
     source: DriveSource
     version: ListedVersion
@@ -84,6 +92,10 @@ def check_and_repair(copy: StoredCopy, transfer: Transfer) -> TakenState:
     The repair fetches the bytes from MinIO's drives again. A wrong copy that cannot be repaired is
     marked with `WRONG_BYTES`, so that it is no longer served.
 
+    Returns:
+        `VERIFIED` if the bytes were right, `REPAIRED` if they are right now, `WRONG` if they stay
+        wrong, and `UNVERIFIED` if nothing proves them right or wrong.
+
     Raises:
         Rs3gwError: This region cannot store the correction now, or the transfer was interrupted.
     """
@@ -99,13 +111,15 @@ def check_and_repair(copy: StoredCopy, transfer: Transfer) -> TakenState:
         if original.md5s == md5s:
             state = TakenState.VERIFIED if verdict.is_verified else TakenState.UNVERIFIED
             return _mark(copy, state)
-        # If the fetch fails or finds no room, the code below decides the copy's state.
+        # If the fetch fails (`EventRefused`) or finds no room, the code below decides the state.
         with suppress(EventRefused, NoRoomForImport):
             version_corrections.fetch_again(source, version, bucket, entry, transfer)
             return TakenState.REPAIRED if verdict.is_verified else TakenState.UNVERIFIED
-    # The copy was neither confirmed nor repaired. If it cannot be read now, its mark stays.
+    # The copy was neither confirmed nor repaired. If the copy could not even be read, nothing new
+    # is known, so its mark stays as it is.
     if md5s is None:
         return TakenState.WRONG if WRONG_BYTES in entry.headers.imported else TakenState.UNVERIFIED
+    # An original with the same bytes as the copy would have led to a return above.
     differs_from_original = original is not None
     is_wrong = differs_from_original or _should_give_etag(copy)
     return _mark(copy, TakenState.WRONG if is_wrong else TakenState.UNVERIFIED)
@@ -143,13 +157,15 @@ def _judge_original(copy: StoredCopy, transfer: Transfer) -> _Original | None:
     """
     for bucket_name, version in copy.originals:
         source = DriveSource(bucket_name)
+        # `verify_on_drives` raises `EventRefused` for an original that is unreadable or wrong.
         with suppress(EventRefused):
             return _Original(source, version, source.verify_on_drives(version, transfer.read))
     return None
 
 
 def can_prove_wrong() -> bool:
-    """Return whether a mismatch with the entity tag proves a copy from these drives wrong."""
+    """Return whether this node's settings allow calling a copy wrong by its entity tag alone."""
+    # With this setting, the operator says that MinIO's entity tags are not MD5s.
     if settings.RS3GW_MINIO_RANDOM_ETAGS:
         return False
     # Release 0.5.0 cannot have miscopied a MinIO with one drive. Such a MinIO has no erasure-coded
@@ -165,15 +181,17 @@ def _should_give_etag(copy: StoredCopy) -> bool:
     entry = copy.entry
     if not can_prove_wrong():
         return False
+    # This mark says that nothing could verify the bytes, not even the entity tag.
     if UNVERIFIED in entry.headers.imported:
         return False
-    # A multipart tag can be recomputed only from the same parts. Any other tag has a count of 0.
+    # A tag such as `<md5>-3` can be recomputed only if the copy is stored in 3 parts too. For an
+    # object that is not multipart, both numbers are 0.
     if part_count_of(entry.etag) != len(entry.parts):
         return False
     if not entry.headers.encryption:
         return True
-    # An object that MinIO had encrypted may have any entity tag. Only MinIO's files tell whether
-    # the encryption was MinIO's or was added here.
+    # The copy is encrypted. If MinIO had encrypted the object, its entity tag need not be an MD5.
+    # Only the original tells whether the encryption was MinIO's, or was added by this region.
     for bucket_name, version in copy.originals:
         # `head` gives None for an unreadable version. `has_md5` says whether its tag can be an MD5.
         metadata = DriveSource(bucket_name).head(version.key, version.version_id)

@@ -1,24 +1,26 @@
 """Takes over the drives of a stopped MinIO when a node starts.
 
-Each start calls `take_over`. It scans the drives, creates MinIO's buckets and users, and starts an
-import job for each bucket. The node's background worker then copies the objects. `say` receives
-lines for the log, and "here" means in this node's own storage.
+Each start calls `take_over`. The first start refuses drives that it cannot take over completely. A
+later start serves what the node has even if something is missing, because clients may have written
+to the node since. The admin's overview then says what is missing.
 
-The first start refuses drives that it cannot take over completely. A later start serves what is
-here in any case, because clients may have written to it, and the admin's overview says what is
-missing.
+A takeover has four stages. This module carries out the first, and starts the next two:
 
-- The *catalog* is a file that lists all object versions on the drives. Its `State` has facts about
-  the scan. `State.report` stays "" until the buckets and users have been imported.
-- A *survey* scans the drives into the catalog, and reads MinIO's buckets and users.
-- MinIO's *traces* are file times on the drives, which show whether MinIO has run since the scan.
-  There are none if no drive with MinIO's files can be read.
-- A *record* (`TakenVersion`) says what has become of one version. The version is *settled* if its
-  copy is verified, or if a client has replaced it. Release 0.5.0 kept no records.
-- The *check* (`recheck`) is a job that verifies the copies, and fetches wrong or missing ones.
-- An import job is *open* until it has ended. `takeover_status.jobs()` returns all import jobs from
-  the drives, one for each bucket.
-- The *removal* deletes MinIO's files of settled versions when the operator asks for it.
+1. The *survey* reads MinIO's buckets and users, and scans the drives into the *catalog*, a file
+   that lists all object versions. The buckets and users are then created on this node.
+2. One *import* job for each bucket copies the objects in the background. `takeover_status.jobs()`
+   returns these jobs, and a job is *open* until it has ended. A *record* (`TakenVersion`) says what
+   has become of each version.
+3. The *check* (`recheck`) is a job that verifies the copies, and fetches wrong or missing copies.
+4. The *removal*, which the operator starts, deletes MinIO's files of the *settled* versions: those
+   whose copy is verified, or that a client has replaced.
+
+A later start repeats only what is needed. To learn whether MinIO has run again, it compares MinIO's
+*traces* (file times on the drives) with those that the catalog has saved in its `State`.
+
+Imports run only while the node is not in a cluster, because other nodes cannot read the drives.
+Some code here upgrades a takeover that was begun by release 0.5.0, which kept no records. The
+parameter `say` always writes a line to the log.
 """
 
 import sqlite3
@@ -72,8 +74,9 @@ def take_over(say: Say, protect: Callable[[int], None]) -> None:
     """Import what MinIO's drives have gained since the last start, and resume unfinished work.
 
     Args:
-        protect: Sets the number of drives that may fail without a loss of data, unless the node
-            has such a setting already. It is called only if the node has no buckets yet.
+        protect: A callback that gets the number of drives that may fail without a loss of data. The
+            callback makes that number the node's setting, unless the node has one already. It is
+            called only if the node has no buckets yet.
 
     Raises:
         Refused: A first takeover is impossible, or an import is open on a node of a cluster.
@@ -85,10 +88,12 @@ def take_over(say: Say, protect: Callable[[int], None]) -> None:
     has_open_import = any(job.is_open for job in jobs)
     if has_open_import and settings.RS3GW_CLUSTER_ENABLED:
         raise Refused(volume_survey.NOT_ALONE)
-    # Deal with what release 0.5.0 has imported: review its access keys, and mark its buckets as
-    # unchecked.
+    # If release 0.5.0 began the takeover, log the access keys that it has imported despite their
+    # restrictions at MinIO. Then mark the buckets whose imports kept no records as needing the
+    # check.
     volume_contents.review_earlier_takeover(say)
     unrecorded_jobs = recheck.adopt_unrecorded_imports()
+    # There are traces only if at least one drive with MinIO's files can be read.
     if present_traces:
         _update_old_catalog(say, was_served=bool(jobs))
         _import_what_is_new(say, protect, jobs, present_traces)
@@ -96,8 +101,9 @@ def take_over(say: Say, protect: Callable[[int], None]) -> None:
     elif not has_open_import:
         # MinIO's files are gone, and no import needs their list any more.
         minio_catalog.delete()
-    # The setting says that MinIO's entity tags are no MD5s. Copies that were judged wrong by their
-    # entity tags then deserve a new check, even without the drives.
+    # With `RS3GW_MINIO_RANDOM_ETAGS`, the operator says that MinIO's entity tags are not MD5s.
+    # Copies that were judged wrong by their entity tags then need a new check, even without the
+    # drives.
     if present_traces or settings.RS3GW_MINIO_RANDOM_ETAGS:
         _retry_unsettled()
     if recheck.start_if_needed():
@@ -105,7 +111,7 @@ def take_over(say: Say, protect: Callable[[int], None]) -> None:
 
 
 def _skip_silent_drives() -> None:
-    """Do not wait a second time for the drives that hung at the beginning of this start."""
+    """Mark the drives that hung earlier in this start, so that no read waits for them again."""
     drive_reads.give_up(silent_drives.among(settings.RS3GW_MINIO_DRIVES))
 
 
@@ -118,7 +124,8 @@ def _import_what_is_new(
         jobs: The existing import jobs from the drives.
     """
     state = minio_catalog.state()
-    # Clients may have used the buckets if an import was set up completely, or has begun to copy.
+    # `was_served` means that clients may have used the buckets. That is so if the imports were set
+    # up completely (`state.report` is "" until then), or if an import has begun to copy.
     was_set_up = bool(jobs and state and state.report)
     has_begun_copying = any(job.worked_at for job in jobs)
     was_served = was_set_up or has_begun_copying
@@ -126,9 +133,10 @@ def _import_what_is_new(
     if state and _is_imported(state, present_traces):
         return
     if not was_served:
-        # This is the first takeover. The parity is the number of drives that may fail.
+        # This is the first takeover.
         survey = look_first(say)
         if not selectors.list_buckets():
+            # The parity is how many drives may fail: as many as under MinIO, if room allows.
             parity = volume_survey.parity_that_fits(survey)
             protect(parity)
             survey.notes.extend(volume_survey.parity_notes(survey, parity))
@@ -136,8 +144,8 @@ def _import_what_is_new(
     elif not settings.RS3GW_CLUSTER_ENABLED:
         _import_changes(say, has_minio_run=has_minio_run)
     elif not has_minio_run:
-        # A node of a cluster cannot import MinIO's changes, so it does nothing if MinIO has run.
-        # Otherwise it can renew its catalog.
+        # The node is in a cluster, where no import can run. So if MinIO has run, nothing is done.
+        # If MinIO has not run, the catalog may still be lost, or lack a drive that has returned.
         is_catalog_current = bool(
             state and state.report and volume_survey.is_current(state, present_traces)
         )
@@ -148,8 +156,8 @@ def _import_what_is_new(
 def _update_old_catalog(say: Say, *, was_served: bool) -> None:
     """Bring a catalog that release 0.5.0 has written up to date.
 
-    If no import has begun (`was_served` is False), the catalog is simply deleted. Otherwise a copy
-    of the old catalog is kept, because it shows which versions that release has seen.
+    If no import job exists (`was_served` is False), the old catalog is simply deleted. Otherwise a
+    copy of the old catalog is kept, because it shows which versions that release has seen.
     """
     state = minio_catalog.state()
     if state is None or state.format == minio_catalog.FORMAT:
@@ -165,7 +173,7 @@ def _update_old_catalog(say: Say, *, was_served: bool) -> None:
 
 
 def _list_again_in_cluster(say: Say, before: minio_catalog.State | None) -> None:
-    """Renew the catalog on a node of a cluster, and start the check for versions not yet here.
+    """Renew the catalog on a node of a cluster, and request the check for uncopied versions.
 
     This is needed after a missing drive has returned, or after the catalog was lost. An import
     cannot run in a cluster, because the other nodes cannot read the drives, so the check fetches
@@ -186,13 +194,17 @@ def _list_again_in_cluster(say: Say, before: minio_catalog.State | None) -> None
     unsettled_buckets = list(filter(taken_versions.has_unsettled_listed, buckets))
     if unsettled_buckets:
         recheck.check_again(unsettled_buckets)
-    # A report of "" would mean that nothing was imported, so a lost one is replaced by a blank one.
+    # The report "" would mean that the buckets and users were never imported. So if the former
+    # report is lost, save a report without items.
     blank_report = msgspec.json.encode(Report(is_dry_run=False)).decode()
     _save_state(survey, before.report if before and before.report else blank_report)
 
 
 def _import_changes(say: Say, *, has_minio_run: bool) -> None:
-    """Scan and import again on a node that has served clients; log errors except `MinioRuns`."""
+    """Survey the drives and import again, on a node that has already served clients.
+
+    An `Rs3gwError` other than `MinioRuns` is only logged, so that the node still starts.
+    """
     if has_minio_run:
         say("MinIO has run on these drives since the last start, so its changes are copied")
     try:
@@ -216,8 +228,9 @@ def _is_imported(state: minio_catalog.State, present_traces: traces.Traces) -> b
 def _retry_unfinished(unrecorded: Collection[str]) -> None:
     """Restart, from the first key, the imports that have stopped or that keep no records.
 
-    An import has stopped if it was cancelled, or if it has done what it could and waits in the
-    phase `READY`. An import whose bucket was deleted is not restarted.
+    An import has stopped if it was cancelled, or if it is in the phase `READY`, in which it has
+    copied what it could and waits for an operator. An import whose bucket was deleted is not
+    restarted.
 
     Args:
         unrecorded: The buckets whose imports were begun by release 0.5.0, and so have no records.
@@ -229,7 +242,8 @@ def _retry_unfinished(unrecorded: Collection[str]) -> None:
         copies_without_records = takeover_status.is_copying(job) and job.bucket in unrecorded
         needs_restart = has_stopped or copies_without_records
         if needs_restart and takeover_status.bucket_of(job) is not None:
-            # Withdraw any order to finish. An import from drives has no source region.
+            # `is_finishing` is an earlier order to end the import, which the restart withdraws.
+            # `region` is "" for every import from drives.
             options = replace(Options.from_json(job.options), is_finishing=False)
             import_jobs.start(
                 bucket=job.bucket, region="", options=options, author=AUTHOR, restart=True
@@ -237,12 +251,16 @@ def _retry_unfinished(unrecorded: Collection[str]) -> None:
 
 
 def _retry_unsettled() -> None:
-    """Check the wrong and missing versions again: a drive, a key or a setting may be back."""
+    """Request a new check of the buckets that have wrong or missing versions.
+
+    The check may succeed now, because the operator may have supplied a missing drive, an encryption
+    key or a setting before this start.
+    """
     # An open import retries the missing versions of its bucket itself.
     retrying = {job.bucket for job in takeover_status.jobs() if job.is_open}
     with_wrong, with_missing = _buckets_with(TakenState.WRONG), _buckets_with(TakenState.MISSING)
-    # The set that is passed may be empty. The check then only repeats its search of all buckets for
-    # the copies that clients have made of wrong versions.
+    # Clients may have copied a wrong version into any bucket. So wrong versions call for a check
+    # even if no bucket is left to pass: `check_again` always repeats the search for such copies.
     if with_wrong or (with_missing - retrying):
         recheck.check_again((with_wrong | with_missing) - retrying)
 
@@ -291,8 +309,8 @@ def _save_state(survey: Survey, report: str) -> None:
 def _has_removal_left_nothing(state: minio_catalog.State) -> bool:
     """Return whether the drives have no versions because a removal has deleted their files.
 
-    A new catalog does not know of earlier removals, so the records are asked. `LEFTOVER` marks the
-    versions that are on too few drives to be read.
+    A new catalog does not know of earlier removals, so the records are asked. The result is False
+    while the catalog lists any key, or any `LEFTOVER` (a version on too few drives to be read).
     """
     if state.total_keys or minio_catalog.with_remark(minio_catalog.LEFTOVER).count > 0:
         return False

@@ -3,9 +3,11 @@
 This is the lowest layer of `rs3gw takeover remove-files`, which frees the room of a stopped MinIO's
 files after their objects were copied. A drive is a folder with a subfolder for each bucket.
 
-MinIO's files often belong to another user than the node's. A command that root starts therefore
-forks a helper process before it switches to the node's user. The helper deletes only files in the
-buckets on MinIO's drives, follows no symbolic links, and ends with the command.
+MinIO's files often belong to another user than the node's. A command that root starts switches to
+the node's user, and could then not delete those files. So the command first forks a *root helper*,
+a process that stays root and deletes files on request. The helper deletes only in the buckets on
+MinIO's drives, follows no symbolic links, and ends with the command. Without a helper, `delete`
+works in the calling process.
 """
 
 import os
@@ -23,8 +25,8 @@ from rs3gw.common import process_state
 from rs3gw.common.environment.minio_drives import SYSTEM_FOLDER
 
 _OPEN_FOLDER = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
-# The connection to the process that has kept root's rights, if this command has started one. It is
-# the list's only element. `resettable` only registers the list, so that it can be emptied.
+# Holds the connection to the root helper, and is empty if no helper was started. `resettable`
+# returns the list, and only registers it so that tests can empty it.
 _root_helper: list[Connection] = process_state.resettable([])
 # Lets only one thread at a time send a request to the helper and await its answer.
 _asking = threading.Lock()
@@ -60,7 +62,7 @@ def start_root_helper() -> None:
 
 def _serve(connection: Connection) -> None:
     """Run the root helper: answer requests to delete files until the connection is closed."""
-    # Ctrl-C stops the command, which then closes the connection.
+    # The helper ignores Ctrl-C. The command stops and closes the connection, which ends the loop.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     with suppress(EOFError):
         while True:
@@ -119,7 +121,8 @@ def _delete_path(drive: str, path: str) -> int:
         OSError: The path is in no bucket, the drive is not MinIO's, or the deletion failed.
     """
     names = PurePosixPath(path).parts
-    # The first name must be a bucket's: not a hidden folder such as MinIO's own, and not the root.
+    # The path must begin with a bucket. So refuse an absolute path, a hidden folder such as
+    # `.minio.sys`, and any `..` that could lead out of the bucket.
     is_in_bucket = bool(names) and not names[0].startswith((".", "/")) and ".." not in names
     if not is_in_bucket:
         raise PermissionError(f"{path} is in no bucket")
@@ -130,8 +133,10 @@ def _delete_path(drive: str, path: str) -> int:
         # `folder_fd` is the descriptor of the innermost open folder, at first that of the drive.
         folder_fd = os.open(drive, os.O_RDONLY | os.O_DIRECTORY)
         opened.callback(os.close, folder_fd)
+        # Every drive of MinIO has this file. The check keeps root from deleting in other folders.
         if not os.access(f"{SYSTEM_FOLDER}/format.json", os.F_OK, dir_fd=folder_fd):
             raise PermissionError(f"{drive} is no drive of MinIO")
+        # Each folder's name with the descriptor of its parent, for removing the folder below.
         names_with_parents = []
         for name in folder_names:
             names_with_parents.append((name, folder_fd))

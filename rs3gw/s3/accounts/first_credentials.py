@@ -1,16 +1,19 @@
 """Lets starting nodes ask each other whether their region has its first login and access key.
 
-In a new region, exactly one node should generate and print the first admin login and the first S3
-access key. `rs3gw.start` collects the nodes' reports with `ask_region`, and `core.first_creator`
-chooses the node from them.
+A new region (cluster) needs two *credentials*: a login for the admin, and an S3 access key. When
+several empty nodes start together, exactly one of them should generate and print each credential.
+So `rs3gw.start` collects a `Report` from every node with `ask_region`, and `core.first_creator`
+chooses the creator from these reports.
 
-A node keeps its own state in empty marker files in its data directory. `.first-login-awaited` means
-that it is ready to create the login, and `.first-login-created` that it has done so. The files for
-the key are named likewise.
+For each credential, a report gives the node's state, which is called a `Holding`:
 
-A `Credential` is one of the two kinds: the login or the key. A `Holding` is a node's state for one
-kind: NONE, AWAITED (ready to create it), PRESENT (it exists) or CREATED (this node has created it).
-A node's *seeds* are the addresses of other nodes in its settings.
+- `NONE`: The node has no such credential, and does not offer to create one.
+- `AWAITED`: The node has no such credential, and will create one if the node is chosen.
+- `PRESENT`: The node has such a credential.
+- `CREATED`: The node has such a credential, and was the creator of the first one.
+
+A node remembers `AWAITED` and `CREATED` as empty marker files in its data directory, such as
+`.first-login-awaited` and `.first-key-created`.
 """
 
 from dataclasses import asdict
@@ -65,9 +68,10 @@ def end_waiting(credential: Credential) -> None:
 
 
 def record_creation(credential: Credential) -> None:
-    """Record that this node has created and printed the credential.
+    """Record that this node is the credential's creator. Outside a cluster, do nothing.
 
-    Other nodes can then tell the operator which node has printed it.
+    Other nodes can then tell the operator in which node's output to find the credential. This may
+    be called just before the creation, because the record counts only once the credential exists.
     """
     is_in_cluster = conf.is_enabled()
     if is_in_cluster:
@@ -77,9 +81,11 @@ def record_creation(credential: Credential) -> None:
 def _holding(credential: Credential) -> Holding:
     """Return this node's state for a credential, from its database and its marker files."""
     # Read the marker file before the database. A creator first stores the credential and then
-    # removes the marker, so in this order it is never seen with neither of them.
+    # removes the marker. In the opposite order, these reads could miss both and wrongly report
+    # `NONE`.
     was_awaited = is_awaited(credential)
-    # `PEOPLE` and `KEYS` are the records of logins and keys that the region's nodes replicate.
+    # Look in this node's own tables, and in the records that the nodes replicate (`PEOPLE`,
+    # `KEYS`).
     if credential is Credential.LOGIN:
         exists = User.objects.exists() or PEOPLE.exists()
     else:
@@ -91,7 +97,10 @@ def _holding(credential: Credential) -> Holding:
 
 
 def own_report() -> Report:
-    """Return this node's address, its seeds, and its state for both credentials."""
+    """Return this node's address, its seeds, and its state for both credentials.
+
+    A node's *seeds* are the addresses of other nodes in its settings.
+    """
     config = conf.cluster_config()
     return Report(
         node_id=identity.load().node_id,
@@ -121,7 +130,8 @@ def ask_region() -> dict[str, Report | None]:
         replies = call_many(map(PeerClient, unasked), FIRST_CREDENTIALS, None)
         answers |= {address: replies.answers.get(address) for address in unasked}
         for address in replies.refused_with(404):
-            # Release 0.5.0 answers 404, but so may a server that is no node. The cause tells which.
+            # A node of release 0.5.0 lacks this endpoint, and answers 404 with an empty body. The
+            # client diagnoses that as `Cause.VERSION`. Any other 404 counts as no answer.
             is_node_of_0_5_0 = replies.errors[address].cause is Cause.VERSION
             if is_node_of_0_5_0:
                 answers[address] = _report_of_0_5_0(address)
@@ -130,6 +140,7 @@ def ask_region() -> dict[str, Report | None]:
     return answers
 
 
+# The decorator changes nothing. It only labels code that exists for nodes of an older release.
 @fallback_for(Level.V0_5_0)
 def _report_of_0_5_0(address: str) -> Report:
     """Return a stand-in report for a node of release 0.5.0, which does not know the request.

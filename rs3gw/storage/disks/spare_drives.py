@@ -1,16 +1,18 @@
-"""Keeps space free on spare drives, so that the index can be recovered if its own drive dies.
+"""Keeps space free on other drives, so that the index can be recovered if its own drive dies.
 
-The index is the node's SQLite database of objects, in its data directory. This module applies when
-the data directory is also one of the node's storage disks. Such a node has no separate system drive
-on which it could recover the index.
+The *index* is the node's SQLite database of objects, in the node's data directory. A *disk* is a
+folder in which the node stores objects, and a *drive* is the hardware under that folder. This
+module applies when the data directory is itself one of the disks. The node then has no separate
+system drive, and would have to recover the index on a drive that objects may have filled.
 
-A *disk* is a folder in which the node stores objects, its `device` is the number of its file
-system, and a *drive* is the hardware under it. Each disk also has a general *reserve* that stays
-free, which is separate from the space kept here.
+A *spare drive* is therefore not an unused drive. It is another of the node's drives that has a
+backup of the index, and keeps enough space free to restore that backup. Only such a drive can
+recover the index, because only it also has the node's secret key. The task that maintains those
+backups (`rs3gw.backup.on_disks.copy_upkeep`) calls the functions here.
 
-The *spare* drives are the other drives that have a backup of the index. Only they can recover it,
-because only they also have the node's secret key. The space that they keep (`Disk.kept_bytes`)
-counts as used in `Disk.free_bytes`, so placement, reports and alerts need not know about it.
+The space is recorded in `Disk.kept_bytes`. It counts as used in `Disk.free_bytes`, so placement,
+reports and alerts need not know about it. The *reserve* is something else: general space that stays
+free on every disk.
 """
 
 from collections.abc import Sequence
@@ -26,15 +28,20 @@ from rs3gw.storage.disks import disk_devices, disk_list, disk_reserve
 
 
 def keep_room(chosen: Sequence[Disk]) -> list[Disk]:
-    """Adjust the space that these disks keep to the index's size, and free it on all other disks.
+    """Make the chosen disks keep space for the index at its present size, and release other disks.
+
+    A chosen disk keeps no space if it shares a drive with the index. The new amounts are saved in
+    the node's list of disks.
 
     Args:
-        chosen: The disks that have a backup of the index.
+        chosen: The disks that are to have a backup of the index. If empty, no disk keeps any space.
 
     Returns:
-        The chosen disks, with their updated figures.
+        The chosen disks, with their updated `kept_bytes` and `free_bytes`.
     """
     disk_ids = [disk.id for disk in chosen]
+    # A `device` identifies a file system. Disks on one file system share their free space, so all
+    # of them keep the space if one of them is chosen.
     spare_devices = {disk.device for disk in _other_drives() if disk.id in disk_ids}
     index_bytes = disk_reserve.index_bytes() if spare_devices else 0
 
@@ -43,7 +50,8 @@ def keep_room(chosen: Sequence[Disk]) -> list[Disk]:
         kept_bytes = 0
         if disk.is_working and disk.device in spare_devices:
             usable_bytes = disk.total_bytes - disk_reserve.reserve_bytes(disk.total_bytes)
-            # The amount follows the index's size in steps. It is 0 if the disk is too small for it.
+            # The amount is somewhat more than the index's size, and ignores small changes of that
+            # size. The amount is 0 if the index would not fit even on the empty disk.
             kept_bytes = room_for_index.next_kept_bytes(disk.kept_bytes, index_bytes, usable_bytes)
         # Space that is no longer kept shows as free only when the disk is next measured.
         growth_bytes = max(0, kept_bytes - disk.kept_bytes)
@@ -57,12 +65,12 @@ def keep_room(chosen: Sequence[Disk]) -> list[Disk]:
 
 
 def successor() -> Disk | None:
-    """Return the disk that should become a spare drive, because all present ones are too full.
+    """Return the disk that should become a spare drive if all present spare drives are too full.
 
-    That is the emptiest disk with space for both the index and its backup. Return None if there is
-    no such disk, or if a present spare drive still has space.
+    That is the disk with the most free space, provided that both the index and its backup fit
+    there. Return None if there is no such disk, or if no new spare drive is needed.
     """
-    # The index may grow while a spare drive has space for it, or if there is no spare drive at all.
+    # This is True if some spare drive still has space for the index, or if no disk keeps any space.
     if disk_reserve.may_index_grow():
         return None
     # What a spare drive keeps is enough for the index. Its backup needs as much again.
@@ -81,7 +89,7 @@ def _other_drives() -> list[Disk]:
 
     The list is empty unless the index is an SQLite database on one of the node's storage disks.
     """
-    # Every storage disk has a marker file in its top folder.
+    # Every disk has a marker file in its top folder, so this tells if the data directory is a disk.
     if connection.vendor != "sqlite" or not Path(settings.RS3GW_DATA_DIR, MARKER_NAME).exists():
         return []
     on_index_drive = disk_devices.beside_data_directory()

@@ -1,11 +1,14 @@
-"""Decides which files of a key may be deleted from one of MinIO's drives.
+"""Decides which files of an object may be deleted from one drive of a stopped MinIO.
 
-After a node has copied the objects of a stopped MinIO into this region ("here"), it deletes MinIO's
-files. A key is an object's name, and is a folder on each drive. Its file `xl.meta` has a record of
-each version. A version's data is in the files `part.N` of a subfolder, the version's `data_dir`.
+Once a node has copied MinIO's objects, `rs3gw takeover remove-files` frees their space on MinIO's
+drives. The removal calls `removable_files` for each object key and each drive.
 
-A version that `is_deleted` is one that MinIO had deleted but not purged yet. A "healing" drive is a
-replacement that MinIO had not finished filling.
+On a drive, each key is a folder like this:
+
+    xl.meta             one record for each version of the key
+    DATA_DIR/part.N     the data of one version, in a subfolder that the version's record names
+
+A drive that was offline for a while may still have versions that were since deleted or overwritten.
 """
 
 from collections.abc import Sequence
@@ -28,9 +31,10 @@ def removable_files(
 
     Args:
         records: The version records in the drive's `xl.meta`.
-        settled: The key's versions as the scan of all drives has listed them. The copy of each is
-            verified here, or was replaced by a client, so MinIO's files are no longer needed.
-        are_drives_whole: Whether no drive is missing or healing.
+        settled: The key's versions, as a scan of all drives has listed them. The caller has made
+            sure that each is *settled*: its copy is verified, or a client has replaced the copy.
+        are_drives_whole: Whether all of MinIO's drives are present, and none is a replacement that
+            MinIO had not finished filling.
     """
     try:
         versions = list(map(xl_meta.parse_version, records))
@@ -39,10 +43,12 @@ def removable_files(
     settled_ms_by_id = {listed.version_id: listed.modified_ms for listed in settled}
 
     def is_accounted_for(version: Version) -> bool:
-        """Return whether a version on this drive is settled, deleted or overwritten.
+        """Return whether this drive's files of a version are no longer needed.
 
-        A delete or an overwrite is trusted only if all drives could be compared.
+        That is so if the version is settled, or if it was deleted or overwritten at MinIO. A delete
+        or an overwrite is trusted only if all drives could be compared (`are_drives_whole`).
         """
+        # This is not a delete marker, but a version that MinIO had deleted and not yet purged.
         if version.is_deleted:
             return are_drives_whole
         if version.version_id not in settled_ms_by_id:
