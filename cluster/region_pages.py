@@ -1,12 +1,14 @@
-"""Helps to build admin pages that show data of single nodes, such as disks, for the whole region.
+"""Lets one admin page show data that each node has for itself, such as its disks, for all nodes.
 
-A region is the group of nodes that serve the same buckets. Such a page has two addresses:
-`/admin/disks/` shows every node, and `/admin/node/<id>/disks/` shows only the node that it names.
+The admin is the web interface, and a region is a cluster of nodes. Such a page has two addresses:
+`/admin/disks/` shows every node of the region, and `/admin/node/<id>/disks/` shows only one node.
 
-The page is rendered from one typed value for each node, such as the list of its disks. The node
-that renders the page fetches the other nodes' values by relaying a request for the same page to
-each of them, with `VALUE_PARAMETER` added. Every node therefore checks the person's permissions as
-it would for the page itself.
+A view that is decorated with `with_node_values` gets one *value* from each node, such as the list
+of that node's disks. To collect the values, the node that renders the page requests the same page
+from every node, with `VALUE_PARAMETER` added. These requests go through the *relay*
+(`cluster.relay`), which runs a request on a given node with the logged-in person's permissions.
+
+The other functions serve the buttons, links and messages of such a page, which concern one node.
 """
 
 from collections.abc import Callable, Mapping
@@ -53,14 +55,16 @@ def is_for_one_node(request: HttpRequest) -> bool:
     """
     # A request to `/admin/node/<id>/...` always arrives through the relay, even if it names the
     # node that has received it. So does a request in which a node asks for this node's value.
+    # `peers` returns the other nodes of the region.
     return relay.is_relayed(request) or not selectors.peers()
 
 
 def needs_named_node(view: View) -> View:
     """Decorate a view that acts on one node, so that it refuses a request that names no node.
 
-    A refused request is redirected to the list of nodes, with an error message. In a region of one
-    node, every request is admitted.
+    Behind a load balancer, such a request would act on whichever node receives it. A refused
+    request is redirected to the list of nodes, with an error message. In a region of one node,
+    every request is admitted.
     """
 
     @wraps(view)
@@ -74,10 +78,10 @@ def needs_named_node(view: View) -> View:
 
 
 def page_url(name: str, *args: object, node_id: str = "") -> str:
-    """Return the address of the admin page `name` on a given node, by default on this node.
+    """Return the address of an admin page for the node `node_id`, or for this node if that is "".
 
-    `name` and `args` are the URL name and its arguments, as for Django's `reverse`. In a region of
-    one node, the result is the plain address without a node's name.
+    `name` and `args` are the URL name and its arguments, as for Django's `reverse`. The result is,
+    for example, `/admin/node/node-1/disks/`, or just `/admin/disks/` in a region of one node.
     """
     url = reverse(name, args=args)
     if not selectors.peers():

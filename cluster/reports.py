@@ -1,14 +1,16 @@
-"""Defines the status report that a node sends to other nodes and to paired regions.
+"""Defines the status reports by which nodes tell each other about their state.
 
-A region is a cluster of nodes, and a paired region is another one that it replicates with.
+A report is a JSON object with one *section* for each subject, such as the state of the node's
+replication links. The module that owns a subject declares a `Section`, and `rs3gw.wiring` lists all
+sections. The sender builds a report with `produce_all`, and the receiver passes the report to
+`receive_all`. A section that fails on either side is left out, and the others still take effect.
 
-A report is a JSON object of sections, one for each subject, such as the state of the node's
-replication links. Each section is declared once, as a `Section`, and listed in `rs3gw.wiring`.
+Each section has one of two audiences:
 
-A section has one of two audiences. Members, the other nodes of the same region, get their sections
-with gossip, the exchange of state that runs about once a second; one round is called a tick. A
-paired region asks for its sections in its periodic probe of this region. A section that cannot be
-produced, parsed or applied is left out, and the other sections still take effect.
+- *Members* are the other nodes of the same region (cluster). They get their sections by gossip:
+  about once a second, at each *tick*, a node may send its news to a few random members.
+- A *paired region* is another cluster that this one replicates with. It asks for its sections in
+  the request by which it periodically checks that this region is up.
 """
 
 import json
@@ -29,7 +31,8 @@ logger = logging.getLogger(__name__)
 # A received value counts as unknown if its sender has not repeated it for this many seconds.
 UNKNOWN_AFTER_SECONDS = 180.0
 # The names of the sections whose last production failed. With this set, a failure is logged once
-# and not at every tick. `resettable` registers the set for a reset of the process's state.
+# and not at every tick. `resettable` returns the set itself, and registers it to be cleared when
+# the process's state is reset.
 _failing: set[str] = process_state.resettable(set())
 
 
@@ -50,6 +53,7 @@ class Received[T]:
     """The value that a sender last reported in a section, and how long ago it arrived.
 
     `value` is None if nothing has arrived, or if the value is older than `UNKNOWN_AFTER_SECONDS`.
+    `age_seconds` is infinite if nothing has arrived.
     """
 
     value: T | None = None
@@ -60,24 +64,27 @@ class Received[T]:
 class Section[T]:
     """One subject of the report: how its value is produced, encoded, received and kept.
 
-    Exactly one of `for_members` and `for_region` must be given.
+    Exactly one of `for_members` and `for_region` must be given. That choice sets the audience.
 
     Attributes:
         shape: Either the type of the value, which `json_codec` then converts, or a `Codec`.
-        version: Raise it when the shape changes by more than an optional field. The version is part
-            of the section's name on the wire, so a node ignores versions that it does not declare.
+        version: Raise it when the shape changes by more than an optional field. Version 2 of the
+            section "links" would have the key "links.2" in a report (`wire_name`), so a node that
+            declares another version ignores the value.
         for_members: Returns the value that gossip sends to the members.
         for_region: Returns the value for the paired region with the given name.
         on_arrival: Is called with the sender's name and the value, whenever a value arrives.
         is_kept: Whether each sender's last value stays in memory, where `received` finds it.
-        is_urgent: Returns whether a changed value must go to the members at the next tick, whatever
-            caused the change. This matters for a change that comes from replication traffic, or
-            that involves no database commit.
-        is_for_all: Returns whether each tick must reach all members, and not only a few.
+        is_urgent: Returns whether gossip must look for a change of the value at every tick.
+            Otherwise a new value may wait for several ticks, if it comes without a database commit
+            or only with the commits of object traffic.
+        is_for_all: Returns whether gossip must now go to all members, and not to a random few.
         uses_only_database: Whether `for_members` and `on_arrival` depend on nothing but the
-            database. Their calls are then cached until the next commit, which spares an idle node.
-        age_seconds_max: Returns how old the kept value of the named region may get before that
-            region is asked again, or None if this node does not need the value.
+            database. While the database does not change, repeated calls with the same arguments
+            are then skipped, which saves work on an idle node.
+        age_seconds_max: For a section of paired regions: returns how old the kept value of the
+            named region may get before that region is asked again. None means that this node does
+            not need the value.
     """
 
     name: str
@@ -104,8 +111,8 @@ class Section[T]:
             shape: Any = self.shape
             self.codec = Codec(partial(json_codec.decode, shape), json_codec.encode)
         if self.uses_only_database:
-            # Until the next commit, a repeated call with the same arguments is not run again. So a
-            # sender that repeats its value causes no new call of `on_arrival`.
+            # `cached_while_quiet` caches a function's results until the database changes. So a
+            # sender that repeats its value may cause no new call of `on_arrival`.
             self._produce_cached = cached_while_quiet(self._produce)
             self._receive_cached = cached_while_quiet(self._receive_text)
 
@@ -144,7 +151,8 @@ class Section[T]:
             logger.warning("%s sent a malformed section %s: %s", sender, self.wire_name, error)
             return
         if self.is_kept:
-            # `live_columns` keeps JSON values in memory, for all processes of this node.
+            # `live_columns` is a key-value store in memory, which all processes of this node can
+            # read. It takes only JSON values, so the value is kept as it was sent.
             live_columns.keep_value(self._key(sender), [clock.monotonic(), sent])
         self.on_arrival(sender, value)
 
@@ -165,7 +173,7 @@ class Section[T]:
         return Received(self.codec.decode(sent) if is_known else None, age_seconds)
 
     def _key(self, sender: str) -> str:
-        """Return the name under which a sender's last value is kept in memory."""
+        """Return the key of a sender's last value in `live_columns`."""
         sender_kind = "node" if self.for_members else "region"
         return f"{self.wire_name} of {sender_kind} {sender}"
 
@@ -184,7 +192,7 @@ def is_any_for_all(sections: Iterable[Section[Any]]) -> bool:
 
 
 def produce_all(sections: Iterable[Section[Any]], region: str = "") -> dict[str, object]:
-    """Build a report: the JSON value of each section, by the section's name on the wire.
+    """Build a report: the JSON value of each section, under the section's `wire_name`.
 
     `region` names the paired region that asks, and is "" in a report for the members. A section
     that raises an error is logged and left out.
@@ -203,7 +211,7 @@ def produce_all(sections: Iterable[Section[Any]], region: str = "") -> dict[str,
 
 
 def receive_all(sections: Iterable[Section[Any]], sender: str, sent: Mapping[str, object]) -> None:
-    """Pass each part of a received report to its section, and ignore the unknown parts.
+    """Pass each value of the received report `sent` to its section, and ignore unknown keys.
 
     Raises:
         OperationalError: The database was busy or full, so the report should be sent again.

@@ -1,8 +1,11 @@
 """Decides which buckets are incomplete because an import has not copied all their objects yet.
 
 An import is a background job that copies a bucket into this store, either from another S3 server or
-directly from the drives of a stopped MinIO. It makes repeated passes over its source. Status
-reports and backups use this module, so that they do not present such a bucket as complete.
+directly from the drives of a stopped MinIO that this store replaces. Status reports and backups use
+this module, so that they do not present an incomplete bucket as complete.
+
+An import walks through its source in one or more passes. Its *state* says whether the job runs, is
+paused or has ended, and its *phase* says how far the work has come.
 """
 
 from collections.abc import Iterable
@@ -11,8 +14,9 @@ from dataclasses import dataclass
 # The states of an import's job. A job is "open" until it is cancelled or done.
 _OPEN_STATES = ("running", "paused")
 _CANCELLED, _DONE = "cancelled", "done"
-# The phases that follow the copying. In "ready", the import waits for a person to finish it. In
-# "protect", it waits until the copied objects have their redundancy.
+# The two phases in which an import waits after a complete pass. In "ready", it waits for a person's
+# command to finish. In "protect", the final pass is over, and the import only waits until the
+# copied objects have their redundancy. Then its state becomes "done".
 _READY, _PROTECT = "ready", "protect"
 
 
@@ -22,7 +26,8 @@ class ImportProgress:
 
     Attributes:
         state: The state of the import's job: running, paused, cancelled or done.
-        phase: The phase of the job; empty before the job has begun.
+        phase: "count", "copy", "ready", "last" (the final pass) or "protect"; "" before the job has
+            begun.
         left: The number of objects that the current or last pass has failed to copy. Objects that
             the pass has not reached yet do not count.
         is_from_drives: Whether the source is the drives of a stopped MinIO.
@@ -38,7 +43,11 @@ class ImportProgress:
 
     @property
     def has_copied_all(self) -> bool:
-        """Whether the bucket has every object that the source had at the import's last pass."""
+        """Whether the import has ended a pass, and has no objects left that it should copy.
+
+        Failures do not count in the phase "protect". An import gets there with failures only if a
+        person has told it to finish, and so has given up those objects.
+        """
         has_failures = bool(self.left)
         return self.phase == _PROTECT or (self.phase == _READY and not has_failures)
 
@@ -46,11 +55,14 @@ class ImportProgress:
 def buckets_lacking_objects(imports: Iterable[ImportProgress]) -> frozenset[str]:
     """Return the names of the buckets that still lack objects of one of these imports.
 
-    A bucket lacks objects while a running or paused import has not copied everything. A person who
-    finishes an import, or cancels an import from an S3 server, gives up the remaining objects, so
-    the bucket no longer counts. Objects on MinIO's drives are different, because they belong to the
-    store that this node has taken over. They are still missing after their import was cancelled,
-    until a later import of the same bucket is done.
+    A bucket lacks objects in two cases:
+
+    - A running or paused import has not copied everything yet.
+    - An import from MinIO's drives was cancelled before it had copied everything, and no later
+      import of the bucket is done. The objects on those drives still belong to this store.
+
+    A person who finishes an import, or cancels an import from an S3 server, gives up the remaining
+    objects. The bucket then counts as complete.
     """
     # The buckets with an open import that has not copied everything.
     being_copied: set[str] = set()

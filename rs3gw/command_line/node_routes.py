@@ -3,8 +3,11 @@
 Most resources, such as buckets, are the same on all nodes of a region (a cluster). Others, such as
 disks and the audit log, are "node-owned": each node has its own. A request for a node-owned
 resource takes `?node=NAME`, and whichever node receives the request forwards it to the named node.
-The matching option of the command line is `--node`. `node_owned.node_choice` chooses the node, and
-this module writes the name into requests and into printed advice.
+The matching option of the command line is `--node`. A node's name is also called its ID.
+
+After `node_owned.node_choice` has chosen the node for a command, this module adds the node's name
+in two places. `AtNode` adds it to the command's requests. `naming_node` adds it to the commands
+that a printed message advises the user to run next.
 """
 
 import re
@@ -26,16 +29,17 @@ _NODE_OWNED = re.compile(
 # Notification targets belong to the region, so changing or testing a target has the same effect on
 # every node. These requests are exceptions from `_NODE_OWNED`.
 _CHANGE_OF_TARGET = re.compile(r"/api/notification-targets/[^/]+(/test)?/?$")
-# The commands that act on a single node, as alternatives of a regular expression. The lookaheads
-# exclude the subcommands that do not, such as `unknown-files export`. A job belongs to a single
-# node if its name has the form `KIND:ID`, such as `scrub:3`.
+# The commands that need `--node`, as alternatives of a regular expression. The lookaheads exclude
+# the subcommands that do not, such as `unknown-files export`. A job belongs to a single node if its
+# name has the form `KIND:ID`, as in `jobs pause scrub:3`.
 _COMMANDS = (
     r"disks (?:add|drain|replace|remove)|unknown-files(?! paths| export)|takeover(?! \S*keys)"
     r"|jobs \w+ \w+:\d+|targets skip|scrub|confirm|leave|compare|rebalance"
 )
 # One of these commands with its arguments, between backticks.
 _IN_BACKTICKS = rf"(?<=`)rs3gw (?:{_COMMANDS})\b[^`\n]*(?=`)"
-# The same after a colon and up to the end of the line, without a final full stop.
+# One of these commands after a colon, as in "Run: rs3gw scrub." The match goes up to the end of the
+# line, without a final full stop.
 _AFTER_COLON = rf"(?<=: )rs3gw (?:{_COMMANDS})\b[^`\n]*?(?=\.?$)"
 # Finds the commands that a message advises.
 _ADVISED = re.compile(f"{_IN_BACKTICKS}|{_AFTER_COLON}", re.MULTILINE)
@@ -53,7 +57,8 @@ def naming_node(text: str, node_id: str) -> str:
     """Return `text` with `--node NODE_ID` appended to each single-node command that it advises.
 
     A node's messages advise commands such as `rs3gw scrub`. With the option, the user can copy such
-    a command and run it against any node. A command that already has `--node` is left alone.
+    a command, and it acts on the right node whichever node receives the request. A command that
+    already has `--node` is left alone.
     """
 
     def with_option(match: re.Match[str]) -> str:
@@ -106,7 +111,8 @@ class AtNode:
                 method, path, query=query_with_node, body=body, allows_bytes=allows_bytes
             )
         except RemoteError as error:
-            # An error without an HTTP status concerns the client's address, not the named node.
+            # Without an HTTP status, the error concerns the address that the client has called, and
+            # not the named node.
             if not self.has_peers or not error.status:
                 raise
             prefix = "" if error.message.startswith(self.node_id) else f"{self.node_id}: "

@@ -1,8 +1,11 @@
 """Lets Django's models read a database whose newest migrations have not been applied yet.
 
-`rs3gw check --upgrade` uses this to examine a node before its upgrade. A table that the old
-database lacks, or that lacks columns, is shadowed in each query by a common table expression of the
-same name, which supplies what is missing.
+`rs3gw check --upgrade` runs the new release's code on a node's old database, which it must not
+change. The new models may name tables and columns that do not exist there yet. So each query gets a
+WITH clause that hides such a table behind a complete one of the same name. For example, if the
+table `t` lacks the column `c`, whose default is 0, then `SELECT c FROM t` becomes roughly:
+
+    WITH "t" AS (SELECT *, 0 AS "c" FROM main."t") SELECT c FROM t
 """
 
 import re
@@ -24,6 +27,7 @@ def as_migrated() -> AbstractContextManager[None]:
     It affects only the reading queries of this thread, and writes nothing to the database.
     """
     existing_tables = set(connection.introspection.table_names())
+    # The text for the WITH clause, for each table that is missing or lacks columns.
     clause_by_table = {}
     for model in apps.get_models(include_auto_created=True):
         query = _completing_query(model, existing_tables)
@@ -32,8 +36,8 @@ def as_migrated() -> AbstractContextManager[None]:
             clause_by_table[table] = f'"{table}" AS ({query})'
 
     def complete(execute: Callable[..., Any], statement: str, *rest: Any) -> Any:
-        """Run a statement. If it is a query, first shadow the incomplete tables that it names."""
-        # A search for the name may find too much, but a clause that is not used does no harm.
+        """Run a statement. If it is a query, first add the clauses of the tables that it names."""
+        # A table's name may also match as part of another name, but an unused clause does no harm.
         clauses = ", ".join(
             clause for table, clause in clause_by_table.items() if table in statement
         )
@@ -55,7 +59,7 @@ def _completing_query(model: type[Model], existing_tables: set[str]) -> str:
         # This query has the right columns, and no rows.
         null_columns = ", ".join(_column(field, None) for field in fields)
         return f"SELECT {null_columns} WHERE FALSE"
-    # SQLite needs the schema's name here, or the WITH clause would refer to itself.
+    # SQLite needs the name of its default schema, "main", or the WITH clause would refer to itself.
     real_table = f'main."{table}"' if connection.vendor == "sqlite" else f'"{table}"'
     with connection.cursor() as cursor:
         cursor.execute(f"SELECT * FROM {real_table} LIMIT 0")  # noqa: S608

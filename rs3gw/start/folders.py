@@ -1,11 +1,15 @@
-"""Examines a node's data directory or drive without changing it, and returns a `Folder`.
+"""Finds out what a node's folders contain, without changing them.
 
-A start calls this to find out what is in each folder before it decides anything. A data directory
-is recognised by its `identity.json`, and a drive of a node by its disk marker, a small JSON file
-with the node's name. This module needs no Django settings, so it can run before they are read.
+A starting node examines its folders first, so that it never creates a new node over existing data.
+The result for each is a `Folder`, whose docstring explains the fields. There are two kinds:
 
-The data directory has the node's database (its index). A drive, also called a disk, is a folder for
-the bytes of objects.
+- The *data directory* usually has the node's database. It is recognised by its `identity.json`.
+- A *drive*, also called a disk, is a folder for the bytes of objects. It is recognised by its *disk
+  marker*, a small JSON file with the name of the node that owns the drive.
+
+`look_at_node` examines all folders, and `look` a single one. `require_working` and `can_map` are
+single checks that other modules use too. This module needs no Django settings, so it can run before
+they are read.
 """
 
 import errno
@@ -37,8 +41,9 @@ def look_at_node(
 ) -> tuple[Folder, tuple[Folder, ...]]:
     """Examine the data directory and all drives, and return their `Folder`s.
 
-    The drives are examined at the same time, in child processes. A drive that does not answer
-    within `seconds_max` is returned as `Reach.SILENT`. With None, a default time applies.
+    The drives are examined at the same time, in child processes, so that a drive that hangs cannot
+    block this process. A drive that does not answer within `seconds_max` is returned as
+    `Reach.SILENT`. With None, the limit is `silent_drives.ANSWER_SECONDS`.
 
     Returns:
         The `Folder` of the data directory, and those of the drives in the given order.
@@ -60,8 +65,9 @@ def silent(path: Path) -> Folder:
 def look(path: Path, own_folders: Collection[Path] = ()) -> Folder:
     """Examine one folder. This call hangs if the folder's drive hangs.
 
-    If no node has used the folder, this also checks whether its file system should be mounted but
-    is not, and searches it for the files of any object store.
+    A folder that no node seems to have used gets two more checks, before it is taken for free. It
+    may be the empty mount point of a file system that is not mounted, or it may contain the files
+    of some object store.
 
     Args:
         own_folders: The node's other folders, whose files are not taken for another store's.
@@ -72,7 +78,7 @@ def look(path: Path, own_folders: Collection[Path] = ()) -> Folder:
         folder = Folder(path=str(path), reach=Reach.ABSENT)
     except OSError as error:
         return Folder(path=str(path), reach=Reach.UNREADABLE, problem=error.strerror or "")
-    # A folder has a name only if a node has used it.
+    # `name` is the node's name from the identity or the disk marker, and None without both files.
     if folder.name is not None:
         return folder
     if _lacks_mount(path):
@@ -84,13 +90,19 @@ def look(path: Path, own_folders: Collection[Path] = ()) -> Folder:
 
 
 def require_working(folder: Path) -> None:
-    """Raise `OSError` unless a disk of a node is mounted there, and can be written."""
+    """Raise `OSError` unless a folder has a disk marker and can be written.
+
+    The marker is missing if the drive has been unmounted, and only its mount point is left.
+    """
     (folder / MARKER_NAME).stat()
     _require_writable(folder)
 
 
 def can_map(file: Path) -> bool:
-    """Return False if the file's file system lacks the shared memory mappings that SQLite needs."""
+    """Return whether the file system of an existing file supports `mmap`, which SQLite needs.
+
+    The result is also True if the attempt fails for a reason other than the file system.
+    """
     try:
         with file.open("rb") as opened, mmap.mmap(opened.fileno(), 1, prot=mmap.PROT_READ):
             return True
@@ -122,6 +134,7 @@ def _read(path: Path) -> Folder:
         # This describes the other process that has locked the folder, and is "" if none has.
         holder=folder_locks.holder_of(path),
         is_writable=is_writable,
+        # The test needs an existing file, so only a data directory is tested.
         can_map=identity is None or can_map(path / IDENTITY),
         free_bytes=shutil.disk_usage(path).free,
         # 0 stands for the root file system.
@@ -132,6 +145,7 @@ def _read(path: Path) -> Folder:
 def _require_writable(folder: Path) -> None:
     """Raise `OSError` if the folder is read-only, or its file system has halted after an error."""
     disk_check.require_writable(folder)
+    # A halted file system shows only when a file is opened for writing, so the marker is opened.
     disk_check.require_not_halted(folder / MARKER_NAME)
 
 
@@ -157,7 +171,7 @@ def _lacks_mount(path: Path) -> bool:
         # The list of mounts cannot be read, so nothing is known.
         return False
     innermost_point = max(enclosing_points, key=lambda point: len(point.parts))
-    # In a chroot, the root is not listed as a mount.
+    # The root always counts as mounted, because a chroot does not list it among the mounts.
     return innermost_point not in {*mounted, Path("/")}
 
 

@@ -1,13 +1,16 @@
-"""Measures the rate at which this node has lately sent to other regions, and records peak rates.
+"""Measures how fast this node sends replication data, and remembers the highest rates.
 
-Sent bytes are counted under the name of every bandwidth limit that could apply to them, such as
-`rule/photos` or `bucket/photos`, whether such a limit is set or not. Nothing is written to the
-disk. Each process counts in its own memory and publishes its counts through `live_columns`, a store
-in memory that the node's other processes can read.
+Operators can limit the bandwidth of replication, for example for one rule or one bucket. Each limit
+has a *name*, such as `rule/photos` or `bucket/photos`. Code that sends data calls `count` with the
+name of every limit that could apply, whether that limit is set or not. `rates` then gives this
+node's average over the last `WINDOW_SECONDS` for each name. All rates are in bytes per second.
 
-A region is a cluster of nodes. The *peak* of a limit is the highest rate that was seen under the
-limit's name. It is a rate of the whole region, which callers work out from the nodes' reports to
-each other. All rates are in bytes per second.
+The *peak* of a limit is the highest rate that all nodes of the region (the cluster) have reached
+together. The list of limits shows it. `limit_reports` adds up the rates that the nodes report to
+each other, and passes the sums to `raise_peaks`.
+
+Nothing is written to disk. Each process counts in its own memory, and publishes its counts in
+`live_columns`, a key-value store in memory that the node's other processes can read.
 """
 
 import os
@@ -20,7 +23,7 @@ from rs3gw.common import clock, live_columns, process_state
 
 # The length, in seconds, of the sliding window over which rates are averaged.
 WINDOW_SECONDS = 10
-# The names in `live_columns`: the prefix of each process's counts, and the name of the peaks.
+# The keys in `live_columns`: the prefix of each process's counts, and the key of the peaks.
 _PREFIX = "sent-bytes/"
 _PEAKS = "bandwidth-peaks"
 # A process publishes its counts under this token and its process ID. Neither is unique by itself:
@@ -34,7 +37,7 @@ _lock = threading.Lock()
 
 
 def count(names: Iterable[str], size_bytes: int) -> None:
-    """Add bytes that were sent just now to the count of each name, and publish the counts."""
+    """Add bytes that were sent just now to the count of each named limit; publish the counts."""
     if not size_bytes:
         return
     second = int(clock.monotonic())
@@ -61,7 +64,10 @@ def rates() -> dict[str, float]:
 
 
 def _weight(second: int) -> float:
-    """Return the fraction of a given second that lies inside the window, from 0.0 to 1.0."""
+    """Return the fraction of a given second that lies inside the window, from 0.0 to 1.0.
+
+    The window usually begins in the middle of a second, whose bytes then count only in part.
+    """
     window_start = clock.monotonic() - WINDOW_SECONDS
     end_of_second = second + 1
     return max(0.0, min(1.0, end_of_second - window_start))
@@ -73,7 +79,7 @@ def peaks() -> Mapping[str, float]:
 
 
 def raise_peaks(seen: Mapping[str, float]) -> None:
-    """Store each of these rates as the peak of its limit, if it exceeds the peak so far."""
+    """Store each of these rates, given by limit name, as the new peak if it exceeds the old one."""
     with _lock:
         # `asks_others=False` reads this process's copy, without refreshing it from other processes.
         known = live_columns.find_value(_PEAKS, asks_others=False) or {}
@@ -85,7 +91,8 @@ def raise_peaks(seen: Mapping[str, float]) -> None:
 def raise_own_peaks(names: Iterable[str]) -> None:
     """Raise the peak rates of these limits to the rates at which this process is sending now.
 
-    Peaks normally come from the nodes' reports to each other, but a lone node gets no reports.
+    Peaks normally come from the nodes' reports to each other, but a lone node gets no reports. One
+    process never sends faster than the whole region, so its rate cannot make a peak too high.
     """
     with _lock:
         window = [(_weight(second), sizes) for second, sizes in _by_second.items()]

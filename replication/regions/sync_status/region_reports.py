@@ -1,13 +1,16 @@
-"""Exchanges status reports with paired regions, as a part of the periodic probe of each region.
+"""Fetches status information from paired regions, and answers their requests for it.
 
-A node's status report consists of sections, one for each subject (see `cluster.reports`).
-`region_watch` regularly sends each paired region a request, the probe, to see whether the region is
-up. The probe's query names the sections that this node wants refreshed (`query_for`), the other
-region puts them into its answer (`produce`), and this node stores them (`receive`).
+A region is a cluster of nodes, and a paired region is one that this region replicates with.
+`region_watch` regularly sends each paired region a request, the *probe*, to see whether that region
+is up. The probe also fetches status information, which is divided into *sections*, one for each
+subject (see `cluster.reports`):
 
-A region is a cluster of nodes, and a paired region is one that this region replicates with. The
-argument `region` is always the name of the other region. A section's `wire_name` is its name in
-queries and answers: its `name`, with its version appended if that is above 1.
+1. The asking node calls `query_for`, which names the sections whose stored values are getting old.
+2. The answering node calls `produce`, and puts the result into its answer.
+3. The asking node calls `receive`, which stores the new values.
+
+On both sides, the argument `region` is the name of the other region. A section's `wire_name`
+identifies the section in queries and answers: it is the `name`, plus the version if above 1.
 """
 
 from collections.abc import Sequence
@@ -26,7 +29,7 @@ from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.slots import Slot
 
 # The seconds between two probes of a region. It is at most a minute, so that the region's sections
-# are refreshed well before they expire.
+# are refreshed well before they count as unknown (`reports.UNKNOWN_AFTER_SECONDS`).
 INTERVAL_SECONDS = min(settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS, 60.0)
 # Returns the sections that paired regions may ask for. A `Slot` is a callback whose function is
 # supplied later, in this case by `rs3gw.wiring`. The `[]` says that it takes no arguments.
@@ -43,7 +46,7 @@ def query_for(region: str) -> ContactQuery:
 
 
 def _is_due(section: Section[Any], region: str) -> bool:
-    """Return whether this node's stored value of a section expires before the following probe."""
+    """Return whether a section's stored value would pass its maximum age by the next probe."""
     age_seconds_max = section.age_seconds_max(region)
     if age_seconds_max is None:
         # This node does not need the section from that region.
@@ -62,8 +65,8 @@ def produce(region: str, query: ContactQuery) -> dict[str, object]:
 def receive(region: str, client: PeerClient, query: ContactQuery, answer: ContactAnswer) -> None:
     """Store the sections in a region's answer to a probe, and call each section's `on_arrival`.
 
-    An answer without `sections` comes from release 0.5.0. `client` is then used for a second
-    request.
+    A region that still runs release 0.5.0 answers without `sections`. Its section "links" is then
+    fetched with a second request through `client`.
     """
     values_by_section = (
         answer["sections"] if "sections" in answer else _ask_for_links(client, query)
@@ -80,9 +83,10 @@ def _named_in(query: ContactQuery) -> list[Section[Any]]:
 # The decorator only marks the function as needed for release 0.5.0. It changes nothing.
 @fallback_for(Level.V0_5_0)
 def _ask_for_links(client: PeerClient, query: ContactQuery) -> dict[str, object]:
-    """Fetch the section "links" from a region of 0.5.0, which has a separate endpoint for it.
+    """Fetch the section "links" from a region that runs 0.5.0, which has an endpoint for it.
 
-    The result is empty if the query does not ask for that section, or if the request fails.
+    The section describes that region's replication links. The result is empty if the query does not
+    ask for the section, or if the request fails.
     """
     if any(section.name == "links" for section in _named_in(query)):
         with suppress(PeerError):

@@ -1,18 +1,23 @@
-"""Appends the changed database rows to the journal on the disks, before the node answers a request.
+"""Appends changed database rows to a journal on the disks, so that a lost database can be rebuilt.
 
-A node without enough peers keeps a backup of its database on some of its object disks, and on the
-same disks a journal of the rows that have changed since. Triggers record each change in the
-database as a note with a growing position. `write_pending` turns the new notes into a record, and
-appends the record to a file (a segment) on each holder, which is a disk that gets the journal.
+A node with too few peers to protect its database keeps a backup of the database on some of its
+object disks. The same disks get a journal of the rows that have changed since the backup. The node
+calls `write_pending` before it answers a request, so the journal has every acknowledged change.
 
-Only one thread of the whole node writes at a time, and its record has the changes of all requests
-that wait, as in a group commit. A disk that fails or is too slow is passed over: the journal goes
-on without that disk until the disk has a new backup.
+A change reaches the journal in three steps:
+
+1. A database trigger inserts a *note* that names the changed row. Notes are numbered in ascending
+   order, and a note's number is called its *position*.
+2. `write_pending` packs the rows of all new notes into an encrypted *record*. Only one thread of
+   the node writes at a time, and it writes for all waiting requests, as in a group commit.
+3. The record is appended to a file (a *segment*) on each disk that gets the journal (a *holder*).
+
+A holder that fails or is too slow is *passed over*: its `problem` is set, and it gets no further
+records until its next backup.
 
 The node's processes share a `JournalState`, which has the lock, the holders, and the position up to
-which the journal is written. Its phase is `ON` or `OFF`, or `UNKNOWN` until `opening.resume` has
-compared the database with the disks. Each holder has a "cut", a token that changes when a backup
-begins on the disk, and so tells every process to begin a new segment there.
+which the journal is written. Its `phase` says whether the journal is `ON` or `OFF`. After a start
+the phase is `UNKNOWN`, until `opening.resume` has compared the database with the disks.
 """
 
 import logging
@@ -44,13 +49,13 @@ WAIT_SECONDS_MAX = 60.0
 # The further wait if several disks, or all, are late. A single late disk is passed over after
 # `SLOW_SECONDS`, but with several the machine is more likely busy than broken.
 SEVERAL_LATE_SECONDS = 10.0
-# How long `_pass_over` waits for its marker to be written to a disk. That is enough for a disk that
-# is only full, and short enough that a disk that hangs hardly delays the node's answer.
+# How long `_pass_over` waits for its marker file to be written. That is enough for a disk that is
+# only full, and short enough that a disk that hangs hardly delays the node's answer.
 MARK_SECONDS = 0.25
 # The longest error text that is kept for a disk, because the shared state has a fixed size.
 PROBLEM_CHARS_MAX = 120
-# For each disk ID, a label and this process's open segment. The label names the cut, the disk's
-# path and the encryption key. When the label changes, a new segment is begun.
+# For each disk ID, a label and this process's open segment. The label consists of the holder's cut
+# token (see `cut`), the disk's path and the encryption key's ID. A new label begins a new segment.
 _segments: dict[str, tuple[str, Segment]] = process_state.resettable({})
 
 
@@ -66,13 +71,15 @@ class _Rounds:
         # The numbers of the last round that has begun, and of the last that has succeeded.
         self._last_begun = self._last_succeeded = 0
         self._is_running = False
-        # The database's commit marker, which changes with each commit, from before the last round.
+        # `commit_detection.marker()` returns a value that changes with each commit. This is the
+        # value from just before the last successful round.
         self._written_marker: object = None
 
     def take_part(self) -> None:
-        """Return once a round has written all that is committed now; run that round if none runs.
+        """Block until the journal has everything that was committed before this call.
 
-        This returns at once if nothing was committed since the last round began.
+        The thread either waits for another thread's round, or runs a round itself. The call returns
+        at once if nothing was committed since the last successful round began.
         """
         marker = commit_detection.marker()
         # The marker is None if this thread cannot tell, for example inside a transaction.
@@ -105,14 +112,15 @@ class _Rounds:
 @process_state.resettable
 @cache
 def _rounds_of(_data_dir: object) -> _Rounds:
-    """Return this process's `_Rounds`. The argument only serves as the key of the cache."""
+    """Return this process's single `_Rounds` for a data directory, which is the cache's key."""
     return _Rounds()
 
 
 def write_pending() -> None:
     """Write all committed changes to the journal, and return when each working holder has them.
 
-    A restored or copied node writes no journal until an operator has confirmed the node.
+    A node that was restored from a backup, or copied, writes no journal until an operator has
+    confirmed that the node may run.
 
     Raises:
         OperationalError: The database fails, or the journal has not been written for a minute.
@@ -125,7 +133,8 @@ def cut(disk: Disk) -> int:
     """Make a disk a holder, and have all further records go into new segments there.
 
     A backup to the disk calls this before its snapshot, so that the older segments can be deleted
-    once the backup is complete.
+    once the backup is complete. The holder gets a new random token in its field `cut`. Each process
+    sees the new token at its next append, and then begins a new segment.
 
     Returns:
         The position after which the new segments begin.
@@ -136,7 +145,7 @@ def cut(disk: Disk) -> int:
         holders = state.holders()
         old_holder = holders.get(disk.id)
         # `since` is the position after which the disk has all records. It stays the same for a disk
-        # that has missed none.
+        # that has missed none. `cut_bytes` is kept to measure the journal's growth since the cut.
         holders[disk.id] = Holder(
             since=old_holder.since if old_holder and not old_holder.problem else state.position,
             cut=secrets.token_hex(4),
@@ -147,7 +156,10 @@ def cut(disk: Disk) -> int:
 
 
 def position_on(disk: Disk, after: int) -> int:
-    """Write all committed changes, and return the journal's position.
+    """Write all committed changes, check that a disk has them, and return the journal's position.
+
+    A backup to the disk calls this after its snapshot, with the result of `cut` as `after`. A
+    recovery from that backup must replay the journal at least up to the returned position.
 
     Raises:
         BackupError: The disk does not have all records after the position `after`.
@@ -166,8 +178,9 @@ def position_on(disk: Disk, after: int) -> int:
 def keep_notes_few() -> None:
     """Write the journal if many notes are waiting, and delete old notes from the database.
 
-    The worker calls this periodically. A few changes of background tasks are left to wait for the
-    next request, so that an idle node does not wake its disks.
+    Changes by background tasks leave notes too, but no request follows to write them. So the
+    background worker calls this periodically. Notes that fit into one record are left to wait for
+    the next request, so that an idle node does not wake its disks.
     """
     if not index_copies.may_have_journal():
         return
@@ -200,6 +213,9 @@ def _write_pending(state: JournalState) -> None:
             # The database lacks the journal's last note, so an older database has replaced it.
             opening.stop_at_older_database(state)
             return
+        # `batch.last` is the position of the batch's last note. `batch.is_all` is False if more
+        # notes wait than fit into one record. The journal then describes a consistent database only
+        # together with the following records.
         if batch.last > state.position:
             span = Span(
                 after=state.position,
@@ -213,7 +229,6 @@ def _write_pending(state: JournalState) -> None:
             # Appends are padded, so even a short record takes one block on the disk.
             state.advance(batch.last, size_bytes=max(len(record), journal_format.BLOCK_BYTES))
         if batch.is_all:
-            # All waiting notes have fitted into this batch.
             return
 
 
@@ -258,7 +273,10 @@ def _wait_for_appends(calls: list[Call[None]]) -> None:
 
 
 def _start_append(disk: Disk, cut_name: str, record: bytes, key_id: str) -> Call[None]:
-    """Begin to append a record to one disk in another thread, and return the running call."""
+    """Begin to append a record to one disk in another thread, and return the running call.
+
+    `cut_name` is the holder's cut token, and `key_id` names the key that has encrypted the record.
+    """
     label = f"{cut_name} {disk.path} {key_id}"
     open_label, segment = _segments.get(disk.id, ("", None))
     if segment is None or open_label != label or segment.is_full:
@@ -271,7 +289,10 @@ def _start_append(disk: Disk, cut_name: str, record: bytes, key_id: str) -> Call
 
 
 def _check_append(disk: Disk, call: Call[None]) -> str:
-    """Return why an append has failed, and report that to the disk's state; "" after a success."""
+    """Return why an append has failed, or "" if it has succeeded.
+
+    A failure is also reported to the code that tracks the health of the disks.
+    """
     if not call.is_done:
         disk_folder(disk).report(DiskState.SLOW, "It has not written the journal in time.")
         return "It has not answered in time."
@@ -284,7 +305,7 @@ def _check_append(disk: Disk, call: Call[None]) -> str:
 
 
 def _pass_over(disk: Disk, problem: str, key_id: str) -> None:
-    """Log that the journal goes on without a disk, and try to leave a marker on that disk.
+    """Log that the journal goes on without a disk, and try to leave a marker file on that disk.
 
     The marker tells a recovery not to trust the end of the journal there. The disk's next backup
     makes the disk a holder again.

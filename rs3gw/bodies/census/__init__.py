@@ -1,15 +1,20 @@
-"""The census: counts which nodes have the files of each body, and fills the repair queue.
+"""The census: tracks which nodes store each object's bytes, and queues repairs where needed.
 
-A body is the stored bytes of an object, named by their SHA-256. Each node runs its own census. The
-census only reads and writes the database, and touches no file of a body.
+A *body* is the stored bytes of an object, named by their SHA-256. It is kept as files (whole copies
+or erasure-coded pieces) on the nodes of a region, which is a cluster. Each node lists its own files
+in a database table, and runs its own census in the background. The census works from these lists,
+and never opens a body's file.
 
-Three modules find the bodies that must be counted again:
+To *count* a body is to work out which nodes have which of its files. Three modules find the bodies
+that must be counted again:
 
-- `body_triggers` notes each change of the index of objects and of this node's table of files.
-- `table_reports` exchanges the changes of that table with the other nodes of the region.
-- `sweeps` names the bodies that a change of the placement map, of a node or of a disk concerns.
+- `body_triggers` notes a body when an object begins or ceases to refer to it, or when this node's
+  files of it change.
+- `table_reports` exchanges the changes of the lists of files with the other nodes.
+- `sweeps` finds the bodies that are affected by a change of a node, of a disk, or of the placement
+  map, which says on which nodes each body belongs.
 
-For each such body, `body_rows` and `body_states` read what is known, `verdicts` decides what this
-node must do next, and `recording` stores the new count and the next step. `rounds` runs all of
-these modules, in one process at a time.
+For each such body, `body_rows` and `body_states` read what is known, and `verdicts` decides this
+node's next step, such as fetching a missing copy. `recording` stores the count, and puts the step
+into the repair queue. `rounds` runs the census, in one process of the node at a time.
 """

@@ -1,31 +1,41 @@
-"""Counts the copies of bodies, and stores each count and each body's next repair step.
+"""Stores which nodes have the files of each body, and queues the repairs that this node must do.
 
-A body is the stored bytes of an object, kept as whole copies or as pieces of an erasure code on the
-members (the nodes of this region). The census is the background task that keeps track of these
-files. It calls `look_at` for the bodies that may have changed. `verdicts` decides about each body,
-and this module writes the results into these tables:
+A *body* is the stored bytes of an object. Its *files* are whole copies or erasure-coded pieces,
+spread over the *members*, the nodes of this region (cluster). The census, a background task, calls
+`look_at` with the bodies whose files or use may have changed. For each body, `look_at` reads a
+`Body` from the database, has `verdicts` compute a `Verdict`, and writes the result to four tables:
 
-- `RegionBody` has the *count* of each body: which nodes have which of its files.
-- `CopyGroup` has the totals of the bodies that are on the same group of nodes.
-- `HealingItem` is the repair queue. It has at most one *item* for each body, with the *step* that
-  this node must take next, such as a fetch, a move or a drop. An item may belong to a *job*, such
-  as the refill of a replaced disk, which shows the progress to the operator.
+- `RegionBody` has each body's *count*: which nodes have which of its files.
+- `CopyGroup` has, for each group of nodes, the number and the bytes of the needed bodies that are
+  on exactly those nodes. A body is *needed* if an object or an upload needs it on the nodes' disks.
 - `BodyReport` has the changes of this node's own files, which the other members read.
+- `HealingItem` is the repair queue. It has at most one *item* for each body, with the *step* that
+  this node must take next. An item may belong to a *job*, such as the refill of a replaced disk,
+  through which an operator follows or pauses the work.
 
-A `Body` has what the database says before the new count, including the last count and the queue
-item. A `Verdict` has the body's new count and its next step. Its `Decision` has the facts behind
-that step: `body` is the body's present state, `present` the files that exist, and `wanted` the
-files that should exist.
+The steps that this module treats specially are:
 
-A *fetch* gives this node a file that it lacks, and a *send* gives a file to another node. A *move*
-takes a file to another disk of this node, and a *check* looks for damage. A *drop* removes a spare
-file, and a *delete* removes a body that nothing uses. A *wait* means that this node's copy becomes
-spare once other nodes have fetched theirs. A step is *requested* if an error or a job has asked for
-it, and not the census itself.
+- *fetch*: get or compute a file that this node lacks.
+- *send*: hand a file over to another node, because this node leaves the region.
+- *move*: take a file to another disk of this node.
+- *check*: read a file to look for damage.
+- *drop*: remove a spare file of a body that is in use. The drop first *marks* the file in the
+  database, so that no other node relies on the file.
+- *wait*: drop a spare file later, once other nodes have fetched their files.
+- *delete*: remove the files of a body that nothing uses.
 
-A body is *needed* if an object or an upload needs it on the region's disks. It is *plain* if no
-node has or is to get anything but one whole copy. A *stopgap* is an extra copy that is kept only
-until other nodes have their files.
+A step is *requested* if an error or a job has asked for it, and not the census itself.
+
+In the code, `body.facts` is what the database said before this count, including `last_count` and
+the queue `item`. `decision` has the reasons for the new step, in three parts:
+
+- `decision.body` is the body's present state. Its `place` says where this node has a whole copy,
+  and `held` has the files of each node.
+- `decision.present` describes the files that exist. `here` are this node's usable files, and
+  `live_copies` is how many whole copies the files on all running nodes are worth.
+- `decision.wanted` describes the files that should exist. The body `is_protected` if it has its
+  full redundancy, and `is_plain` if no node has or is to get anything but one whole copy.
+  `is_stopgap` means that extra copies are wanted until other nodes have made their files.
 """
 
 import secrets
@@ -107,8 +117,10 @@ _INSERT_ITEM = (
     "live_copies, next_attempt_at, created_at, damaged_files, attempts, last_error) "
     "VALUES (%s, %s, %s, %s, %s, %s, %s, %s, %s, %s, 0, '') ON CONFLICT (sha256) DO NOTHING"
 )
-# Removes the marks with which a drop announces that it is about to delete files of a body.
+# Removes the marks with which a drop announces that it is about to delete files of a body. The two
+# parameters are the bounds between which the names of all files of that body sort.
 UNMARK = "DELETE FROM replication_dropmark WHERE sha256 BETWEEN %s AND %s"
+# The next two statements close the record of a damaged body: as repaired, or as no longer needed.
 _OPEN_DAMAGE = "WHERE sha256 = %s AND repaired_at IS NULL"
 _REPAIRED = f"UPDATE replication_damagedbody SET repaired_at = %s {_OPEN_DAMAGE}"  # noqa: S608
 _NOT_NEEDED = f"UPDATE replication_damagedbody SET is_needed = FALSE {_OPEN_DAMAGE}"  # noqa: S608
@@ -132,7 +144,8 @@ def look_at(
 ) -> None:
     """Count the files of some bodies, and update their items in the repair queue.
 
-    Each batch of bodies is written in one transaction. The caller must hold the census's lock.
+    Each batch of bodies is written in one transaction. The caller must hold the census's lock
+    (`rounds.try_lock`).
 
     Args:
         jobs: The bodies to count, each given by its hash or by the name of one of its files. The
@@ -142,7 +155,8 @@ def look_at(
         requested: A step that the job asks for, such as a check or a move.
         disk: The disk whose files the requested step concerns.
     """
-    # If several names belong to one body, the sorting lets the highest job ID win.
+    # If several names belong to one body, the sorting lets the highest job ID win. So any job wins
+    # over `NO_JOB`, which is 0.
     lowest_job_first = sorted(jobs.items(), key=itemgetter(1))
     job_by_hash = {pieces.hash_of(name): job for name, job in lowest_job_first}
     verdicts = Verdicts(view, requested, disk)
@@ -151,6 +165,8 @@ def look_at(
         for body in body_rows.read(hashes, reported):
             verdict, job = verdicts.on(body), job_by_hash[body.sha256]
             changes.count(body, verdict)
+            # `concerns_queue` is False if the body has no item, no mark and nothing to do. A job
+            # must still learn that such a body is done.
             if verdict.concerns_queue or job != NO_JOB:
                 changes.queue(body, verdict, job)
         changes.save()
@@ -165,7 +181,8 @@ class _Changes:
         # For each SQL statement, the rows of parameters to run it with. The statements run in the
         # order of these keys, and an item must be deleted before its successor is inserted.
         self._rows: dict[str, list[tuple[Any, ...]]] = defaultdict(list, {_DELETE_ITEM: []})
-        # The sizes of the needed bodies that join, and that leave, each group of nodes.
+        # The sizes of the needed bodies that join, and that leave, each group of nodes. The key is
+        # the group's node names, separated by spaces.
         self._joining: dict[str, list[int]] = defaultdict(list)
         self._leaving: dict[str, list[int]] = defaultdict(list)
         # For each job, the number and the size of the bodies that it has finished.
@@ -173,7 +190,8 @@ class _Changes:
         # This node's changed files by the body's hash, and whether it has lost a needed file.
         self._report: dict[str, holdings.Report] = {}
         self._reports_loss = False
-        # For each body whose count is removed, the time at which its object was deleted.
+        # For each body whose count is removed, the time at which its object was deleted. With these
+        # times, `deleted_bodies` later tells leftover files from lost data.
         self._deleted_ms: dict[str, int] = {}
 
     def count(self, body: Body, verdict: Verdict) -> None:
@@ -187,6 +205,8 @@ class _Changes:
         if new == old and (new is None or body.size_bytes == body.counted_bytes):
             return
         if new:
+            # `since_ms` says since when the body has been in its present condition, such as unused
+            # or short of copies.
             since_ms = body.since_ms if verdict.keeps_time else self._now_ms
             self._rows[_SAVE_COUNT].append((body.sha256, body.size_bytes, since_ms, *new))
         else:
@@ -206,7 +226,7 @@ class _Changes:
     def queue(self, body: Body, verdict: Verdict, for_job: int) -> None:
         """Add a body's next step in the repair queue to the changes that `save` will write.
 
-        A job that no longer has work for the body gets the body counted as done.
+        If a job has no more work for the body, the body is added to that job's progress.
 
         Args:
             for_job: The job on whose behalf the body is counted, or `NO_JOB`.
@@ -216,9 +236,9 @@ class _Changes:
         if body.facts.is_marked and not decision.present.here:
             self._rows[UNMARK].append(pieces.name_range(body.sha256))
 
-        # Find the job of the next step, and count the body as done for its former jobs.
+        # Find the job of the next step. For the body's other jobs, the body is now done.
         job = self._job(body, decision, step, for_job)
-        # A wait needs an item only to keep its job from counting the body as done.
+        # A wait is no work. It gets an item only so that its job does not take the body for done.
         is_wait_without_job = step is Step.WAIT and job == NO_JOB
         is_queued = step not in STEPS_WITHOUT_WORK and not is_wait_without_job
         former_jobs = {for_job, item.job if item else NO_JOB}
@@ -228,7 +248,8 @@ class _Changes:
         if not item and not is_queued:
             return
 
-        # Work out the item's fields. Items with fewer `copies` are carried out first.
+        # Work out the item's fields. Items with fewer `copies` are carried out first. A step that
+        # works on one of this node's disks names the disk, because each disk has its own worker.
         is_for_disk_worker = step.value in body_queue.DISK_KINDS
         disk = _disk_for(decision, step) if is_for_disk_worker else ""
         is_requested = step is decision.body.requested
@@ -239,7 +260,8 @@ class _Changes:
 
         # Update the item if its step stays the same, and otherwise replace it.
         if item and is_queued and item.kind == step:
-            # The `disk` of a fetch is set by the module `fetches`, and not by the census.
+            # The `disk` of a fetch names its source. The module `fetches` sets it when it takes up
+            # the item, so the census must keep it.
             new_disk = item.disk if step is Step.FETCH else disk
             self._update_item(body, decision, _ItemFields(new_disk, job, copies))
             return
@@ -254,15 +276,17 @@ class _Changes:
     def _job(self, body: Body, decision: Decision, step: Step, for_job: int) -> int:
         """Return the ID of the job that a body's next step belongs to, or `NO_JOB`.
 
-        The first rule that applies decides:
+        "The old job" is the job of the body's present queue item. The first rule that applies
+        decides:
 
-        - A delete or a check keeps its job if it was queued already, and otherwise has none.
-        - A requested fetch of a body of which this node has no whole copy keeps the item's job.
-        - A send belongs to the drain, the job that copies this node's bodies to other nodes before
-          it leaves. Without a drain, it keeps the item's job.
-        - A move belongs to the open job that empties (unloads) the disk concerned, and any other
-          step to the job that refills that disk. Without such a job, the step belongs to `for_job`,
-          or else keeps the item's job.
+        - A delete or a check keeps the old job if the same step was queued already, and otherwise
+          has no job.
+        - A requested fetch keeps the old job if this node has no whole copy of the body.
+        - A send belongs to the `DRAIN` job, which copies this node's bodies to other nodes before
+          this node leaves. Without that job, a send keeps the old job.
+        - A move belongs to the `UNLOAD` job that empties the step's disk, and any other step to the
+          `REFILL` job that copies again what the disk had before it failed. Without such a job, the
+          step belongs to `for_job`, or else keeps the old job.
         """
         item = body.facts.item
         item_job = item.job if item else NO_JOB
@@ -271,6 +295,7 @@ class _Changes:
             item_job = NO_JOB
         if step in (Step.DELETE, Step.CHECK):
             return item_job if item and item.kind == step else NO_JOB
+        # The items of a paused or ended job are not carried out, so some fetches must leave it.
         is_stopped = item_job != NO_JOB and item_job not in self._running_jobs
         if item and is_stopped and _must_leave_stopped_job(item, decision, step):
             item_job = NO_JOB
@@ -304,14 +329,14 @@ class _Changes:
         is_damaged_and_unused = item.damaged_files and decision.body.use is Use.UNUSED
         if _has_new_files(body, decision) or is_damaged_and_unused:
             self._rows[_RETRY_ITEM].append((self._now, item.id))
-        # The rest concerns the fetches that `_delay_seconds` may have delayed for long: those that
-        # have no `disk` yet, of bodies that are not plain.
+        # `_delay_seconds` gives a long delay to a fetch only if the body is not plain. A fetch that
+        # has a `disk` has been taken up already, and so is no longer delayed.
         if item.kind != Step.FETCH or item.disk or decision.wanted.is_plain:
             return
         has_reason_to_wait = decision.wanted.is_stopgap or decision.is_left_to_another
         has_lost_copy = fields.live_copies < item.live_copies
         if has_lost_copy or not has_reason_to_wait:
-            # An item that is due within a head start is left as it is.
+            # Make the item due now, unless it is due within `HEAD_START_SECONDS` anyway.
             soon = self._now + timedelta(seconds=HEAD_START_SECONDS)
             self._rows[_END_WAIT].append((self._now, item.id, soon))
 
@@ -325,6 +350,7 @@ class _Changes:
         item = body.facts.item
         assert item is not None
         self._rows[_DELETE_ITEM].append(_as_read(item))
+        # The `COUNTED_PLACES` are the database and the working disks.
         if item.kind == Step.FETCH and decision.body.place in COUNTED_PLACES:
             self._rows[_REPAIRED].append((self._now, body.sha256))
         elif item.kind == Step.FETCH and step is not Step.CHECK:
@@ -340,6 +366,7 @@ class _Changes:
             self._rows[_ADD_TO_GROUP].append((nodes, *change))
             self._rows[_DELETE_GROUP].append((nodes,))
         if self._done or any(self._rows.values()):
+            # `commit.run` calls the function in a database transaction.
             commit.run(self._write)
 
     def _write(self) -> None:
@@ -350,9 +377,9 @@ class _Changes:
         for job, load in self._done.items():
             body_queue.add_to_job(job, "done", load.bodies, load.size_bytes)
         if self._report:
-            # A position counts all changes that were ever reported. `loss_position` is that of the
-            # last report of a loss. The random token lets a reader notice that a restored database
-            # has used a position again.
+            # A report's `position` is the number of all changes that this node has reported so far.
+            # `loss_position` is the position of the last report with a lost file. The random token
+            # lets a reader notice that a restored database has used a position again.
             position, _, loss_position = member_tables.newest_report()
             position += len(self._report)
             BodyReport.objects.create(
@@ -373,7 +400,10 @@ def _as_read(item: Item) -> tuple[int, str, bool]:
 
 
 def _has_new_files(body: Body, decision: Decision) -> bool:
-    """Return whether any node that has files of a body had none or others at the last count."""
+    """Return whether any node has files of the body that differ from those at the last count.
+
+    A node that has lost all its files of the body does not count.
+    """
     last_count = body.facts.last_count
     if last_count is None:
         return False
@@ -382,10 +412,10 @@ def _has_new_files(body: Body, decision: Decision) -> bool:
 
 
 def _must_leave_stopped_job(item: Item, decision: Decision, step: Step) -> bool:
-    """Return whether a body needs a fetch that the stopped job of its queue item must not delay.
+    """Return whether a body's next step is a fetch that must not wait for the item's stopped job.
 
-    That holds if the item was for another step, or if the body has lost a copy since and is no
-    longer protected.
+    That is so if the item was queued for another step than a fetch. It is also so if the body has
+    lost a copy since the item was last updated, and now lacks its full redundancy.
     """
     has_lost_copy = decision.present.live_copies < item.live_copies
     is_at_risk = has_lost_copy and not decision.wanted.is_protected
@@ -414,12 +444,14 @@ def _delay_seconds(body: Body, decision: Decision, step: Step, job: int) -> floa
     An item waits if its work will probably become unnecessary: a write is still bringing the body
     or its object, or another node is expected to do the work first.
     """
+    # Each `min` below lets a setting that is shorter than the head start shorten the wait too.
     if step is Step.DELETE:
         return min(HEAD_START_SECONDS, settings.RS3GW_BLOB_GRACE_SECONDS)
     if step is Step.FETCH and decision.wanted.is_stopgap:
+        # Give the other nodes time to make their files, before extra copies are made here.
         return float(settings.RS3GW_REBUILD_AFTER_SECONDS)
-    # `is_left_to_another` means that another node is first in line for the same work. A body is
-    # marked if a drop on this node has already announced that it deletes the body's files.
+    # `is_left_to_another` means that another node is first in line for the same work. A marked
+    # body does not wait, because its drop has begun already.
     if decision.is_left_to_another and not body.facts.is_marked:
         # A drop need not wait if the body's pieces have been verified already.
         if step is Step.DROP and checked_codes.among([body.sha256]):
@@ -435,7 +467,9 @@ def _is_new(body: Body, decision: Decision) -> bool:
     """Return whether the write of a body may still be bringing its files."""
     state = decision.body
     if decision.wanted.is_plain or state.requested:
-        # Such a body is new if it never had all its copies, and this node has no whole copy.
+        # `was_protected` is also set for a body that is too old to be a new write. `NOWHERE` means
+        # that this node has no whole copy.
         return not state.was_protected and state.place is Place.NOWHERE
+    # Any other body is new if this is its first count, or if its last count is only seconds old.
     count_age_ms = clock.now_ms() - body.since_ms
     return not body.facts.last_count or count_age_ms < 1000 * HEAD_START_SECONDS

@@ -1,14 +1,18 @@
-"""Declares the messages of the commands for buckets, imports, jobs, backups and the configuration.
+"""Declares what the commands for buckets, imports, jobs, backups and the configuration print.
 
-After a change, a command tells a person at a terminal what is true now and what to do next. That
-message is an `Outcome`. `OUTCOMES` maps each command to its outcome, or to a function that builds
-the outcome from the "facts": the command's arguments together with the fields of its REST response.
+After a command has changed something, it tells the person at the terminal what is true now and what
+to do next. That message is an `Outcome`, whose first two arguments are these two texts:
 
-The first two arguments of an `Outcome` are the sentence about what is true now and the next step,
-which is printed after "Next:". Both are templates: a `{name}` in them is later replaced by the
-value of that name in the outcome's `more_facts`, or else by the fact of that name. `details` are
-lines below the sentence, and empty `warnings` are not printed. `format_cell` turns a value into one
-printable line.
+    Deleted the bucket photos.
+    Next: see the others with `rs3gw buckets`.
+
+Both texts are templates, which are filled in later from the *facts*: one dictionary with the
+command's arguments and the fields of its REST response. An outcome's `more_facts` add to the facts
+or override them. Its `details` and `warnings` are printed between the two texts, except for empty
+warnings.
+
+`OUTCOMES`, at the end of the file, maps each command to its outcome. If the wording depends on the
+facts, the command maps to a function that takes the facts and returns the outcome.
 """
 
 from collections.abc import Callable
@@ -35,7 +39,11 @@ def _history(history: Facts) -> Outcome:
 
 
 def _storage_class(storage_class: Facts) -> Outcome:
-    """Return the outcome of `storage-classes change`: whether objects stay at the S3 endpoint."""
+    """Return the outcome of `storage-classes change`: where the class's objects are now kept.
+
+    A storage class moves objects to an external S3 endpoint. `brings_back` is the class's setting
+    that moves them back to the nodes.
+    """
     return Outcome(
         "The objects of the storage class {name} now return to the nodes."
         if storage_class["brings_back"]
@@ -45,10 +53,10 @@ def _storage_class(storage_class: Facts) -> Outcome:
 
 
 def _state_of(job: Facts) -> Facts:
-    """Return the value for the placeholder `{state}` of a job.
+    """Return the `more_facts` that fill in the placeholder `{state}` of a job.
 
-    A job can end in the state `done` without having achieved its aim. Its field `outcome`, which
-    has nothing to do with the class `Outcome`, then says how it has ended and is shown instead.
+    A job can end in the state `done` without having achieved its aim. The job's field `outcome`
+    (unrelated to the class `Outcome`) then says how it has ended, and is shown as the state.
     """
     ending = job.get("outcome") or "complete"
     return {"state": job["state"] if ending == "complete" else ending.replace("_", " ")}
@@ -74,6 +82,7 @@ def _import(job: Facts) -> Outcome:
     return Outcome(
         "The import of {bucket} from {region} is {state}.",
         "to go on, run `rs3gw imports resume {bucket}`." if is_paused else _FOLLOW_IMPORT,
+        # `format_cell` turns a value into one printable line.
         details=[format_cell(job["advice"])] if job["advice"] else [],
         warnings=[job["last_error"]],
         more_facts=_state_of(job),
@@ -83,7 +92,8 @@ def _import(job: Facts) -> Outcome:
 def _minio_import(report: Facts) -> Outcome:
     """Return the outcome of `imports start-minio`.
 
-    It counts the imported items by result, and lists the items that were skipped or have notes.
+    The report has an item for each thing that was found in MinIO, such as a bucket or a user. The
+    message counts the items by result, and lists those that were skipped or have notes.
     """
     results = [item["result"] for item in report["items"]]
     noted = [item for item in report["items"] if item["notes"] or item["result"] == "skipped"]
@@ -98,7 +108,8 @@ def _minio_import(report: Facts) -> Outcome:
 def _resolved_conflicts(result: Facts) -> Outcome:
     """Return the outcome of `conflicts resolve`, for one named conflict or for a whole bucket.
 
-    A conflict is a pair of concurrent writes to the same key.
+    A conflict consists of concurrent writes to the same object key. Resolving it chooses the write
+    that stays, `kept_write`.
     """
     # `conflict` is the command's argument, which is "" if no single conflict was named.
     if result["conflict"]:
@@ -117,8 +128,9 @@ def _resolved_conflicts(result: Facts) -> Outcome:
 def _backup_outcome_builder(lead: str) -> Callable[[Facts], Outcome]:
     """Return a function that builds the outcome of a command that starts a backup on each node.
 
-    `lead` is the beginning of the sentence, such as "The". The function completes the sentence with
-    the state of the new backup, and turns each node's problem and notes into warnings.
+    `lead` is the beginning of the sentence, to which the state of the new backup is appended. For
+    example, "The" gives "The new backup is not complete." Each node's problem and notes become
+    warnings.
     """
 
     def outcome(backups: Facts) -> Outcome:

@@ -1,14 +1,16 @@
-"""Makes and resolves the ids by which the admin's addresses and forms name database rows.
+"""Gives database rows ids for the URLs and forms of the admin that are valid on every node.
 
-The admin is the web interface, and an address is one of its URLs. A region is a cluster.
+The admin is the web interface. The nodes of a region (a cluster) replicate rows such as buckets and
+users, which are called *shared* rows. But each node has its own database and assigns its own
+primary keys, and behind a load balancer the next request may go to another node. A primary key in a
+URL could then name the wrong row.
 
-The nodes of a region replicate rows such as buckets and users, but each node has its own database
-and assigns its own primary keys. Behind a load balancer, the next request may go to another node.
-So the id of such a shared row is made of fields that are the same on all nodes, joined by commas,
-with unsafe characters written as `~` and two hex digits.
+So the *id* of a shared row is made of fields that are the same on all nodes, joined by commas.
+Unsafe characters are written as `~` and two hex digits. For example, the values "rule" and "a/b"
+give the id `rule,a~2Fb`. `id_of` makes an id, and `find` returns the row that an id names.
 
-An id never consists only of digits. Digits are taken for a primary key, as in the addresses of
-releases before 0.6.0.
+An id never consists only of digits. `find` takes digits for a primary key, so that the URLs of
+releases before 0.6.0 still work.
 """
 
 import re
@@ -25,7 +27,7 @@ from rs3gw.common.slots import Slot
 from rs3gw.common.units import parse_count
 
 # For the label of each shared model, the fields that make up a row's id. Other models keep their
-# primary keys, and their addresses name the node that has the row.
+# primary keys, and their URLs name the node that has the row.
 ID_FIELDS = {
     "auth.user": ("username",),
     "cluster.jointoken": ("token_id",),
@@ -53,13 +55,15 @@ ID_FIELDS = {
 # How many characters of these fields go into an id, so that pages do not show a token's whole hash.
 _SHORTENED_FIELDS = {"digest": 16}
 _SEPARATOR, _ESCAPE = ",", "~"
-# The characters to escape: those that are unsafe in an address; "_" before two hex digits, which
+# The characters to escape: those that are unsafe in a URL; "_" before two hex digits, which
 # Django's admin reads as an escape of its own; and a leading ".", because browsers remove "." and
-# ".." from addresses.
+# ".." from URLs.
 _TO_ESCAPE = re.compile(r"[^A-Za-z0-9_.:@-]|_(?=[0-9A-F]{2})|^\.")
-# Returns whether the region has other nodes. A `Slot` is a function that a higher layer provides.
+# A `Slot` is a callback whose function `rs3gw.wiring` supplies later. This one takes no arguments,
+# and returns whether the region has other nodes.
 has_other_nodes: Slot[[], bool] = Slot()
-# Returns this node's name for a row of a shared model that only this node has, and otherwise "".
+# Not every row of a shared model is replicated: a user of the admin may exist on one node only.
+# This returns this node's name for such a row if the region has other nodes, and otherwise "".
 sole_node_of: Slot[[Model], str] = Slot()
 
 
@@ -69,7 +73,7 @@ def is_shared(model: type[Model]) -> bool:
 
 
 def id_of(row: Model) -> str:
-    """Return a row's id, which needs no quoting in an address; the primary key if not shared."""
+    """Return a row's id, which needs no quoting in a URL; for an unshared model the primary key."""
     fields = ID_FIELDS.get(row._meta.label_lower)
     if fields is None:
         return str(row.pk)
@@ -106,8 +110,9 @@ def find[Row: Model](rows: QuerySet[Row], row_id: str, *, is_change: bool) -> Ro
     """Return the row among `rows` that an id or a primary key names, or None.
 
     Args:
-        is_change: Whether the row is about to be changed. A primary key then names no shared row
-            if the region has other nodes, because the key may have come from another node.
+        is_change: Whether the caller is about to change the row. If the region has other nodes, a
+            shared row is then found only by its full id. A primary key is refused, because it may
+            have come from another node, where it names a different row.
     """
     fields = ID_FIELDS.get(rows.model._meta.label_lower)
     if fields is None or row_id.isdigit():
@@ -117,6 +122,7 @@ def find[Row: Model](rows: QuerySet[Row], row_id: str, *, is_change: bool) -> Ro
         return rows.filter(pk=parse_count(row_id) or 0).first()
     # With `%` in place of `~`, the escapes are those of a URL.
     values = [unquote(part.replace(_ESCAPE, "%")) for part in row_id.split(_SEPARATOR)]
+    # An id with too few values, or with a NUL character, names no row.
     if len(values) < len(fields) or any("\0" in value for value in values):
         return None
     # A value beyond the fields is a node's name. It is compared later, so `zip` may drop it here.

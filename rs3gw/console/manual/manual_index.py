@@ -1,7 +1,7 @@
 """Reads the manual's navigation from docs/README.md, the one place that orders the pages.
 
-In that file, a `##` heading starts a tab, and a `###` heading starts a group in that tab. Each list
-item that begins with a link is a page of that group.
+The navigation has three levels: tabs, groups within a tab, and pages. In that file, a `##` heading
+starts a tab, a `###` heading starts a group, and each list item that begins with a link is a page.
 
 The web admin and the manual's own website both use this module. The website is built in an
 environment without Django, so the module may import only the standard library.
@@ -32,6 +32,7 @@ class Entry:
 
     @property
     def is_for_users(self) -> bool:
+        """Whether the page is meant for users, and not only for the project's maintainers."""
         return self.tab != TAB_FOR_MAINTAINERS
 
 

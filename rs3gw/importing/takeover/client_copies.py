@@ -1,21 +1,23 @@
-"""Finds and repairs the copies that clients have made of objects with wrong bytes.
+"""Finds and repairs the copies that S3 clients have made of wrongly imported objects.
 
-Release 0.5.0 could store wrong bytes when it took over the objects on a stopped MinIO's drives. The
-check job (`recheck`) first repairs the imported versions, and gives each a `TakenVersion` record.
-It then calls this module, in time slices called "turns".
+Release 0.5.0 could store wrong bytes when it imported the objects on a stopped MinIO's drives. A
+background job (`recheck`) first repairs the imported versions, and stores the result for each as a
+`TakenVersion` record. But meanwhile a client may have copied or moved a wrong object, or changed
+its metadata. That makes a new version with the same wrong bytes, here called a *copy*. The job
+therefore calls `check_all` next.
 
-A copy, a move, or a change of metadata keeps the bytes and the entity tag of its source. The search
-therefore reads every version that has a suspect entity tag. An entity tag is suspect if it belongs
-to a version from MinIO that was wrong, or that a client replaced before the check.
+A copy keeps the entity tag (ETag) of its source, so the search reads every version with a *suspect*
+entity tag. That is the tag of an imported version that was wrong, or that a client overwrote or
+deleted before the job could check it. A wrong copy is repaired from an *original*, which is a
+version with the same entity tag on MinIO's drives. If that fails, the copy is marked `WRONG_BYTES`
+and is no longer served.
 
-Once MinIO's files are gone, the entity tags of the replaced versions are unknown. The search then
-reads every unencrypted version that clients have written, provided that all entity tags here should
-be MD5s.
+Once MinIO's files are gone, the entity tags of the overwritten and deleted versions are unknown.
+The search then reads every unencrypted version that clients have written, and compares its MD5 with
+its entity tag. That is possible only if all entity tags in this store should be MD5s.
 
-An `Entry` is one version of an object. Its `headers.imported` has the marks that an import has
-left, such as `WRONG_BYTES` for a version that is known to be wrong and is not served. A
-`StoredCopy` is an entry with its bucket, and with the *originals* that can repair it: MinIO's
-versions that have the right bytes.
+An `Entry` is the metadata of one version. Its `headers.imported` is a dictionary of the marks that
+an import has left, such as `WRONG_BYTES`. A `StoredCopy` is an entry with its bucket and originals.
 """
 
 from collections.abc import Container, Sequence
@@ -40,7 +42,8 @@ ROWS_PER_STEP = 500
 # How many of MinIO's versions are tried as the source of one repair. All versions with the same
 # entity tag have the same bytes, so a second or third is needed only if the first is damaged.
 ORIGINALS_MAX = 3
-# The records whose entity tags are suspect. This is a lazy query, which each use runs anew.
+# The records whose entity tags are suspect. `REPLACED` means overwritten or deleted by a client.
+# This is a lazy query, which each use runs anew.
 _suspects = TakenVersion.objects.filter(
     state__in=(TakenState.REPAIRED, TakenState.WRONG, TakenState.REPLACED), size_bytes__gt=0
 )
@@ -49,17 +52,22 @@ _suspects = TakenVersion.objects.filter(
 def check_all(turn: Turn[HealingJob], threads: JobThreads, *, has_files: bool) -> bool:
     """Search all buckets for clients' copies of wrongly imported objects, and check each copy.
 
-    The search resumes after the job's cursor, which is the primary key of the last examined row.
-    The result is True if the search has ended, and False if it needs another turn.
+    The job runs in time slices, called turns. Each call resumes after the job's cursor, which is
+    the primary key of the last examined row of `ObjectVersion`.
 
     Args:
         turn: The job, and the time slice that it may use now.
         threads: Runs the reads in parallel, and counts the job's progress.
         has_files: Whether MinIO's files are still on the drives.
+
+    Returns:
+        True if the search has ended, and False if it needs another turn.
     """
+    # Whether to read all clients' unencrypted versions, and not only those with suspect tags.
     reads_all = not has_files and _are_all_etags_digests()
     if not TakenBucket.objects.exclude(earlier_import={}).exists():
-        # No bucket comes from an import that kept no records, as those of release 0.5.0 did.
+        # `earlier_import` is {} unless a bucket was imported without `TakenVersion` records, as
+        # release 0.5.0 did. Without such a bucket, there is nothing to search for.
         return True
     while (reads_all or _suspects.exists()) and turn.should_continue():
         remaining = ObjectVersion.objects.filter(pk__gt=int(turn.job.cursor or 0)).order_by("pk")
@@ -99,7 +107,7 @@ def _are_all_etags_digests() -> bool:
     Only then does a mismatch prove that the takeover stored wrong bytes. An import over S3 keeps
     entity tags of any form, and a client's copy of an imported object keeps them too.
     """
-    # An import from drives has no `region`, which names the source of an import over S3.
+    # An import's `region` names the S3 server that it reads from, and is "" for MinIO's drives.
     over_s3 = CopyJob.objects.filter(kind=CopyKind.IMPORT).exclude(region="")
     # `can_prove_wrong` is false if MinIO gave random entity tags, or had only one drive.
     return stored_copies.can_prove_wrong() and not over_s3.exists()
@@ -108,21 +116,23 @@ def _are_all_etags_digests() -> bool:
 def _copies_among(entries: Sequence[Entry], suspect_etags: Container[str]) -> list[StoredCopy]:
     """Select the versions that a client may have made by copying a wrongly imported object.
 
-    Only versions that were written in this region qualify. A version with one of the
-    `suspect_etags` is returned with the originals on MinIO's drives that can repair it. Any other
-    version is returned without originals, and only if it is unencrypted, because it can be checked
-    only against its entity tag.
+    Only versions that were written in this region (this cluster) qualify. A version with one of the
+    `suspect_etags` is returned with the originals that can repair it. Any other version has no
+    originals, and can be checked only against its entity tag. It is returned if it is unencrypted.
     """
-    # A bucket whose writes are held cannot take a repair now.
+    # `writes_held_for` is set while another region takes a bucket's writes. Such a bucket cannot
+    # take a repair here.
     writable_buckets = Bucket.objects.filter(state=BucketState.LIVE, writes_held_for="")
     buckets = writable_buckets.in_bulk({entry.bucket_id for entry in entries})
     copies = []
     for entry in entries:
         marks, bucket = entry.headers.imported, buckets.get(entry.bucket_id)
-        # A copy inherits the import's marks from its source, but has a version ID of its own.
+        # Skip the imported versions themselves, which the job has checked already. A copy inherits
+        # the import's marks from its source, but its version ID differs from the one in the marks.
         is_original = is_imported(entry) and marks.get("version") == entry.version_id
         # A repair gives a version the bytes of the original with the same entity tag. Another
-        # region could claim any entity tag, and so obtain an object that it may not read.
+        # region could replicate a version with any entity tag, and so obtain the bytes of an object
+        # that it may not read. So replicated versions are skipped.
         # `headers.source` marks a version whose bytes were changed on the way from another region.
         is_local = entry.origin_region == settings.RS3GW_REGION and not entry.headers.source
         if bucket is None or is_original or not is_local:
@@ -135,9 +145,13 @@ def _copies_among(entries: Sequence[Entry], suspect_etags: Container[str]) -> li
 
 
 def _originals_of(entry: Entry) -> list[tuple[str, ListedVersion]]:
-    """Return MinIO's suspect versions with an entry's entity tag and size, with their buckets."""
+    """Return the originals that can repair an entry, each with the name of its bucket in MinIO.
+
+    These are the suspect versions with the entry's entity tag and size, at most `ORIGINALS_MAX`.
+    """
     records = _suspects.filter(etag=entry.etag, size_bytes=entry.size_bytes)
-    # The records of clients' copies are suspects too, and may be in buckets that MinIO never had.
+    # `_repair` adds records of clients' copies, which may be in buckets that MinIO never had.
+    # `TakenBucket` lists the buckets that came from MinIO.
     of_minio = records.filter(bucket__in=TakenBucket.objects.values("name")).order_by("pk")
     return [(record.bucket, _as_listed(record)) for record in of_minio[:ORIGINALS_MAX]]
 
@@ -150,9 +164,10 @@ def _as_listed(record: TakenVersion) -> ListedVersion:
 
 
 def _repair(copy: StoredCopy, threads: JobThreads) -> None:
-    """Repair a client's copy or mark it as wrong, and store a record of either outcome.
+    """Repair a client's copy or mark it as wrong, and store the result as a `TakenVersion`.
 
-    Nothing is recorded for an unmarked copy that turns out to be right, or cannot be judged.
+    Nothing is stored for a copy without the mark `WRONG_BYTES` that turns out to be right, or that
+    cannot be judged.
     """
     repair = partial(stored_copies.check_and_repair, transfer=threads.transfer)
     [state] = threads.parallel.run(repair, [copy])

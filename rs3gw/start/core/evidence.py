@@ -1,17 +1,19 @@
 """Defines the facts that a starting node collects about its storage, before it changes anything.
 
-`rs3gw.start.gathering` fills in an `Evidence`, and `verdict.decide` chooses from that alone whether
-to create, upgrade, recover or serve the node, or to refuse the start.
+`rs3gw.start.gathering` fills in an `Evidence`, the class at the end of this file that contains the
+others. From that alone, `verdict.decide` chooses whether to create, upgrade, recover or serve the
+node, or to refuse the start. A fact that could not be determined has a value of its own, such as
+`Reach.SILENT`. It is never recorded as "nothing there", because a new node could then be created
+over existing data.
 
-A node has a data directory with its identity and usually its database, and may have further drives
-for the contents of objects. Here, "drive" and "disk" both mean such a further folder, and "folder"
-means a drive or the data directory. The index is the metadata of all objects in the database. A
-node without peers (other members of its cluster) can keep a backup of the index on its drives. An
-unconfirmed node is a restored or copied node, which deletes and sends nothing until an operator
-confirms it.
+The facts concern these things:
 
-A fact that could not be determined has a value of its own, such as `Reach.SILENT`. It is never
-recorded as "nothing there", because a new node could then be created over existing data.
+- The *data directory* has the node's name in `identity.json`, and usually the node's database.
+- A *drive*, or disk, is a further directory for the contents of objects. A node claims a drive by
+  writing its name into a file there, the *disk marker*.
+- A *folder* is either of the two.
+- The *index* is the metadata of all objects in the database. A node without *peers* (other members
+  of its cluster) can keep a backup of the index on its drives, and recover the index from there.
 """
 
 from dataclasses import dataclass
@@ -24,7 +26,7 @@ NEW_NODE_BYTES = 8 * 2**20
 
 
 class Way(StrEnum):
-    """The command that asks for a start, and thereby what the start is allowed to do."""
+    """The `rs3gw` command that starts the node. The command limits what the start may do."""
 
     SERVE = "serve"
     CREATE_AND_SERVE = "serve --init"
@@ -35,17 +37,17 @@ class Way(StrEnum):
     JOIN = "join"
     WORK = "worker"
     RESTORE = "backup restore"
-    # Any other command, on a node that does not run.
+    # Any other command that is run while the node's server is not running.
     COMMAND = "command"
 
     @property
     def serves(self) -> bool:
-        """Whether the command opens the node's ports, and so needs its folders for itself."""
+        """Whether the command runs the server, and so needs the node's folders for itself alone."""
         return self in {Way.SERVE, Way.CREATE_AND_SERVE, Way.SERVE_DRIVES}
 
     @property
     def initialises(self) -> bool:
-        """Whether the command creates what is missing: tables, identity, login and key."""
+        """Whether the command creates what is missing: tables, identity, first login and key."""
         return self in {Way.CREATE_AND_SERVE, Way.SERVE_DRIVES, Way.INITIALISE}
 
 
@@ -81,22 +83,24 @@ class Folder:
         problem: The operating system's error text, if the folder cannot be read.
         node: The node's name in the folder's `identity.json`; "" if that file is damaged, and None
             if the folder is no node's data directory.
-        index_made_at: When `identity.json` was written, in Unix seconds; 0 without that file.
-        disk_of: The node's name in the disk marker, the file by which a node claims a drive; "" if
-            the marker names no node, and None without a marker.
+        index_made_at: When the folder became a data directory, which is the modification time of
+            `identity.json` in Unix seconds; 0 without that file.
+        disk_of: The node's name in the disk marker; "" if the marker names no node, and None
+            without a marker.
         cluster_id: The cluster's ID in the disk marker; "" for a node without a cluster.
         has_backup: Whether the folder has a backup of an index.
-        has_key: Whether the folder has a secret key that a node has generated.
+        has_key: Whether the folder has the file with a node's generated secret key.
         has_minio: Whether the folder contains MinIO's system folder.
-        trace: A file of any object store, if the folder has neither an identity nor a marker.
+        trace: A file that shows that some object store has data here. It is searched for only if
+            the folder has neither an identity nor a disk marker.
         holder: A description of the running process that has locked the folder; "" if none has.
         can_map: Whether the file system can map files into memory, which SQLite needs.
         free_bytes: The free space of the file system. The default is enough for a new node.
         device: The device number of the file system; 0 for the root file system.
         is_expected: Whether the node's list of disks says that a known disk belongs at this path.
-        age: How the folder's stamp compares with the database; None if that is not known. The stamp
-            is a file with a generation number, which shows whether the folder is older or newer
-            than the database expects.
+        age: Whether the folder is older or newer than the database expects, as after somebody has
+            put back an old copy of one of them; None if that is not known. The age is read from the
+            folder's *stamp*, a file with a generation number that the database records too.
         was_alone: Whether the node that wrote the stamp had no peers at that time.
     """
 
@@ -122,7 +126,7 @@ class Folder:
 
     @property
     def name(self) -> str | None:
-        """The node whose files are here: "" if its name is unreadable, None if there are none."""
+        """The name of the node that has used the folder; "" if unreadable, None if no node has."""
         return self.disk_of if self.node is None else self.node
 
     @property
@@ -155,8 +159,8 @@ class Database:
     """The state of the node's database.
 
     Attributes:
-        is_named: Whether RS3GW_DATABASE_URL is set; otherwise the database is in the data
-            directory.
+        is_named: Whether the setting RS3GW_DATABASE_URL names the database; otherwise the database
+            is in the data directory.
         problem: A message with advice, if the database cannot be used or its tables are too new.
         newer_index: A text such as "from 2026-01-02 03:04:05 UTC" if the drives have a newer index
             than the database; otherwise "".
@@ -176,6 +180,7 @@ class Peers(StrEnum):
     """Whether the node has other cluster members. Each value completes "The node ..."."""
 
     NONE = "has no other member"
+    # The settings leave open whether the node is meant to be part of a cluster.
     UNDECIDED = "has addresses of a cluster in its settings, but no RS3GW_CLUSTER_ENABLED"
     AWAITED = "has a join token, and has not joined yet"
     # The start does not wait for the members. The running node compares its data with a member's
@@ -187,16 +192,19 @@ class Peers(StrEnum):
 class History:
     """What the data directory and the settings say about the node's past.
 
+    A node that was restored from a backup, or copied from another node, is marked as *unconfirmed*.
+    It then deletes and sends nothing until an operator confirms it.
+
     Attributes:
         has_run: Whether a start of this node has ever been completed.
         copy_reason: The proof, as a sentence, that the data directory is a copy; "" without proof.
         original_at: The former address of this node, if a node of the same name still answers
-            there; otherwise "".
+            there, which means that this node is a clone; otherwise "".
         is_marked: Whether the node is marked as unconfirmed already.
         stays_unconfirmed: Whether the node can never be confirmed, because it only rehearses a
             restore or has RS3GW_STAY_UNCONFIRMED.
-        was_restored: Whether a build before commit 1901a5e7 restored the node, and the node has not
-            run since. Those builds did not mark a restored node as unconfirmed.
+        was_restored: Whether the node was restored without being marked as unconfirmed, and has not
+            run since. Only builds before commit 1901a5e7 restored a node in that way.
         was_interrupted: Whether a recovery of the index from the drives began but did not finish.
     """
 
@@ -217,14 +225,16 @@ class Settings:
 
     Attributes:
         has_key: Whether the node's secret key is set, or stored in the data directory.
-        cluster_id: The cluster's ID, which is derived from its secret and its region.
+        cluster_id: The cluster's ID, which is derived from its secret and its region's name; "" if
+            clustering is off, or the settings have no cluster secret.
         lacks_cluster_secret: Whether clustering is turned on without a secret.
         name_problem: Why the node's stored identity cannot be used with these settings.
         takes_over: Whether the node is to take over the drives of a MinIO server.
         unsafe_folder: A message about a folder of this node that lies where MinIO would show it as
             a bucket, and could erase it.
-        unread_file: The path of a settings file that exists but was not read. It is either the file
-            in the current folder or that of the system service.
+        unread_file: The path of a settings file that exists but was not read, and so may name the
+            data of an existing node. It is the file in the working directory or that of the system
+            service.
         other_volume: The path of a folder that MinIO's environment variables or its container image
             use for data, but that this node would not use.
         recovery_command: The shell command that recovers this node from its drives.
@@ -271,10 +281,10 @@ class Evidence:
 
     @property
     def compared_drives(self) -> tuple[Folder, ...]:
-        """The drives whose backups of the index are compared with the database.
+        """The drives that are searched for a backup of the index that is newer than the database.
 
-        These are the drives that are marked as this node's, and those without a marker. If no drive
-        is marked as this node's, all drives are compared.
+        If any drive is marked as this node's, these are the drives so marked and the drives without
+        a marker. Otherwise they are all drives.
         """
         own_name = self.data_dir.name
         has_own_drive = own_name is not None and any(

@@ -1,11 +1,13 @@
 """Computes HighwayHash-256 with MinIO's fixed key, in pure Python.
 
 MinIO splits an object into shards, one for each drive, and stores this checksum before each block
-of a shard, to detect bit rot. This implementation hashes only a few megabytes a second, so callers
-use it only where no faster check can tell which shard is damaged.
+of a shard, to detect bit rot. The import from MinIO's drives calls `digest` to verify such a block.
+This implementation hashes only a few megabytes a second, so the import uses it only where no faster
+check can tell which shard is damaged.
 
 The state consists of four vectors (`v0`, `v1`, `mul0`, `mul1`) of four 64-bit "lanes" each, and the
-input is mixed in as "packets" of 32 bytes. The names and constants are those of the algorithm.
+input is mixed in as "packets" of 32 bytes. The names, the constants and the order of operations are
+prescribed by the HighwayHash algorithm. Only the key is MinIO's choice.
 """
 
 import struct
@@ -52,7 +54,8 @@ class _State:
             mul1[n] ^= (new_v0 & _32_BITS) * (new_v1 >> 32)
         # Add the shuffled `v1` to `v0`, and then the shuffled new `v0` to `v1`.
         for target, source in ((v0, v1), (v1, v0)):
-            # With the lanes as its table, `translate` picks their bytes in the order of `_SHUFFLE`.
+            # `translate` serves as a fast permutation: byte i of its result is
+            # `table[_SHUFFLE[i]]`, and the table begins with the 32 bytes of `source`.
             table = _PACKET.pack(*source) + _TABLE_PADDING
             shuffled = _PACKET.unpack(_SHUFFLE.translate(table))
             for n in _LANES:
@@ -64,7 +67,7 @@ class _State:
         # The number of bytes in complete words of four bytes.
         whole_bytes = size - size % 4
         self.v0 = [(lane + (size << 32) + size) & _64_BITS for lane in self.v0]
-        # Rotate each half of each lane by itself.
+        # Rotate the upper and the lower 32 bits of each lane separately, by `size` bits.
         self.v1 = [(_rotate(lane >> 32, size) << 32) | _rotate(lane, size) for lane in self.v1]
         packet = bytearray(rest[:whole_bytes].ljust(_PACKET.size, b"\0"))
         leftover = rest[whole_bytes:]
@@ -87,7 +90,8 @@ class _State:
         """Return half of the digest: the modular reduction of the lanes `first` and `first + 1`."""
         low = _add_two_lanes(self.v0, self.mul0, first)
         high = _add_two_lanes(self.v1, self.mul1, first) & _126_BITS
-        # This is the remainder of `high` * x^128 + `low` by the polynomial x^128 + x^2 + x.
+        # Read the bits as the coefficients of polynomials over GF(2), where addition is XOR. The
+        # result is (`high` * x^128 + `low`) modulo (x^128 + x^2 + x).
         return ((low ^ (high << 1) ^ (high << 2)) & _128_BITS).to_bytes(16, "little")
 
 

@@ -1,13 +1,18 @@
-"""Turns the settings that MinIO has for all buckets into settings of each bucket.
+"""Turns MinIO's server-wide settings for encryption and CORS into settings of each bucket.
 
-MinIO can encrypt all objects and answer CORS requests by server-wide settings. A takeover of its
-drives keeps that behaviour by giving each imported bucket the equivalent S3 configuration.
+MinIO can encrypt all objects, and answer CORS requests, without any setting on the buckets. When
+rs3gw takes over the drives of a stopped MinIO, it keeps that behaviour by giving each imported
+bucket the equivalent S3 configuration.
+
+The import handles a bucket's settings as files, in the format of MinIO's export of bucket metadata.
+`volume_contents` builds the default files from `ENCRYPTION` and `cors_rule`, and `with_defaults`
+adds them to the buckets.
 """
 
 from collections.abc import Mapping
 from xml.etree.ElementTree import Element, SubElement, tostring
 
-# The settings of one bucket: the content of each file by its name in MinIO's bucket export.
+# The settings of one bucket: the content of each file by its name, such as "cors.xml".
 Files = Mapping[str, bytes]
 # The S3 configuration that makes a bucket encrypt new objects with SSE-S3.
 ENCRYPTION = (
@@ -32,7 +37,10 @@ def cors_rule(origins: str) -> bytes:
 
 
 def with_defaults(buckets: Mapping[str, Files], defaults: Files) -> dict[str, Files]:
-    """Return each bucket's settings files, with a default in place of a missing or empty file."""
+    """Return the settings files of each bucket, by the bucket's name, with the defaults added.
+
+    A bucket's own file wins over the default of the same name, unless the own file is empty.
+    """
     return {
         name: {**files, **{file: data for file, data in defaults.items() if not files.get(file)}}
         for name, files in buckets.items()
