@@ -1,9 +1,10 @@
 """Renders the tab "All changes" of the admin page "Events", with the newest change first.
 
 Every node records each write, delete and change of a setting as an event in its own log, from which
-the event is replicated. This page merges one page of each node's log. `with_node_values` fetches
-the other nodes' pages, by running `_own_log` on each of them. `KINDS` has the words that the page
-shows for each kind of event.
+the event is replicated. "Event" and "change" mean the same here.
+
+The view `log_page` merges one page of each node's log. Its decorator `with_node_values` passes the
+request on to every node, and each node answers with the result of `_own_log`.
 """
 
 from collections.abc import Mapping
@@ -39,8 +40,10 @@ STATES = {
 class LogForm(forms.Form):
     """The query parameters of the page: its filters, and the position `before` for paging.
 
-    `node` filters by the node on which a change was first made. With `before`, only events with a
-    smaller primary key are shown.
+    Attributes:
+        key: A whole object key, or the ID of a request that made changes.
+        node: The node on which a change was first made.
+        before: Only events with a smaller primary key are shown.
     """
 
     bucket = forms.CharField(max_length=63, required=False)
@@ -56,7 +59,7 @@ class LogLine:
 
     Attributes:
         pk: The event's primary key on that node.
-        what: The kind of the change, in words.
+        what: The kind of the change in words, such as "Written". `KINDS` has these words.
         state: The label and the colour from `STATES`.
         why_not_sent: Why the change is not sent to other regions, or "".
         origin_node: The node on which the change was first made.
@@ -130,16 +133,17 @@ def log_page(request: HttpRequest, nodes: NodeValues[NodeLog]) -> HttpResponse:
     """
     parameters = _valid_parameters(request)
     log_filter = LogFilter(**parameters)
-    # The links keep the filters, but not the position, so a changed filter begins at the newest.
+    # Links keep the filters but not `before`, so that a changed filter shows its newest events.
     filters = {name: value for name, value in parameters.items() if name != "before"}
     lines = [(node_id, line) for node_id, log in nodes.known.items() for line in log.lines]
     if len(nodes.known) > 1:
-        # The lines of a single node keep the order of its log, which is the newest first.
+        # Interleave the nodes' lines by time. A single log is in the right order already.
         lines.sort(key=lambda node_and_line: node_and_line[1].created_at, reverse=True)
     origins = sorted({origin for log in nodes.known.values() for origin in log.origin_nodes})
     context = {
         "title": "Events",
         "view": "log",
+        # The template fills the search form from these filter values.
         "wanted": log_filter,
         "filters": [
             _dropdown_filter("Bucket", "bucket", bucket_names(limit=BUCKETS_MAX), filters),
@@ -148,7 +152,8 @@ def log_page(request: HttpRequest, nodes: NodeValues[NodeLog]) -> HttpResponse:
         ],
         "nodes": nodes,
         "lines": lines,
-        # A position is a row of one node's log, so each node has a link of its own.
+        # The links to older events. A primary key is valid only in one node's log, so each node
+        # has a link of its own, which the template directs to that node alone.
         "older": {
             node_id: _query_string(filters | {"before": log.lines[-1].pk})
             for node_id, log in nodes.known.items()

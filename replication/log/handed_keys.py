@@ -1,17 +1,18 @@
-"""Shares with the whole region the encryption keys that a node used before it had a cluster secret.
+"""Lets all nodes decrypt what one node encrypted before it became part of a cluster.
 
-A region is a cluster of nodes, and the cluster secret is the secret that they all have. Each node
-also has a secret key of its own. A `KeySet` has the keys derived from one such secret key, by the
-purpose that each serves.
+The nodes of a region (a cluster) *seal*, that is encrypt, values that they all need, such as the
+secrets of access keys and the data keys of objects. They derive the encryption keys for that from
+their common *cluster secret*. A node without a cluster secret derives them from its own
+RS3GW_SECRET_KEY instead, the *node secret*. A `KeySet` has the keys that are derived from one node
+secret, one key for each purpose.
 
-A node without a cluster secret seals (encrypts) shared secrets and the data keys of objects with
-keys that it derives from its own secret key. The sealed values lie in settings, events, index rows
-and backups, and a node that joins later must be able to open them. None of these values is
-rewritten. Instead the node hands over its derived keys: it seals them with the cluster secret and
-stores them in a register, which is a setting that is replicated to all nodes of the region.
+Nodes that join later must be able to open the values that such a node has sealed. These values lie
+in settings, logs, object metadata and backups, and are not rewritten. Instead the node *hands over*
+its `KeySet`: it seals the set with the cluster secret, and stores the result in a *register*, a
+named value that is replicated to all nodes of the region. Every node does so, because it cannot
+know without reading all its data and backups whether its keys were ever used.
 
-Every node hands its keys over, because it cannot know without reading all its data and backups
-whether they were ever used. `replication.log.writes.key_handover` writes the registers, and
+`replication.log.writes.key_handover` writes the registers that `missing_registers` returns, and
 `secretbox` tries the keys from `of_region` when it decrypts.
 """
 
@@ -41,7 +42,8 @@ class HandedValue(TypedDict):
     sealed: str
 
 
-# Declares the registers of this module. When one arrives or changes, cached values are dropped.
+# The registers that hold the key sets. When one of them arrives or changes, the cache behind
+# `_cached_sets` is cleared.
 KEYS = registers.Kind("handed_keys", HandedValue, apply=registers.invalidate_cache)
 
 
@@ -53,8 +55,8 @@ def of_region() -> Sequence[KeySet]:
 def _read_sets(cluster_secret: str) -> list[KeySet]:
     """Decrypt all registers and return their sets of keys, skipping any that cannot be opened.
 
-    This node's own secret key and its former values (`node_secrets`) are tried too, because a
-    former cluster secret may be among them.
+    A register may have been sealed with a former cluster secret. Such a secret may be among the
+    present and former node secrets (`node_secrets`), so those are tried too.
     """
     secrets_to_try = [cluster_secret, *secretbox.node_secrets()]
     key_sets = []
@@ -65,21 +67,21 @@ def _read_sets(cluster_secret: str) -> list[KeySet]:
     return key_sets
 
 
-# `_read_sets` with a cache, whose key is the cluster secret.
+# `_read_sets`, with its result cached for each cluster secret.
 _cached_sets = cache.cached(_read_sets)
 
 
 def missing_registers() -> Mapping[str, HandedValue]:
     """Return the registers that this node still has to write, as values by register name.
 
-    There is one for each set of keys that this node knows and that has no register under the
-    current cluster secret. Without a cluster secret the result is empty.
+    A register is missing for each set of keys that this node knows, and that nobody has stored
+    sealed with the current cluster secret. Without a cluster secret the result is empty.
     """
     cluster_secret = settings.RS3GW_CLUSTER_SECRET
     if not cluster_secret:
         return {}
     own_sets = [secretbox.shared_keys_of(secret_key) for secret_key in secretbox.node_secrets()]
-    # A set that was already handed over lacks a register too if the cluster secret has changed.
+    # Include the sets that were handed over before: a new cluster secret needs new registers.
     known_sets = [*own_sets, *of_region()]
     existing_registers = KEYS.read_all()
     missing = {}
@@ -109,4 +111,5 @@ def _encode(keys: KeySet) -> bytes:
 
 
 def _decode(plaintext: bytes) -> KeySet:
+    """Parse the output of `_encode`."""
     return {purpose: base64.b64decode(text) for purpose, text in json.loads(plaintext).items()}

@@ -1,7 +1,8 @@
 """Runs a function on several items in parallel, each in a forked process.
 
-This is for computing work, for which threads would only wait for Python's global interpreter lock.
-The children inherit the function and the items, so only the results must be picklable.
+This is for CPU-bound work, which threads cannot speed up because of Python's global interpreter
+lock. The scan of MinIO's drives uses it. The child processes inherit the function and the items, so
+only the results must be picklable.
 """
 
 import os
@@ -36,8 +37,9 @@ def map_in_forks[Item, Result](
     finally:
         for _, pipe in children:
             pipe.close()
-        # A child inherits the reading ends of the children before it. One that is still sending
-        # thus sees its pipe break only after the later ones have ended, so begin with the last.
+        # After a failure, a child may still be blocked in `send`. It ends when all reading ends of
+        # its pipe are closed, and the children that were forked later have inherited one each.
+        # So the children can end only from the last to the first, and are reaped in that order.
         for pid, _ in reversed(children):
             _wait_briefly(pid)
 

@@ -1,14 +1,15 @@
-"""Converts Django session data between a node's own form and a form that any node can read.
+"""Makes the data of a Django session portable, so that any node of a cluster can read them.
 
-Session data travel in a cookie (`browser_sessions`), and the next request may reach another node
-with another database. Django and allauth name the logged-in person by primary key, which differs
-from node to node, and Django adds a hash that is made with the node's own secret key. These parts
-are removed before the data enter the cookie (`without_person`). Each node fills them in again for
-the user whom the server-side login record names (`with_person`).
+The session backend `browser_sessions` keeps the data in a cookie, and the next request may reach
+another node with another database. But Django and allauth (the library that handles logins) put
+values into the session that are valid on one node only: the user's primary key (`SESSION_KEY`), and
+a hash of the password that is made with the node's secret key (`HASH_SESSION_KEY`).
 
-A person is a Django `User`, and allauth is the library that handles logins. Django keeps the user's
-primary key under `SESSION_KEY`, and the hash, which changes with the password, under
-`HASH_SESSION_KEY`. The form that any node can read is called *portable*.
+`without_person` removes those values before the data enter the cookie; the result is called
+*portable*. Who is logged in is kept on the server instead, in a *login record* that the cookie
+refers to. On the next request, `with_person` fills the values in for the user of that record.
+
+A *person* is a Django `User`. A *pending* login is one that waits for its second factor.
 """
 
 from collections.abc import Mapping
@@ -25,11 +26,12 @@ _PENDING_LOGIN = "account_login"
 _CHECKED_PERSON = "account_authentication_methods_user"
 # The key under which allauth keeps the unfinished attempts at single sign-on, oldest first.
 _SIGN_ON_STATES = "socialaccount_states"
-# The keys whose values are valid only on one node.
+# The session keys whose values are valid only on one node.
 _OF_NODE = (SESSION_KEY, HASH_SESSION_KEY, _CHECKED_PERSON)
 # The keys inside a pending login whose values are valid only on one node: the user's primary key,
 # and a hash of the password that is made with the node's secret key. allauth uses the hash to end
-# the login if the password changes. The login record does that too, so the hash may be replaced.
+# the login if the password changes. It is safe to replace the hash with a fresh one, because a
+# change of the password also ends the login record.
 _OF_NODE_IN_PENDING_LOGIN = ("user_pk", "user_auth_hash")
 Data = Mapping[str, Any]
 
@@ -37,8 +39,9 @@ Data = Mapping[str, Any]
 def person_in(data: Data) -> tuple[User | None, bool]:
     """Return the user whom a session's data name, and whether the login is complete.
 
-    A login is incomplete while it waits for the second factor. The user is None if the data name
-    nobody who exists, or if the login is complete but the password has changed since.
+    The data must be in this node's form, and not portable. A pending login is not complete. The
+    user is None if the data name nobody who exists, or if the login is complete but the password
+    has changed since.
     """
     if SESSION_KEY in data:
         user = User.objects.filter(pk=data[SESSION_KEY]).first()
@@ -56,8 +59,9 @@ def without_person(data: Data) -> dict[str, Any]:
     """Return a copy of a session's data without the parts that are valid only on this node."""
     portable = {name: value for name, value in data.items() if name not in _OF_NODE}
     if _PENDING_LOGIN in portable:
-        # `signal_kwargs` refers to rows of this node's database. It can be dropped, because nothing
-        # in this project receives the signals that allauth sends with it.
+        # Set the node's own values in the pending login to None. `signal_kwargs` is among them,
+        # because it refers to rows of this node's database. It is never filled in again, because
+        # nothing in this project receives the signals that allauth sends with it.
         dropped = dict.fromkeys((*_OF_NODE_IN_PENDING_LOGIN, "signal_kwargs"))
         portable[_PENDING_LOGIN] = {**data[_PENDING_LOGIN], **dropped}
     return portable
@@ -67,9 +71,11 @@ def with_person(portable: Data, user: User | None, *, is_complete: bool) -> dict
     """Return a copy of a cookie's data with this node's references to `user` filled in.
 
     Any person that the data themselves name is removed first, so a cookie cannot choose its user.
-    If `user` is None, the session is anonymous. With `is_complete` the user is logged in. Without
-    it the user only becomes the person of the login that waits for its second factor, if the data
-    have such a login.
+
+    Args:
+        user: The user of the login record; None makes the session anonymous.
+        is_complete: If True, the user is logged in. If False, the user is only entered into the
+            pending login, if the data have one.
     """
     data = without_person(portable)
     pending = data.pop(_PENDING_LOGIN, None)
@@ -80,6 +86,7 @@ def with_person(portable: Data, user: User | None, *, is_complete: bool) -> dict
         data[SESSION_KEY] = str(user.pk)
         data[HASH_SESSION_KEY] = user.get_session_auth_hash()
     elif pending:
+        # Let allauth compute the primary key and the hash in its own format.
         at_this_node = Login(user).serialize()
         references = {name: at_this_node[name] for name in _OF_NODE_IN_PENDING_LOGIN}
         data[_PENDING_LOGIN] = {**pending, **references}
@@ -89,7 +96,8 @@ def with_person(portable: Data, user: User | None, *, is_complete: bool) -> dict
 def drop_oldest_sign_on(portable: Data) -> bool:
     """Remove the oldest unfinished attempt at single sign-on from the data, in place.
 
-    The last remaining attempt is never removed. The result says whether anything was removed.
+    The caller uses this to shrink a cookie that is too long. The newest attempt is never removed.
+    The result says whether anything was removed.
     """
     states = portable.get(_SIGN_ON_STATES, {})
     if len(states) <= 1:

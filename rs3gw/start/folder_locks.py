@@ -1,16 +1,19 @@
 """Locks a node's data directory and drives, so that no second node can start on them.
 
-Each folder has a lock file, which is locked with `flock`. The kernel frees the locks when the
-node's main process ends, however it ends. The file contains a description of the process that holds
-its lock, so that a second start can name the owner. A "drive" is a folder in which the node stores
-objects. The main process is also called the supervisor.
+A *drive* is a folder in which the node stores objects. Each of these folders has a lock file, which
+is locked with `flock`. The file contains a description of the process that holds the lock, so that
+a second start can name that process. A start calls `take`, and a running node calls `change` when
+its drives change. The kernel frees the locks when the node's main process ends, however it ends.
 
-A process that has a file open on a drive that hangs may be unable to end or to restart, and would
-then keep the locks of the healthy drives too. So the main process keeps none of these files open.
-Instead, it has one Unix socket pair for each folder. The descriptor of the locked file is sent into
-that socket and is never received. The kernel keeps a descriptor in transit open, and its file
-locked, until the socket is closed. For a drive, a short-lived child process opens, locks and sends
-the file, so that only the child can hang.
+The main process does not keep the lock files open itself. With an open file on a drive that hangs,
+it might be unable to end or to restart, and would then keep the healthy drives locked too. Instead,
+each lock is parked in a Unix socket:
+
+1. The main process makes a socket pair for the folder, and keeps the receiving end.
+2. The lock file is opened and locked, its descriptor is sent into the socket, and the file is
+   closed. For a drive, a short-lived child process does this, so that only the child can hang.
+3. Nobody ever receives the descriptor. The kernel keeps a descriptor in transit open, and its file
+   locked, until the receiving end is closed.
 """
 
 import errno
@@ -67,9 +70,9 @@ class _Locks:
         self.record: dict[str, str] = {}
 
     def take_later(self, paths: Sequence[str]) -> None:
-        """Lock these folders too, without waiting for their drives."""
+        """Start to lock those of the folders that have no socket yet, and return at once."""
         with _new_sockets(paths) as senders:
-            # This locks each folder in a child process, and does not wait for the children.
+            # `start_each` calls the function for each path in a child process, and does not wait.
             silent_drives.start_each(list(senders), partial(_lock_and_report, senders))
 
     def release(self, paths: Sequence[str]) -> None:
@@ -81,14 +84,16 @@ class _Locks:
 
 
 _locks = _Locks()
-# A proxy through which the node's other processes call the `_locks` of the main process.
+# A proxy through which the node's other processes call the `_locks` of the main process, which is
+# also called the supervisor.
 _locks_of_node = shared_state.in_supervisor(__name__, _locks)
 
 
 def take(data_dir: str, drives: Sequence[str], purpose: str, seconds_max: float) -> bool:
-    """Lock the folders of a node, and return True. If any is in use, hold none and return False.
+    """Lock the folders of a node; return False if another process has locked one of them.
 
-    A folder that cannot be locked for another reason does not make this fail.
+    In that case all locks of this process are freed. A folder that cannot be locked for another
+    reason, such as a file system without locks, stays unlocked, and the result is still True.
 
     Args:
         data_dir: The path of the data directory; "" if there is none to lock.
@@ -114,6 +119,7 @@ def take(data_dir: str, drives: Sequence[str], purpose: str, seconds_max: float)
     return Outcome.IN_USE not in outcomes
 
 
+# The decorator makes tests call this function when they reset the process between two nodes.
 @process_state.on_reset
 def release_all() -> None:
     """Free all locks of this process."""
@@ -126,7 +132,12 @@ os.register_at_fork(after_in_child=release_all)
 
 
 def change(*, released: Sequence[str], kept: Sequence[str]) -> None:
-    """Make the main process unlock the folders `released`, and lock any of `kept` that it lacks."""
+    """Update the locks of a running node, from any of its processes.
+
+    Args:
+        released: The folders to unlock.
+        kept: The folders that the node uses. Any new ones are locked in the background.
+    """
     _locks_of_node.release(released)
     _locks_of_node.take_later(kept)
 
@@ -137,10 +148,11 @@ def holder_of(folder: Path) -> str:
         with (folder / FILE_NAME).open("rb") as file:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except BlockingIOError:
+        # The folder is locked, by another node or by this one.
         return _other_holder(folder)
     except FileNotFoundError:
-        # A node of release 0.5.0 may run here. If the anchor can be locked, none does. Closing the
-        # file frees that lock again.
+        # There is no lock file, but a node of release 0.5.0 may run here. If the file `ANCHOR_NAME`
+        # can be locked, no such node runs. Closing the file frees this trial lock again.
         with suppress(OSError), (folder / ANCHOR_NAME).open("rb") as file:
             return "" if _try_lock(file.fileno()) else "a running process"
     except OSError:

@@ -1,23 +1,21 @@
-"""Collects the facts from which a start decides what to do. Nothing is changed here.
+"""Examines a node's folders, settings and database when the node starts, and changes nothing.
 
-This is the first of a start's three steps; `core.verdict` and `carrying_out` are the others. The
-facts (the `Evidence`) are read in two stages: `read_files` looks at folders and settings, and
-`add_database` opens the database. They are separate because a server's main process forks later,
-and so runs the second stage in a child process.
+The result is an `Evidence`, whose fields `core.evidence` explains. From it, `core.verdict` decides
+whether to create, upgrade, recover or serve the node, or to refuse, and `carrying_out` does that.
 
-The index is the metadata of all objects in the database; a node without peers can keep a backup of
-the index on its drives. `core.evidence` explains each fact.
+The evidence is read in two stages: `read_files` looks at folders and settings, and `add_database`
+opens the database. A server runs the second stage in a child process, so that its main process,
+which forks later, has not opened the database.
 
 These terms recur:
 
-- A *drive* is a folder in which the node may store objects. Once the node has entered it in its
-  list of disks, it is called a *disk*.
 - A `Way` is the command that asks for the start, such as `serve` or `backup restore`.
-- A folder `is_unknown` if it could not be examined. Its `holder` is the running process that has
-  locked it, if there is one.
-- A *stamp* is a file with a generation number, which shows whether a folder is older or newer than
-  the database expects.
-- `silent_drives` remembers the drives that have not answered during this start.
+- A *drive* is a folder in which the node may store objects. Once the node has entered a drive in
+  its list of disks, the drive is called a *disk*. A *silent* drive has not answered in time.
+- A *folder* is a drive or the data directory. It `is_unknown` if it could not be examined. Its
+  `holder` describes the running process that has locked it, and is "" if there is none.
+- The *index* is the metadata of all objects in the database. A node without peers (other members of
+  its cluster) can keep a backup of the index on its drives.
 """
 
 import os
@@ -60,8 +58,10 @@ from rs3gw.storage.core.disk_states import DiskUse
 from rs3gw.storage.disks import disk_list, disk_stamps
 from rs3gw.storage.errors import DiskError
 
+# The settings that only make sense for a node in a cluster.
 CLUSTER_ADDRESSES = ("RS3GW_CLUSTER_SEED_NODES", "RS3GW_CLUSTER_ADVERTISE_ADDR")
-# Bitnami's image of MinIO has its volume there, and its compose files name no folder.
+# Where Bitnami's container image of MinIO keeps its data. Its compose files name no folder, so this
+# path cannot be learned from the settings.
 BITNAMI_VOLUME = Path("/bitnami/minio/data")
 
 
@@ -109,6 +109,7 @@ def add_database(evidence: Evidence) -> Evidence:
     try:
         database_checks.check()
         evidence = replace(evidence, database=_read_database(evidence))
+        # The further facts come from tables, which must be of this release and of this node.
         is_current = evidence.database.tables is Tables.CURRENT
         if is_current and evidence.database.contents is Contents.OWN:
             # These facts are optional, because a node must be able to start even if a page of its
@@ -124,12 +125,15 @@ def add_database(evidence: Evidence) -> Evidence:
 
 
 def drive_seconds_max() -> float:
-    """Return how long a start waits for the answer of a drive."""
+    """Return how many seconds a start waits for a drive before the drive counts as silent."""
     return float(max(settings.RS3GW_DISK_TIMEOUT_SECONDS, 2.0))
 
 
 def _drive_paths() -> dict[str, bool]:
-    """Return the paths of the node's drives, and for each whether a known disk belongs there."""
+    """Map the path of each of the node's drives to whether a set-up disk is expected there.
+
+    The paths come from the setting RS3GW_BODY_DIRS and from the node's list of disks.
+    """
     if settings.IS_REHEARSAL:
         # A rehearsal tries out the restore of a backup, which may name the drives of the real node.
         # It must leave those drives alone.
@@ -149,6 +153,7 @@ def _read_settings(evidence: Evidence) -> Settings:
     """Return what the settings say, and which likely mistakes they contain."""
     name_problem = ""
     try:
+        # Load the node's stored name and IDs only to see whether that fails. A new node has none.
         if not evidence.is_new:
             identity.load()
     except identity.IdentityError as error:
@@ -176,8 +181,9 @@ def _read_settings(evidence: Evidence) -> Settings:
 def _unread_settings_file() -> str:
     """Return the path of a settings file that exists but was not read; otherwise "".
 
-    The file may be that of the current folder or of the system service. It does not count if the
-    environment chooses a node explicitly.
+    The candidates are `rs3gw.env` in the current folder, and the file of the systemd service. They
+    do not count if the environment chooses a node explicitly, by naming a settings file, a data
+    directory or a database (the variables `CHOOSE_A_NODE`).
     """
     if any(map(env.is_set, folder_node.CHOOSE_A_NODE)):
         return ""
@@ -213,20 +219,30 @@ def _other_volume_of_minio(own_folders: list[str]) -> str:
 def _read_peers() -> Peers:
     """Return whether the node has, or is about to have, other members in its cluster."""
     if settings.RS3GW_JOIN_TOKEN and not settings.RS3GW_CLUSTER_SECRET:
+        # The node is to join a cluster by token, and has not received the cluster's secret yet.
         return Peers.AWAITED
     if not cluster_conf.is_enabled():
+        # "Undecided" means that the settings have cluster addresses, but turn clustering neither
+        # on nor off.
         is_undecided = not env.is_set("RS3GW_CLUSTER_ENABLED") and any(
             map(env.is_set, CLUSTER_ADDRESSES)
         )
         return Peers.UNDECIDED if is_undecided else Peers.NONE
     seeds = set(settings.RS3GW_CLUSTER_SEED_NODES) - {settings.RS3GW_CLUSTER_ADVERTISE_ADDR}
+    # The node has peers if its settings name any (seeds), if it remembers any from its last run, or
+    # if it has joined a cluster by token.
     has_others = seeds or last_members.addresses() or join_grant.exists(settings.RS3GW_DATA_DIR)
     # `UNKNOWN` means that there are other members, whose state is not known before they answer.
     return Peers.UNKNOWN if has_others else Peers.NONE
 
 
 def _read_history() -> History:
-    """Return what the files in the data directory and the settings say about the node's past."""
+    """Return what the files in the data directory and the settings say about the node's past.
+
+    `copy_reason` is a sentence that says why the data directory must be a copy of another, or "".
+    A restored or copied node is *unconfirmed*: it deletes and sends nothing until an operator
+    confirms it. `is_marked` says that the node is in that state already.
+    """
     return History(
         has_run=data_location.is_recorded(),
         copy_reason=data_location.why_copy(),
@@ -237,10 +253,14 @@ def _read_history() -> History:
 
 
 def _read_database(evidence: Evidence) -> Database:
-    """Return whose the database is, its release, and whether the drives have a newer index."""
+    """Open the database and return its state.
+
+    `contents` says whether the database is this node's own, another's, empty or damaged. `tables`
+    says whether it needs migrations. `newer_index` is set if the drives have a newer index.
+    """
     state = newer_index.database_state()
-    # The two enums have members of the same names. The tables count as outdated until it is known
-    # that no migration is pending.
+    # `state` is an enum whose members have the same names as those of `Contents`. The tables count
+    # as outdated until it is known that no migration is pending.
     database = replace(evidence.database, contents=Contents[state.name], tables=Tables.OLDER)
     if state is newer_index.Database.DAMAGED:
         # A damaged database cannot be asked for its migrations.
@@ -254,7 +274,8 @@ def _read_database(evidence: Evidence) -> Database:
             return replace(database, tables=Tables.NEWER, problem=error.message)
     if not evidence.drives:
         return database
-    # `compared_drives` leaves out the drives of other nodes, if any drive is this node's.
+    # Look for backups of the index, but not on silent drives. `compared_drives` also leaves out the
+    # drives of other nodes, if any drive is this node's.
     paths = silent_drives.leave_out(drive.path for drive in evidence.compared_drives)
     return replace(
         database,
@@ -266,17 +287,17 @@ def _read_database(evidence: Evidence) -> Database:
 def _add_membership(evidence: Evidence) -> Evidence:
     """Add to the history whether the node was restored, and whether its original still runs.
 
-    The original is the node of which this one may be a clone.
-
-    Both follow from the node's own row in the table of members. If the node's address has changed,
-    this sends a request to the former address.
+    The original is the node of which this one may be a clone. Both facts follow from the node's own
+    row in the table of the cluster's members. If the row has another address than the settings, a
+    request to that former address finds out whether the original still answers there.
     """
     row, history = member_table.own_row(), evidence.history
     if row is None:
         return evidence
-    # A restore gives the node a new writer ID (`actor`). Builds before commit 1901a5e7 left no
-    # other sign of a restore. So a row with the former ID shows that such a build has restored the
-    # node, and that the node has not run since.
+    # `actor` is the ID under which a node writes; in the row, 0 means that none is recorded. A
+    # restore gives the node a new ID, and builds before commit 1901a5e7 left no other sign of a
+    # restore. So a row with another ID shows that such a build has restored the node, and that the
+    # node has not run since.
     was_restored = not history.has_run and row.actor not in {0, identity.load().actor}
     # A cloned machine has files that look the same as before, but it has a new address.
     has_moved = str(row.address) not in {"", settings.RS3GW_CLUSTER_ADVERTISE_ADDR}
@@ -296,7 +317,9 @@ def _add_membership(evidence: Evidence) -> Evidence:
 def _add_stamps(evidence: Evidence) -> Evidence:
     """Add whether each folder is older or newer than the database, according to its stamp file.
 
-    This is skipped while a node runs on the folders, because that node keeps rewriting the stamps.
+    A stamp file has a generation number, which is compared with the number that the database
+    expects. This is skipped while a node runs on the folders, because that node keeps rewriting the
+    stamps. Silent drives are left out.
     """
     if evidence.data_dir.holder:
         return evidence

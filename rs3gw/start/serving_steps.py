@@ -1,13 +1,15 @@
-"""The steps of a start that only a serving node takes, before and after it opens its ports.
+"""The start-up steps that a node takes only if it is going to serve requests.
 
-`prepare` runs while the start opens the node, and can still refuse the start. `rs3gw serve` calls
-`begin` once the ports are open.
+Other commands, such as `migrate`, also start the node, but skip these steps. `prepare` runs before
+the node opens its ports, and can still refuse the start. `begin` runs once the ports are open.
 
-A body is the content of an object; it is stored as whole copies or as erasure-coded pieces, on
-disks or at another S3 endpoint. The protection goal says how many disks or nodes may fail. A lane
-is the queue of changes for one other node or region. The index is the database with the metadata
-of all objects. A region is a cluster of nodes. "Drive" is MinIO's word for a disk, and means the
-same here. In a takeover, the node imports the data from the drives of a stopped MinIO.
+These terms recur:
+
+- A *body* is the content of an object. It is stored as whole copies or as erasure-coded *pieces*,
+  either on the node's disks (also called drives) or at another S3 endpoint.
+- The *protection goal* says how many disks or nodes of the region (the cluster) may fail.
+- The *index* is the database with the metadata of all objects.
+- In a *takeover*, the node imports the data from the drives of a stopped MinIO.
 """
 
 import logging
@@ -36,8 +38,8 @@ logger = logging.getLogger(__name__)
 def prepare() -> None:
     """Check the keyring, the S3 body store and erasure coding; delete files left by a crash.
 
-    This also logs warnings about the database's configuration, and creates the lock file for the
-    deletion of unused bodies.
+    The keyring has the master keys for the encryption of objects. This function also logs warnings
+    about the database's configuration, and creates the lock file for the deletion of unused bodies.
 
     Raises:
         SettingError: The keyring or the S3 endpoint for bodies cannot be used.
@@ -56,7 +58,9 @@ def begin(way: Way, say: Callable[[str], None]) -> None:
     """Start the node's work after its ports have opened.
 
     This sets up new drives or takes over MinIO's drives, starts to join the cluster, and creates
-    the lanes. A node without a cluster also creates the buckets that its settings name.
+    the *lanes*, the queues of changes for other nodes and regions. A node without a cluster also
+    creates the buckets of RS3GW_INIT_BUCKETS. A node in a cluster cannot write yet, and creates
+    those buckets later.
 
     Args:
         way: The command that has started the node.
@@ -65,8 +69,9 @@ def begin(way: Way, say: Callable[[str], None]) -> None:
     # `SERVE_DRIVES` is the command `rs3gw server` with several drives.
     if way is Way.SERVE_DRIVES or settings.RS3GW_MINIO_DRIVES:
         _prepare_drives(say)
-    # The node keeps a record of how long all writes have been waiting for a majority of nodes. It
-    # cannot vouch for the time in which it was down, so that period starts again now.
+    # The node records since when it has seen that every write must reach a majority of the nodes.
+    # The cleanup of leftover files relies on that record. The node has seen nothing while it was
+    # down, so clear the record.
     majority_writes.begin_anew()
     joining.start()
     lanes.ensure_lanes()
@@ -78,20 +83,28 @@ def _may_have_pieces() -> bool:
     """Return whether the protection goal allows pieces, or some are left from a former goal."""
     goal = protection_goal.current()
     if goal is None:
-        # Only a goal leads to pieces, and a goal is never deleted.
+        # Pieces are made only under a goal. Goals are never deleted, so there has never been one.
         return False
     allows_pieces = not goal.copies_only
     return allows_pieces or copy_counts.has_pieces()
 
 
 def _check_body_endpoint() -> None:
-    """Fail if the S3 endpoint rejects the settings; only warn if it is down."""
+    """Check the S3 endpoint that stores the bodies, if one is configured.
+
+    An endpoint that is down causes only a warning.
+
+    Raises:
+        SettingError: The endpoint rejects the node's settings for it.
+    """
     config = settings.RS3GW_BODY_ENDPOINT
     if config is None:
         return
     try:
-        # Connect to the endpoint. If it is empty, record that it need not be searched for bodies.
+        # This call connects to the endpoint.
         s3_bodies.endpoint()
+        # A background task lists each store to learn which bodies it has. Let the task skip the
+        # endpoint if the endpoint is empty.
         location_fill.skip_empty_endpoint()
     except BodyStoreRefused as error:
         raise SettingError("RS3GW_BODY_STORE_URL", f"s3://{config.bucket}", error.reason) from None
@@ -100,7 +113,10 @@ def _check_body_endpoint() -> None:
 
 
 def _prepare_drives(say: Callable[[str], None]) -> None:
-    """Protect a new node's drives or take over MinIO's, and warn if the key is on the drives."""
+    """Take over MinIO's drives if the settings name any, and give a new node a protection goal.
+
+    This also warns the operator if the node's secret key is stored on the drives.
+    """
     if settings.RS3GW_MINIO_DRIVES:
         from rs3gw.importing.minio import volume_import
 
@@ -108,8 +124,8 @@ def _prepare_drives(say: Callable[[str], None]) -> None:
         volume_import.take_over(say, protect=partial(_protect_new_node, say))
     else:
         _protect_new_node(say, disks=None)
+    # This many drives are to have a backup of the index. The node may copy its secret key to them.
     backup_drive_count = index_copies.wanted_count()
-    # A node may copy its secret key to the drives that have a backup of its index.
     if backup_drive_count > 0 and index_copies.is_key_on_disks():
         say(
             "The node's key lies on its drives, so whoever has them can read all objects and "

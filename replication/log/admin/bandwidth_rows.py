@@ -1,11 +1,14 @@
 """Builds the table rows of the admin page "Bandwidth", one for each bandwidth limit.
 
-A limit caps the bytes per second that replication sends to other regions. It is either stored by
-itself or set in a replication rule. It may have a weekly schedule, and an operator can lift
-(suspend) it until a given time. A limit applies either to each node separately (`per_node`) or to
-all nodes together. To "convert" a limit means to make a `per_node` limit apply to all together.
+A limit caps the bytes per second that replication sends to other regions (clusters at other sites).
+Its *scope* says which traffic it covers: all traffic, or that of one region, one bucket or one
+replication rule. A rule's limit is edited in the rule; any other limit has a form of its own.
 
-A rate of 0 means "no limit". A schedule consists of time windows with rates of their own.
+A limit has a base rate, and may have a weekly *schedule* of time windows with other rates. A rate
+of 0 means "no limit". An operator can *lift* (suspend) a limit until a given time.
+
+A limit applies either to each node separately (`per_node`) or to all nodes together. To *convert* a
+limit is to change it from the first kind to the second.
 """
 
 from dataclasses import dataclass
@@ -24,6 +27,7 @@ from rs3gw.common.units import format_rate
 from rs3gw.common.web import row_ids
 from rs3gw.common.web.admin import badge
 
+# The Django permissions to edit a limit, and to edit a replication rule.
 CHANGE_LIMIT = "replication.change_bandwidthlimit"
 CHANGE_RULE = "replication.change_bucketreplicationconfig"
 
@@ -37,10 +41,10 @@ class LimitRow:
         url: The address of the form in which the limit, or its rule, is edited.
         state: An HTML badge with the limit that is in effect now.
         details: Further lines about the nodes and the schedule.
-        current: The formatted rate at which all nodes send under the limit now.
-        peak: The highest such rate that was seen.
+        current: The measured rate of the traffic that the limit covers, summed over all nodes.
+        peak: The highest such rate that was measured.
         changed_by: Who has last changed the limit; "" for a limit that is set in a rule.
-        may_convert: Whether to offer the button that makes the nodes share the limit.
+        may_convert: Whether to offer the button that converts the limit.
     """
 
     key: str
@@ -64,12 +68,14 @@ def describe(request: HttpRequest, used: LimitInUse) -> LimitRow:
     """Return the table row for a limit, with the buttons that the request's user may use.
 
     Args:
-        used: The limit with its measured rates. `used.row` is the limit as a model instance, and
-            `used.rule` is the replication rule that sets the limit, if there is one.
+        used: The limit with its measured rates. `used.rule` is the replication rule that sets the
+            limit, or None. `used.row` is the limit as a `BandwidthLimit` model instance, even if a
+            rule sets the limit.
     """
-    # `limit` has the row's rate and schedule as plain values, and its times in Unix seconds.
+    # `to_limit` turns the model instance into plain values, with times in Unix seconds.
     row, limit = used.row, used.row.to_limit()
     is_lifted = clock.now() < limit.lifted_until
+    # `id_of` gives an id that is valid on every node, which a primary key is not.
     if used.rule is not None:
         url = reverse(
             "admin:replication_bucketreplicationconfig_change", args=[row_ids.id_of(used.rule)]
@@ -97,6 +103,7 @@ def _state(used: LimitInUse, *, is_lifted: bool) -> SafeString:
         return badge("Bucket has another owner", "off")
     if is_lifted:
         return badge(f"Lifted until {used.row.lifted_until:%Y-%m-%d %H:%M} UTC", "warn")
+    # This is the rate of the schedule's current window, or else the base rate.
     allowed_rate = used.bytes_per_second_now
     return badge(format_rate(allowed_rate), "ok") if allowed_rate else badge("No limit", "off")
 

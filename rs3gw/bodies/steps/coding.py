@@ -1,14 +1,16 @@
-"""The worker that computes this node's missing files of a body, where no node can send them.
+"""The background worker that makes the erasure-coded pieces and copies that this node lacks.
 
-A *body* is the stored bytes of an object. The region (the cluster of nodes) keeps it as whole
-copies, or as the *pieces* of an erasure code, from enough of which it can be restored. To *code* a
-body is to compute its files. A missing file is a *fetch* item in the repair queue. The module
-`fetches` copies a whole body from another node where that is enough, and assigns the other items to
-this worker. The worker has `piece_making` read the body and write the missing pieces or copies.
+A *body* is the stored bytes of an object. The region (the cluster of nodes) keeps a body in *files*
+that are either whole copies or *pieces* of an erasure code. Each body of which this node lacks
+files has a *fetch* item (a `HealingItem`) in the node's repair queue. If downloading a whole copy
+is enough, the module `fetches` does that. It assigns the other items to this worker, which has
+`piece_making` produce the files. That work is called *coding*.
 
-The files of the body's old form, such as the whole copies of a body that now has pieces, are
-deleted later, by *drop* items. An item may belong to a *job*, a long task such as the rebuild of a
-disk. The items of new writes have the job `NO_JOB`.
+The worker's loop, in `disk_workers`, takes a batch from `next_items` and has `run` carry it out.
+
+Coding can make old files needless, such as the whole copies of a body that now has pieces. They are
+deleted later, by *drop* items of the same queue. An item may belong to a *job*, a long task such as
+the rebuild of a disk. The items of new writes have the job `NO_JOB`.
 
 A `Decision` compares the files that a body has (`present`) with those that it should have
 (`wanted`). Its `to_make` lists the files that this node lacks, and its `spare` lists the files of
@@ -34,27 +36,29 @@ from rs3gw.bodies.transfers.body_transfers import Paced
 from rs3gw.common import clock
 from rs3gw.storage.core.pieces import WHOLE
 
-# A queue item belongs to this worker if its column `disk` has this name in place of a disk's.
+# The column `disk` of a queue item says which worker takes the item. This value, in place of a
+# disk's name, stands for this worker.
 WORKER = "coding"
 # A new body that has waited this long for its pieces is overdue; see `has_overdue_writes`.
 OVERDUE_SECONDS = 30.0
 # A job pauses while this many bodies, or bytes, still have old files that wait to be dropped.
 UNDROPPED_BODIES_MAX = 4000
 UNDROPPED_BYTES_MAX = 4 * 2**30
-# Those bytes are also limited to this fraction of the node's free space. New files take up to three
-# times the size of their bodies, and clients need the rest.
+# The undropped bytes are also limited to this fraction of the node's free space. The fraction is
+# small because new files take up to three times the size of their bodies, and clients need room.
 UNDROPPED_ROOM_SHARE = 0.125
 # How long such a pause lasts, before the worker looks again.
 DROP_WAIT_SECONDS = 1.0
 
 
 def is_needed(decision: Decision, region: RegionState) -> bool:
-    """Return whether this worker must make a body's missing files, and a plain fetch will not do.
+    """Return whether a body's missing files need coding; if False, `fetches` downloads the body.
 
-    A plain fetch copies a whole body from another node. That is enough in three cases:
+    The result is False in three cases:
 
     - No node has, or is to get, anything but one whole copy (`is_plain`).
-    - No readable copy is known, so nothing can be computed. The fetch searches all sources.
+    - The known files on running nodes are too few to read the body (`live_copies` is 0), so nothing
+      can be computed. `fetches` then searches all sources.
     - This node has no file of the body yet, needs just one whole copy, and a running node has one.
     """
     if decision.wanted.is_plain or not decision.present.live_copies:
@@ -63,6 +67,7 @@ def is_needed(decision: Decision, region: RegionState) -> bool:
     needs_only_whole_copy = not own_files and decision.to_make == [WHOLE]
     if not needs_only_whole_copy:
         return True
+    # `body.nodes` are the nodes that have a whole copy.
     running_nodes_with_copy = decision.body.nodes & region.up
     return not running_nodes_with_copy
 
@@ -70,9 +75,9 @@ def is_needed(decision: Decision, region: RegionState) -> bool:
 def next_items(turn: int) -> list[HealingItem]:
     """Return the next batch of queue items for this worker.
 
-    An even turn takes the most urgent items that are due. An odd turn prefers the items of one job,
-    and the odd turns go round the jobs. So new writes need not wait until a long job has ended.
-    The items of a batch all belong to the same job.
+    An even turn takes the most urgent items that are due, which are those with the fewest copies
+    left. The odd turns go round the jobs, `NO_JOB` included, and prefer the items of that job. So
+    new writes need not wait until a long job has ended. All items of a batch have the same job.
 
     Args:
         turn: A counter that the caller raises by one with each call.
@@ -88,13 +93,16 @@ def next_items(turn: int) -> list[HealingItem]:
 
 
 def has_overdue_writes() -> bool:
-    """Return whether new bodies have waited so long that coding stops giving way to clients."""
+    """Return whether a new write has waited more than `OVERDUE_SECONDS` for coding.
+
+    The caller then treats the coding of new writes as urgent, so it no longer yields to clients.
+    """
     return HealingItem.objects.filter(
         kind=ItemKind.FETCH,
         disk=WORKER,
         job=body_queue.NO_JOB,
-        # This excludes no item. It lets the database use its index, in which `live_copies` comes
-        # before `next_attempt_at`.
+        # This range has every possible value. The condition only lets the database use its index,
+        # in which `live_copies` comes before `next_attempt_at`.
         live_copies__in=range(body_queue.COPIES_MAX + 1),
         next_attempt_at__lt=clock.utcnow() - timedelta(seconds=OVERDUE_SECONDS),
     ).exists()
@@ -105,6 +113,9 @@ def _waits_for_drops(job: int, decisions: Collection[Decision]) -> bool:
 
     Coding frees no room until the old copies are dropped, so it must not run far ahead of the
     drops.
+
+    Args:
+        decisions: The decisions for the batch that the job would code next.
     """
     # New writes never pause, and neither does a batch in which some body leaves nothing to drop.
     if job == body_queue.NO_JOB or not decisions:
@@ -132,11 +143,12 @@ def run(items: Sequence[HealingItem], finish: Callable[[Sequence[HealingItem]], 
         items: At least one item; all belong to the same job.
         finish: Called with the items that are done.
     """
-    # Take as many items as fit into the limit together, but at least one.
+    # Take as many items as fit into the limit on undropped bytes together, but at least one.
     running_totals = list(accumulate(item.size_bytes for item in items))
     fitting_count = max(1, bisect(running_totals, _undropped_bytes_max()))
-    # `first_to_prove` cuts the batch to what another node can read from a hard disk within seconds.
-    # The batch does not give way to more urgent items, because its work could not be resumed.
+    # `first_to_prove` keeps only as many items as a node can read from a hard disk within seconds,
+    # and `Batch` may shorten the list again to suit the bandwidth limit. With `gives_way=False`,
+    # more urgent items do not interrupt the batch, because its work could not be resumed.
     batch = Batch(first_to_prove(items[:fitting_count]), gives_way=False)
     with body_locks(batch.items) as locked_items:
         # Items whose bodies another worker has locked are left out. The region may have changed
@@ -156,7 +168,7 @@ def run(items: Sequence[HealingItem], finish: Callable[[Sequence[HealingItem]], 
             peer_threads.release_database()
             clock.sleep(DROP_WAIT_SECONDS)
             return
-        # Give the items the sizes that the database of objects has for their bodies.
+        # An item's `size_bytes` may be wrong, so set it to the size in the object's metadata.
         indexed_sizes.correct(decisions)
 
         def make(item: HealingItem, paced: Paced) -> None:
@@ -165,4 +177,5 @@ def run(items: Sequence[HealingItem], finish: Callable[[Sequence[HealingItem]], 
 
         # This calls `make` in several threads, and returns the error text of each failed item.
         problems = batch.run_side_by_side(list(decisions), make, finish)
+    # Schedule the failed items for another attempt, however often they have failed.
     body_queue.record_failures(problems, gives_up=False)

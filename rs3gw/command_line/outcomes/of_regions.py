@@ -1,13 +1,20 @@
 """Declares the messages of the commands for replication to other regions, and for fail-overs.
 
-After a change, a command tells a person at a terminal what is true now and what to do next. That
-message is an `Outcome`. `OUTCOMES` maps each command to its outcome, or to a function that builds
-the outcome from the "facts": the command's arguments together with the fields of its REST response.
+After a change, a command of the `rs3gw` command line tells the user what is true now and what to do
+next. That message is an `Outcome`. `OUTCOMES` maps each command to its outcome, or to a function
+that builds the outcome from the *facts*. The facts are one mapping, of the command's arguments and
+the fields of the REST response from the node (the server).
 
-The first text of an `Outcome` says what is true now, and the second text names the next step. In
-both, a `{name}` is later replaced by the fact of that name, formatted for a person. The lines in
-`details` follow the first text, and those in `to_copy` follow the second. Empty `warnings` are not
-shown. `more_facts` adds facts, and wins over a fact of the same name.
+`Outcome(sentence, next_step, ...)` is printed in this order:
+
+    sentence
+    each line of `details`
+    Warning: each text of `warnings` that is not empty
+    Next: next_step
+    each line of `to_copy`
+
+In `sentence` and `next_step`, a placeholder such as `{bucket}` is replaced by the fact of that
+name, formatted for a person. `more_facts` adds further facts, or overrides some.
 
 The terms in the messages:
 
@@ -29,6 +36,7 @@ from rs3gw.command_line.outcomes.outcome import Facts, Outcome, Outcomes
 from rs3gw.command_line.printing import format_cell
 from rs3gw.common.units import format_exact_rate
 
+# Next steps that several outcomes share.
 _FOLLOW_RULE = "follow it with `rs3gw rules show {name}`."
 _FOLLOW_MIRROR = "follow it with `rs3gw mirror show {region}`."
 _FOLLOW_FAILOVER = "follow it with `rs3gw failover`."
@@ -44,7 +52,8 @@ _LEFT_MIRROR_PHRASES = ("is no longer part of the mirror with", "get no more cha
 def _rule(rule: Facts) -> Outcome:
     """Return the outcome of creating, pausing or resuming a rule: what the rule does now.
 
-    That can differ from the rule's options, because a rule may be paused or have no effect.
+    A rule copies nothing if it is paused, or if the node reports its `effect` as "none". In the
+    second case, the node's warnings name the cause.
     """
     next_step = _FOLLOW_RULE
     rate = rule["bandwidth_bytes_per_second"]
@@ -78,15 +87,16 @@ def _running_rule_sentence(rule: Facts) -> str:
     )
     if rule["bandwidth_bytes_per_second"]:
         sentence += ", at up to {rate}"
-        # A node of 0.5.0 does not send this field, and has only limits for each node.
+        # A node of release 0.5.0 does not send this field, and its limits are always per node.
         if rule.get("limit_per_node", True):
             sentence += " for each node"
     return sentence + "."
 
 
 def _rule_warnings(rule: Facts) -> Iterator[str]:
-    """Yield the node's warnings about a rule, and then why the other region refuses it, or "".
+    """Yield the node's warnings about a rule, and last the rule's `refusal`.
 
+    The refusal says why the other region rejects the rule's changes, and is "" if it accepts them.
     The long warning about a bucket that has left its mirror is replaced by a summary. Any text that
     follows that warning's last phrase is kept.
     """
@@ -104,7 +114,7 @@ def _rule_warnings(rule: Facts) -> Iterator[str]:
 
 
 def _paused_region(region: Facts) -> Outcome:
-    """Return the outcome of `regions pause`, with the node's description of a timed pause."""
+    """Return the outcome of `regions pause`; a pause with an end time is described in a detail."""
     has_end_time = bool(region["until"])
     return Outcome(
         "Replication to {name} is paused, and its changes wait.",
@@ -139,9 +149,10 @@ def _mirror(sentence: str) -> Callable[[Facts], Outcome]:
         # The node's `next_step` says how to accept an open offer, or that an offer was declined.
         # It is "" if there is no offer.
         has_next_step = bool(mirror["next_step"])
-        # An active mirror can have an open offer of new terms too.
+        # An active mirror can have an open offer too, which then proposes new terms.
         has_open_offer = has_next_step and bool(mirror["offer"])
         is_offered = mirror["state"] != "active" or has_open_offer
+        # This maps the name of each bucket that is not copied to the reason.
         uncopied_buckets = mirror["buckets"]["reasons"]
         return Outcome(
             "The terms of the mirror with {region} are offered, and apply once they are accepted."
@@ -188,6 +199,7 @@ def _drill_schedule(schedule: Facts) -> Outcome:
     )
 
 
+# The outcome of the commands that set a mirror up.
 _ACTIVE_MIRROR = _mirror("The mirror with {region} is active; {main_region} is the main region.")
 
 OUTCOMES: Outcomes = {

@@ -1,11 +1,13 @@
-"""A select field for rows whose values mean the same on every node.
+"""A form field for choosing a database row, which works on whichever node receives the form.
 
-Each node of a region has its own database with its own primary keys, and behind a load balancer a
-form may be submitted to another node than the one that rendered it. So the options carry the ids
-from `row_ids`, which are made of fields that are equal on all nodes.
+The nodes of a region (a cluster) replicate rows such as buckets and users, called *shared* rows.
+But each node has its own database, and gives these rows its own primary keys. Behind a load
+balancer, a form may be submitted to another node than the one that rendered it, where a primary key
+would name the wrong row. So the admin's foreign keys to shared rows use `RowChoiceField`.
 
-That applies to *shared* rows, whose models the nodes replicate. Their ids never consist only of
-digits, so digits are always a primary key. The id of any other row is just its primary key.
+The field's options carry *row ids*, which `row_ids.id_of` makes. The id of a shared row consists of
+fields that are equal on all nodes, and is never just digits. The id of any other row is its primary
+key. So a value that has only digits is always a primary key.
 """
 
 from typing import TYPE_CHECKING, Any
@@ -26,9 +28,10 @@ class RowChoiceField(_ModelChoiceField):
     """A `ModelChoiceField` that names its rows by their row ids instead of primary keys."""
 
     def prepare_value(self, value: Any) -> Any:
-        """Return the row id to render for a row, or for the primary key of an initial value.
+        """Convert a row or a primary key into the row id that the HTML form shows.
 
-        Any other value, such as a row id or the primary key of no choice, is returned unchanged.
+        Django passes a row for each option, and a primary key for the initial value. A row id, or a
+        primary key that matches none of the choices, is returned unchanged.
         """
         is_primary_key = str(value).isdigit() and not isinstance(value, Model)
         if is_primary_key:
@@ -58,8 +61,9 @@ class RowChoiceField(_ModelChoiceField):
         """Return the row among the field's choices that an id or a primary key names, or None.
 
         Args:
-            is_change: Whether the value was submitted. The primary key of a shared row is then
-                refused if the region has other nodes, because it may come from another node.
+            is_change: True for a submitted value that is to be saved, False for a value that is
+                only shown or compared. If True and the region has other nodes, a primary key finds
+                no shared row, because the key may come from another node.
         """
         assert self.queryset is not None
         return row_ids.find(self.queryset, str(value), is_change=is_change)

@@ -1,7 +1,9 @@
-"""Template filters that name a database row by an id that every node of the region understands.
+"""Template filters for links to database rows that work on every node of a cluster.
 
-Each node has its own primary keys, and behind a load balancer a link may be followed on another
-node. So links use the ids of `row_ids`. All templates have these filters without `{% load %}`.
+Rows such as buckets and users are replicated to all nodes ("shared"), but each node gives them its
+own primary keys. Behind a load balancer, a link may be followed on another node than the one that
+rendered it. So links name a shared row by its *row id*, which `row_ids.id_of` makes of fields that
+are equal on all nodes. All templates have these filters without `{% load %}`.
 """
 
 from typing import Any
@@ -18,7 +20,7 @@ register = template.Library()
 
 @register.filter
 def row_id(row: Model) -> str:
-    """Return the id of a row for an address or a form; "" for anything that is no row."""
+    """Return the row id to put into a URL or a form; "" if the value is no model instance."""
     return row_ids.id_of(row) if isinstance(row, Model) else ""
 
 
@@ -26,8 +28,11 @@ def row_id(row: Model) -> str:
 def readonly_contents(item: Any) -> str:
     """Return the HTML of a read-only field of an admin form, like `item.contents()`.
 
-    If the field refers to a row that all nodes share, the link names that row by its id, where
-    Django would use the primary key.
+    Django renders a foreign key as a link with the primary key of the related row. If that row is
+    shared, this filter puts the row id into the link instead.
+
+    Args:
+        item: Django's `AdminReadonlyField`, as the template of a fieldset gets it.
     """
     row, name = item.form.instance, item.field["name"]
     is_relation = any(field.name == name and field.is_relation for field in row._meta.fields)

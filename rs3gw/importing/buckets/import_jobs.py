@@ -1,16 +1,18 @@
 """Starts and finishes the jobs that import buckets, and advises the operator about them.
 
-An import is a `CopyJob` that copies one bucket into this region (this cluster). Its source is
-either another S3 server, which is registered as an "S3 region", or the drives of a stopped MinIO.
-After the first copy, an import from a server waits in the phase `READY` until the operator has
-switched the clients over and calls `finish`. `import_runs` does the copying itself.
+An import is a `CopyJob` that copies one bucket into this region (this cluster, or "here").
+`import_runs` does the copying itself. The source is one of two kinds:
 
-An "exact" import keeps version ids and dates, and also deletes the copies that the source has
-deleted. If those are suspiciously many, the "delete guard" holds the deletes back until the
-operator decides.
+- Another S3 server, which is registered as an "S3 region". After the first copy, the job waits in
+  the phase `READY` until the operator has switched the clients over and calls `finish`.
+- The drives of a stopped MinIO (the option `is_from_drives`).
+
+An "exact" import keeps version ids and dates. When the source deletes an object, such an import
+also deletes the copy here. If these deletes are suspiciously many, the "delete guard" holds them
+back until the operator decides.
 
 A job is "open" until it has ended. `job.options` is its `Options` as JSON, and `job.left` counts
-the objects that it could not copy. A bucket's "owner" is the account that it belongs to.
+the objects that it could not copy.
 """
 
 from dataclasses import replace
@@ -56,13 +58,13 @@ def start(
 ) -> CopyJob:
     """Start to import a bucket; a node of the region picks the job up within seconds.
 
-    The bucket is created if it is missing, and may hold objects. With `restart`, an open import
-    walks its source again. The bucket's versioning is turned on if the import needs that.
+    The bucket is created if it is missing. An existing bucket need not be empty.
 
     Args:
         bucket: The bucket in this region. The bucket at the source is `options.source`.
         region: The name of the S3 region; "" for an import from MinIO's drives.
         author: Who has asked for the import.
+        restart: If the bucket has an open import, make it go through its source again.
 
     Raises:
         ControlError: There is no such source, a bucket name or the bandwidth limit is invalid, or
@@ -79,6 +81,8 @@ def start(
         raise ControlError("The limit is a number of bytes a second, or 0 for no limit.")
     target = selectors.find_bucket(bucket) or bucket_writes.create_bucket(name=bucket)
     write_holds.check_accepts_writes(target)
+    # To keep all versions of a key, the bucket needs versioning. An exact import turns versioning
+    # on by itself, when it meets a version that needs it.
     if options.has_versions and not options.is_exact and target.versioning != "Enabled":
         bucket_writes.put_bucket_setting(
             bucket=target, name="versioning", value="Enabled", author=author
@@ -89,14 +93,18 @@ def start(
 
 
 def _note_need_for_check(bucket: str, options: Options) -> Options:
-    """Record whether the bucket needs a later check, and return the options with that fact.
+    """Return the options with `is_checked` set, if the import is from MinIO's drives.
 
-    Copies from MinIO's drives that were not verified as they arrived need a later check, whose
-    progress is in the bucket's `TakenBucket` row. The job's option `is_checked` tells the other
-    nodes that no copy is left unchecked.
+    Objects from these drives must be compared with what MinIO has recorded about them. An import
+    with `verifies_all` does that as it copies, and this function then records the bucket as
+    checked. Objects that were copied without it, as by release 0.5.0, need a later check.
+
+    The progress of that check is the `stage` of the bucket's `TakenBucket` row; a bucket without a
+    row is unchecked. Only one node runs the check, so the job's option `is_checked` tells the other
+    nodes that none of the bucket's imported objects waits for it.
     """
     if options.verifies_all:
-        # This import needs no check. An existing row keeps its stage, for the copies made before.
+        # An existing row keeps its stage, because an earlier import may have left unchecked copies.
         TakenBucket.objects.get_or_create(name=bucket, defaults={"stage": CheckStage.CHECKED})
     if not options.is_from_drives:
         return options
@@ -114,7 +122,10 @@ def find(bucket: str) -> CopyJob:
 
 
 def is_exact_import_open(bucket: str) -> bool:
-    """Return whether an unfinished exact import fills the bucket for its present owner."""
+    """Return whether the bucket has an open exact import.
+
+    A job does not count if the bucket's name has passed to another account since the job began.
+    """
     jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=bucket, state__in=OPEN_STATES)
     exact = (job for job in jobs if Options.from_json(job.options).is_exact)
     return any(not job_owners.has_bucket_owner_changed(job) for job in exact)
@@ -123,15 +134,16 @@ def is_exact_import_open(bucket: str) -> bool:
 def finish(job: CopyJob, *, author: str, deletes: Deletes | None = None) -> None:
     """Tell an import to copy the source's last changes and then to end.
 
-    Clients must write here by now, because later writes to the source are not copied. During the
-    import, a read of a key that is missing here is passed on to the source; that ends with the job.
+    All clients must have been switched to this region before. Once the job has ended, writes to
+    the source are no longer copied, and reads of missing keys are no longer passed on to it.
 
     Args:
         deletes: Whether to delete or to keep the copies that the source has deleted. With None,
             the delete guard decides.
 
     Raises:
-        ControlError: The job has ended already, is no import, or needs a decision on deletes.
+        ControlError: The job has ended already, is no import, or needs a decision on deletes. Or
+            `deletes` is `APPLY` for an import from MinIO's drives.
     """
     if job.kind != CopyKind.IMPORT:
         raise ControlError(f"{job} is not an import and finishes automatically.")
@@ -154,7 +166,11 @@ def keeps_copies_of_deleted(job: CopyJob) -> bool:
 
 
 def is_due(job: CopyJob) -> bool:
-    """Return whether an import has work to do; it has none while it waits for a person."""
+    """Return whether an import has work to do.
+
+    In the phase `READY` it has none, until the operator has called `finish` and has decided about
+    any held deletes.
+    """
     if job.phase != Phase.READY:
         return True
     return Options.from_json(job.options).is_finishing and not has_held_deletes(job)

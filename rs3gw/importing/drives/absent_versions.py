@@ -1,14 +1,15 @@
-"""Explains why a version on MinIO's drives has neither a copy nor a tombstone in this region.
+"""Decides whether an object version from MinIO was never copied, or was copied and then deleted.
 
-When a node takes over the drives of a stopped MinIO, it copies each object version while clients
-already use the buckets. An absent version has either never arrived, and must be fetched, or a
-client has deleted it here and its tombstone has expired, so it must not come back.
+In a *takeover*, a node copies the object versions from the drives of a stopped MinIO into its
+region (its cluster, or "here"), while clients already use the buckets. A client's delete leaves a
+*tombstone*, a note of the delete that is kept only for a while. A version is *absent* if it is on
+MinIO's drives, but has neither a copy nor a tombstone here. Either it has never arrived and must be
+fetched, or a client has deleted it and it must not come back. The copy job (`drive_source`) and the
+audit of the copies (`copy_audit`) ask this module which of the two is true.
 
-A `TakenVersion` record of the version settles the question. Release 0.5.0 kept no such records, so
-for its imports this module gathers the evidence that `explain_absence` weighs.
-
-A *tombstone* is the note that a version was deleted, which is kept only for a while. The *region*,
-or "here", is the cluster of nodes that takes over. The *earlier import* is one that 0.5.0 made.
+Normally the takeover's record of the version, a `TakenVersion` row, settles the question. But
+release 0.5.0 kept no such records. For a bucket with such an *earlier import*, this module gathers
+other evidence, and `explain_absence` draws the conclusion.
 """
 
 from functools import cached_property
@@ -22,8 +23,9 @@ from rs3gw.importing.drives.core.earlier_imports import (
     explain_absence,
 )
 
-# The reason that follows from a record's state. Any other state means that the copy had arrived, so
-# a client must have deleted it.
+# Why a version is absent, by the state of its `TakenVersion`. `MISSING` means that copying failed,
+# and `UNEXPLAINED` that an earlier look found no answer. Any other state means that the copy had
+# arrived, so a client must have deleted it.
 _ABSENCE_BY_STATE: dict[str, Absence] = {
     TakenState.MISSING: Absence.NEVER_ARRIVED,
     TakenState.UNEXPLAINED: Absence.UNKNOWN,
@@ -44,15 +46,16 @@ class AbsentVersions:
         """
         if record is not None:
             return _ABSENCE_BY_STATE.get(record.state, Absence.DELETED_HERE)
-        # The id is "" if only the newest versions were listed. The evidence needs an id.
+        # The id is "" if only the newest version of each key was listed. The evidence below cannot
+        # be looked up without an id.
         if not version.version_id:
             return Absence.NEVER_ARRIVED
         earlier = self.earlier_import
         if earlier is None:
             # Every import of this bucket has kept records, so a copy would have left one.
             return Absence.NEVER_ARRIVED
-        # Whether the version is in the listing of the drives that the earlier import made at the
-        # time `scanned_ms`; None if that listing is lost.
+        # The earlier import listed the drives at the time `scanned_ms`. `was_listed` says whether
+        # that listing has the version, and is None if the listing is lost.
         was_listed = minio_catalog.was_listed_earlier(self._bucket, version, earlier.scanned_ms)
         return explain_absence(
             earlier,
@@ -69,7 +72,7 @@ class AbsentVersions:
         return EarlierImport(**stored_fields) if stored_fields else None
 
     def _is_on_write_quorum(self, version: ListedVersion) -> bool:
-        """Read the drives, and return whether a write quorum of them may have a version.
+        """Read MinIO's drives, and return whether the version may be on a write quorum of them.
 
         A write quorum is the number of drives that MinIO needs to acknowledge a write. A version
         on fewer drives is one that the earlier import may have missed. A drive that is missing now

@@ -1,10 +1,13 @@
-"""Provides the part of the admin page "Move from MinIO" on which an admin decides about keys.
+"""Provides the table and the buttons for access keys on the admin page "Move from MinIO".
 
-MinIO may have refused some access keys and public buckets by means that rs3gw does not have, such
-as an authorization plugin. After an import they could work again, so the page lists them in a
-table, the *review*. Its three buttons each decide about all undecided rows at once:
+MinIO may have refused some access keys, or anonymous access to some public buckets, by means that
+rs3gw does not have, such as an authorization plugin. After an import, these *doubtful* keys and
+buckets could allow more than they did in MinIO. So the page lists them in a table, the *review*.
 
-- "turn-off" turns off the doubtful keys that work here, and makes the doubtful buckets private.
+A doubtful key is normally imported turned off, but release 0.5.0 imported such keys turned on. Each
+of the three buttons applies to all fitting rows on which nobody has decided yet:
+
+- "turn-off" turns off the doubtful keys that are on, and makes the doubtful buckets private.
 - "turn-on" turns on the keys that were imported turned off, unless MinIO is known to refuse them.
 - "keep" leaves all keys and buckets as they are, and ends the warnings about them.
 """
@@ -31,7 +34,7 @@ _DECISIONS = {
 def page_context(request: HttpRequest) -> dict[str, Any]:
     """Return the template context of `minio/_keys.html`, the table of keys to decide about.
 
-    Only admins get the review, because the review names access keys. Others get None.
+    `key_review` is None for a user who is no admin, because the review names access keys.
     """
     return {"key_review": key_decisions.current() if request.user.has_perm(ADMIN_ONLY) else None}
 

@@ -1,4 +1,4 @@
-"""Background tasks of a node that has taken over MinIO's drives."""
+"""Background tasks of a node that imports ("takes over") the drives of a stopped MinIO."""
 
 from django.conf import settings
 
@@ -11,10 +11,15 @@ from rs3gw.importing.minio import key_records
 def publish_key_review(**_: object) -> NextRun:
     """Send the review of the keys from MinIO's drives to the other nodes of the region.
 
-    The review records which imported access keys MinIO may have locked out. It is written while the
-    node starts, when the node may be unable to replicate, so this task retries until the records
-    are sent.
+    The review is a list of the imported access keys that MinIO may have refused, on which an admin
+    has to decide. The node writes the review while it starts, when it may be unable to replicate
+    to the rest of its region (its cluster). This task sends the review afterwards.
+
+    Returns:
+        `AGAIN`, to retry in 30 seconds, if the review cannot be sent yet. Otherwise `IDLE`, which
+        lets the task sleep until the database changes.
     """
+    # The setting lists MinIO's drives, and is empty on a node that takes over none.
     if settings.RS3GW_MINIO_DRIVES and not key_records.publish():
         return AGAIN
     return IDLE

@@ -1,17 +1,17 @@
-"""Creates the buckets, settings, users and keys that were read from MinIO's drives.
+"""Creates the buckets, settings, users and access keys that were read from MinIO's drives.
 
-This is the writing step of a "takeover", in which a node starts on the drives of a stopped MinIO.
-`volume_survey` has read the drives into a `Survey`. This module passes that to the same import code
-that serves a running MinIO, with this node's account `ROOT` as the owner. MinIO's *root key* is the
-access key whose name is MinIO's root user.
+In a *takeover*, a node starts on the drives of a stopped MinIO and imports what is on them.
+`volume_import` directs it: `volume_survey` reads the drives into a `Survey`, and `create` passes
+that to the code that also imports from a running MinIO. All that is created belongs to the rs3gw
+account `ROOT`, and is recorded as a change by `AUTHOR`.
 
-An access key that MinIO may have locked out is called *restricted*, and is imported turned off. The
-*review* is the automatic search for such keys. It leaves a record for each, on which an admin
-decides later.
+MinIO can lock access keys out by means that rs3gw does not have, such as an authorization plugin.
+A key that MinIO may have locked out is called *restricted*, and is imported turned off. Each such
+key gets a `Record`, so that an admin can decide about it later. The search for restricted keys is
+called the *review*.
 
 In a `Survey`, `config` is MinIO's server configuration, and `contents.iam` has its users, access
-keys and policies. `AUTHOR` is the name under which the takeover's changes are recorded. `say`
-receives lines for the log.
+keys and policies. A `say` argument is a function that logs one line.
 """
 
 from dataclasses import replace
@@ -35,7 +35,8 @@ __all__ = ["AUTHOR", "create", "log_notes", "review_earlier_takeover"]
 
 def create(survey: Survey) -> Report:
     """Create the buckets, users and keys that the survey found, and start to copy the objects."""
-    # MinIO's root key is read from its environment variables.
+    # MinIO's root user and password, from its environment variables, form the "root key": an access
+    # key and its secret.
     user_variable, password_variable = minio_drives.ROOT_KEY_VARIABLES
     root_user = minio_drives.variable(user_variable)
     root_password = minio_drives.variable(password_variable)
@@ -51,11 +52,13 @@ def create(survey: Survey) -> Report:
         author=AUTHOR,
         scanned_ms=survey.state.scanned_ms,
     )
-    # Users of single sign-on get the groups and policies that their provider names. If an imported
-    # name could give them rights by accident, the imported names get a prefix.
+    # Users of single sign-on get the groups and policies that their identity provider names. If
+    # an imported group or policy could match such a name by accident, the imported groups and
+    # policies get a prefix.
     if services.would_give_rights_to_logins(spec, survey.contents.iam):
         spec = replace(spec, prefix=services.TAKEOVER_PREFIX)
     report = Report(is_dry_run=False)
+    # Add an item for the drives to the report, which carries the survey's notes.
     with report.item("drives", ", ".join(settings.RS3GW_MINIO_DRIVES)) as drives_item:
         drives_item.notes += survey.notes
     _record_restricted_keys(survey, root_user)
@@ -71,9 +74,9 @@ def create(survey: Survey) -> Report:
 
 
 def _bucket_defaults(survey: Survey) -> dict[str, bytes]:
-    """Return MinIO's server-wide encryption and CORS settings as settings files of a bucket.
+    """Convert MinIO's server-wide encryption and CORS settings into defaults for each bucket.
 
-    The files have the names and the format of a bucket export.
+    The result maps file names to XML, as in MinIO's export of a bucket's settings.
     """
     defaults = {}
     if minio_variables.wants_encryption():
@@ -81,8 +84,8 @@ def _bucket_defaults(survey: Survey) -> dict[str, bytes]:
     origins = survey.config.get("api", "cors_allow_origin")
     minio_limits_origins = origins not in ("", "*")
     node_allows_any_origin = "*" in settings.RS3GW_CORS_ORIGINS
-    # A bucket without a rule follows the node's setting. So it needs a rule of its own only if that
-    # setting would let in every origin, where MinIO did not.
+    # A bucket without a CORS rule follows RS3GW_CORS_ORIGINS. So the bucket needs a rule only if
+    # that setting allows every origin, and MinIO did not.
     if minio_limits_origins and node_allows_any_origin:
         defaults["cors.xml"] = server_defaults.cors_rule(origins)
     return defaults
@@ -91,13 +94,15 @@ def _bucket_defaults(survey: Survey) -> dict[str, bytes]:
 def _record_restricted_keys(survey: Survey, root_user: str) -> None:
     """Record which keys MinIO may have locked out, and why, before the import creates the keys.
 
-    The root key exists before the import. So the first takeover turns that key off here, if the key
-    is restricted. Records that exist already are not changed.
+    The import creates restricted keys turned off. But the root key exists before the import, so
+    this function turns it off if it is restricted, and if the node has imported nothing from the
+    drives before (the "first takeover"). Records that exist already are not changed.
     """
     iam = survey.contents.iam
     stored_records = key_records.read_all()
+    # These are the settings of MinIO that may have locked keys out.
     restrictions = access_rules.find_restrictions(survey.config, survey.contents)
-    # Check the root key too, in place of any key of the same name. Its secret does not matter.
+    # Add the root key to the keys to check. The check does not need its secret.
     keys = {**iam.keys, root_user: Key(user=root_user, secret="")}
     restricted = access_rules.restricted_keys(restrictions, keys, iam, root_user)
     is_first_takeover = not key_review.has_taken_over()
@@ -118,13 +123,14 @@ def _record_restricted_keys(survey: Survey, root_user: str) -> None:
                 has_arrived_off=starts_turned_off,
             )
     if is_first_takeover and WHOLE_REVIEW not in stored_records:
-        # Record that the review is complete. A `reason` here would say why it is not.
+        # The record `WHOLE_REVIEW` stands for the review itself, and not for a key. Its empty
+        # `reason` means that the review is complete.
         records[WHOLE_REVIEW] = Record(reason="")
     key_records.save(records, author=AUTHOR)
 
 
 def log_notes(report: Report, say: Say) -> None:
-    """Log one line for each thing that was left out, or that works differently here."""
+    """Log the report's notes, which say what was left out or works differently in rs3gw."""
     for item in report.items:
         # The notes of these two items are about the takeover as a whole.
         if item.kind in ("drives", "account"):
@@ -136,10 +142,10 @@ def log_notes(report: Report, say: Say) -> None:
 
 
 def review_earlier_takeover(say: Say) -> None:
-    """Check the keys that release 0.5.0 has imported from MinIO's drives.
+    """Search for restricted keys among those that release 0.5.0 has imported from MinIO's drives.
 
-    That release imported restricted keys turned on. The review records and logs them, and the
-    public buckets that MinIO may have restricted. It turns nothing off.
+    That release imported restricted keys turned on. This review records and logs such keys, and
+    also the public buckets that MinIO may have restricted. It turns nothing off.
 
     Call this at every start of a node on MinIO's drives, before anything is imported, and also
     when MinIO's files are gone.

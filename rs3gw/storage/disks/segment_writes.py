@@ -1,17 +1,22 @@
-"""Writes the segments of a body's files into temporary files, each on another disk.
+"""Writes a node's copies or erasure-coded pieces of an object into temporary files on its disks.
 
-- A *body* is the stored bytes of an object. Its files are whole copies (`k` = 1), or pieces of an
-  erasure code of which any `k` restore it. A `Piece` names a file of either kind.
-- A `Segment` is the next bytes of each of those files. Only the last segment has an `ending`.
+The bytes of an object, its *body*, arrive bit by bit, so the files are written in *segments*.
+`begin` chooses a disk for each file and writes the first segment, and `append` writes each further
+one. Afterwards `new_files` moves the complete files into place, or `discard` deletes them.
+
+- A `Piece` says which of a body's files is meant: a whole copy if its `k` is 1, and otherwise a
+  piece of an erasure code in which any `k` pieces restore the body.
+- A `Segment` has the next bytes for each of the files. Only the last segment has an `ending`, with
+  the final headers and checksums.
 - A *disk* is a `Folder` in which the node stores files. A *device* is a group of disks that fail
-  together. It is given here as the list of its folders, the best first, and gets at most one of
-  the new files.
+  together, and so gets at most one of the new files. In this module a device is mostly the list of
+  its folders, in the order in which to try them; the first is called the best.
 - The *collector* is the garbage collection, which deletes abandoned temporary files.
 
 The files are opened anew for each segment, so any process of the node can write the next one, and a
-slow client occupies no thread. A file is synced once, with its last segment. Until then,
-`held_files` keeps it open, because Linux may forget the write errors of a closed file. The module
-`new_files` moves the complete files into place.
+slow client occupies no thread. A file is synced once, with its last segment. Until then, the
+process that has created it *holds* it open through `held_files`, because Linux may forget the write
+errors of a file that nobody has open.
 """
 
 import errno
@@ -56,9 +61,9 @@ class Purpose(StrEnum):
 
     # A client may read it next, so the files that reads prefer stay in the page cache.
     WRITE = "write"
-    # It is about to be read back, and that must come from the disk.
+    # A repair writes the file. It is read back next, and that read must come from the disk.
     REPAIR = "repair"
-    # It will be deleted in a moment, at best before the disk has seen it.
+    # The file only buffers an upload. It is deleted soon, ideally before it reaches the disk.
     SPOOL = "spool"
 
 
@@ -74,13 +79,14 @@ class TemporaryFile(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Terms:
-    """How one node is to store its files of a body.
+    """The options for writing one node's files of a body.
 
     Attributes:
-        name: The body's hash, or another text that equal bodies share: they get the same disks.
+        name: The text from which the order of the disks is computed, so that equal bodies get the
+            same disks. It is the body's hash, or another text that equal bodies share.
         file_bytes: The size of each file; 0 if it is not known.
         apart_from: Files that the node has already, and whose disks must get no new one.
-        kept_share: The part of each disk that must stay free for clients.
+        kept_share: The fraction of each disk that must stay free for the writes of clients.
         may_lose: How many of the files may be given up because their disks are slow.
     """
 
@@ -94,7 +100,14 @@ class Terms:
 
 @dataclass(slots=True)
 class Written:
-    """The files that have taken a segment, how many disks had no room, and one of the errors."""
+    """The result of writing one segment.
+
+    Attributes:
+        files: The files to which the segment was written.
+        full_disks: How many devices had no room.
+        error: One of the errors that occurred, or None. `begin` may have written all files despite
+            an error, by using other disks.
+    """
 
     files: dict[Piece, TemporaryFile] = field(default_factory=dict)
     full_disks: int = 0
@@ -118,6 +131,7 @@ def begin(
     written, missing = Written(), list(files)
     disk_count = len(disk_list.all_disks())
     if recorded is None:
+        # The database is asked only if there are several disks to choose from.
         rows = body_locations.files_of([terms.name]) if disk_count > 1 else {}
         recorded = rows.get(terms.name, {})
     if disk_count or terms.apart_from:
@@ -125,6 +139,8 @@ def begin(
     else:
         # A node without disks stores its one file in the data directory.
         devices = [[data_folder()]]
+    # Each round tries the missing files on devices that are still unused. A device whose write has
+    # failed is given up, unless its folder merely had no room and it has another folder.
     while missing and devices:
         places = _assign(missing, devices, recorded)
         # Each file is tried on the best folder of its device.
@@ -147,6 +163,7 @@ def begin(
         missing = [piece for piece in missing if piece not in written.files]
         devices = untried
     if missing:
+        # Disks that were known to be full were never tried, so the loop has not counted them.
         written.full_disks += _known_full_disks()
         written.error = written.error or no_disk_error()
     return written
@@ -183,6 +200,7 @@ def _delete(path: str) -> None:
 
 def _known_full_disks() -> int:
     """Return the number of devices in use whose disks are all marked as full."""
+    # `by_drive` groups the disks into devices.
     devices = by_drive([disk for disk in disk_list.all_disks() if disk.use == DiskUse.IN_USE])
     return sum(all(disk.state == DiskState.FULL for disk in disks) for disks in devices)
 
@@ -193,7 +211,8 @@ def _devices_for(
     """Return the folders of each device that may take one of the files, the best device first."""
     # In this function, a `device` is the number of a device.
     folders_by_device = disk_devices.grouped(folders_for_writing(terms.name))
-    # The device of each existing file that has the same `k` as the new files.
+    # The device of each existing file that has the same `k` as the new files, and so is of the same
+    # erasure code, or is a whole copy like them.
     device_of = {}
     if recorded:
         device_of_disk = disk_devices.by_disk()
@@ -209,8 +228,9 @@ def _devices_for(
     }
     if len(devices) <= len(files):
         return list(devices.values())
-    # There is a choice. Devices that have another piece of the body come last. That does not apply
-    # to whole copies, because any copy can take the place of another. Large devices come first.
+    # There are more devices than files, so rank them. Devices that have another piece of the body
+    # come last. That does not apply to whole copies, because any copy can take the place of
+    # another. Within each of these two groups, the large devices come first.
     with_other_piece = {
         device for piece, device in device_of.items() if piece.k > 1 and piece not in files
     }
@@ -220,10 +240,12 @@ def _devices_for(
 
 
 def _always_needed(devices: Mapping[int, Sequence[Folder]], count: int) -> set[int]:
-    """Return the devices that are so large that they must get one of every body's `count` files.
+    """Return the devices that are so large that each must get one of the `count` files of a body.
 
-    Chance alone would use them too rarely, and the small devices would be full long before them. A
-    slow disk is never returned, so that it keeps its place at the end of the order.
+    For example, with two files per body and devices of 1, 1 and 2 TB, the large device needs a file
+    of every body. The usual random order would choose it too rarely, and the small devices would
+    fill up first. A slow disk is never returned, so that it keeps its place at the end of the
+    order.
     """
     if count <= 1:
         return set()
@@ -233,7 +255,8 @@ def _always_needed(devices: Mapping[int, Sequence[Folder]], count: int) -> set[i
     quick = {name: disk for name, disk in disks.items() if disk.state == DiskState.OK}
     by_size = always_needed({name: disk.total_bytes for name, disk in quick.items()}, count)
     by_room = always_needed({name: disk.free_bytes for name, disk in quick.items()}, count)
-    # Sizes come first: while copies wait to be dropped, a disk has more room than it shows.
+    # Go by the total sizes if they single a device out. The free space is less reliable, because
+    # files that wait to be deleted make a disk look fuller than it is.
     return set(map(int, by_size or by_room))
 
 
@@ -285,12 +308,14 @@ def _write_all(
         if folder is None or not folder.is_working:
             errors[piece] = no_disk_error()
         elif segment.ending and not is_new and not abandoned_files.has_live_writer(file.name):
-            # The process that created the file has ended, perhaps with unsynced bytes.
+            # The process that created and held the file has ended, so unsynced bytes may have been
+            # lost unnoticed. The file must not be completed.
             errors[piece] = OSError(errno.ENOENT, "a restart may have lost its first segments")
         else:
             write = _FileWrite(folder, file, piece, segment, terms)
             jobs[piece] = folder, write.create if is_new else write.append
-    # The last segment also syncs earlier bytes. `size_bytes` only sets how long each job may take.
+    # `run` uses `size_bytes` only for the time limit of each write. The last segment needs more
+    # time, because it also syncs earlier bytes.
     synced_bytes = min(segment.offset, UNSYNCED_BYTES_MAX) if segment.ending else 0
     results = parallel_disks.run(
         jobs,
@@ -309,12 +334,15 @@ def _write_all(
 
 
 class _FileGone(OSError):
-    """The collector has deleted a temporary file, so its disk is not to blame."""
+    """A temporary file is gone or has the wrong size; this does not count against its disk.
+
+    The collector may have deleted the file.
+    """
 
 
 @dataclass(slots=True)
 class _FileWrite:
-    """One segment of one file. Its methods run in a thread of the disk."""
+    """The write of one segment to one file. `parallel_disks` runs it in a thread of the disk."""
 
     folder: Folder
     file: TemporaryFile
@@ -344,6 +372,7 @@ class _FileWrite:
         self._write(descriptor, is_new=False)
 
     def _require_space(self, size_bytes: int) -> None:
+        """Raise `OSError` unless the disk has room for these bytes beside its reserve."""
         if size_bytes:
             disk_reserve.require_space(self.folder.root, size_bytes, self.terms.kept_share)
 
@@ -355,6 +384,7 @@ class _FileWrite:
             _write_at(descriptor, self.segment.data[self.piece], start)
             if self.segment.ending:
                 self._finish(file, self.segment.ending, end)
+                # A file that is written in a single segment was never held.
                 if not is_new:
                     held_files.release(path)
                 return
@@ -365,6 +395,7 @@ class _FileWrite:
                 # failed to write these bytes, so sync them now.
                 os.fdatasync(descriptor)
             if self.terms.purpose is not Purpose.SPOOL:
+                # Let the kernel begin to write now, so that the final sync has little left to do.
                 writeback.start_writeback(descriptor, start, end)
                 if not self._stays_cached:
                     writeback.drop_written_pages(descriptor, start, end)
@@ -390,7 +421,8 @@ class _FileWrite:
     @property
     def _stays_cached(self) -> bool:
         """Whether the file should stay in the page cache, because a client may read it soon."""
-        # Reads prefer the first whole copy, and the first `k` pieces, which need no decoding.
+        # Reads prefer the first whole copy (`WHOLE`), and the first `k` pieces, which need no
+        # decoding.
         is_data_piece = self.piece.k > 1 and self.piece.number < self.piece.k
         is_read_first = self.piece == WHOLE or is_data_piece
         return is_read_first and self.terms.purpose is not Purpose.REPAIR
