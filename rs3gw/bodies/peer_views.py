@@ -1,21 +1,22 @@
-"""Serves this node's bodies to other nodes, and stores the bodies that other nodes send.
+"""Serves the node-to-node endpoints that send and receive the bytes of objects.
 
-A body is the stored bytes of an object, named by their SHA-256. A span is a range of a body's
-bytes, and one request can carry several spans. Members are the other nodes of this region, and a
-paired region is another region that shares a key with this one.
+The bytes of an object are its *body*, which is named by its SHA-256. A *blob* is a body's file on
+this node, and a *span* is a byte range of a body. There are two kinds of caller:
 
-A paired region first offers bodies (`blobs_wanted`), and then sends the wanted ones as spans
-(`spans`). Members read a body with `blob` or `read_body`, and repairs read spans. The copies and
-pieces of a new write take another way, through `rs3gw.bodies.placing.own_files`.
+- A *member* is another node of this region (this cluster). It reads a body with `blob` or
+  `read_body`, and reads or stores several spans at once with `spans`. The copies and erasure-coded
+  pieces of a client's new write do not come this way, but through `placing.own_files`.
+- A *paired region* is another cluster that replicates objects to this one. It first *offers* a list
+  of hashes (`blobs_wanted`), and then uploads the bodies that are wanted here (`spans`).
 
 Knowing a hash must not give access to a body. So a paired region must *show* that it has each body,
 by sending its bytes or a proof of them, even if the body is already stored here.
 
-Garbage collection deletes a body that no object uses once its file has reached a certain age.
-`blobs.reset_age` restarts that period. The `#:` comments above the views describe the endpoints for
-the generated manual. A "blob" is a body's file on this node. `@serve` and `@signed` both admit
-only requests that another node has signed; `@serve` also decodes the request and encodes the
-result.
+A body arrives before the object that refers to it. Garbage collection deletes a body without an
+object once its file has reached a certain age, and `blobs.reset_age` restarts that grace period.
+
+`@serve` and `@signed` both admit only requests that another node has signed. `@serve` also decodes
+the request and encodes the result. The `#:` comments go into the generated manual.
 """
 
 import collections
@@ -65,7 +66,7 @@ from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing, DiskUnavai
 
 # How long a sender is asked to wait while the same body is being received, or its disk is away.
 BODY_RETRY_SECONDS = 5
-# The most bodies of one offer that are looked at.
+# The greatest number of bodies in one offer. Further bodies are ignored.
 WANTED_MAX = 2000
 # The size of the chunks in which a request is read.
 READ_BYTES = 256 * 1024
@@ -86,19 +87,24 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
     region, which also names the members that are to receive the bodies.
 
     Args:
-        offer: `bodies` has the hash and size of each body. `take` lists those that this node is
-            asked to accept even if the placement does not assign them to it. `sent_by` names the
-            paired region whose offer a member passes on. `other_bytes` has the sizes of the
-            sender's related offers before and after this one.
+        offer: Has these fields, of which only the first is required:
+            `bodies`: The hash and size of each body.
+            `take`: The hashes of the bodies that this node is asked to store even if the region's
+                placement map assigns them to other nodes.
+            `sent_by`: The name of the paired region, if a member passes on that region's offer.
+            `other_bytes`: If the sender has split its bodies into several offers, the total size
+                of the earlier offers, and that of the later offers.
 
     Returns:
-        The `wanted` bodies, the `missing` ranges of interrupted transfers, and under `full` the
-        bodies of `take` for which this node has no room.
+        Under `wanted`, the hashes of the bodies to send. Under `missing`, the byte ranges that
+        interrupted transfers still lack. Under `full`, the bodies of `take` for which this node
+        has no room.
     """
     # In this function, a body's `name` is its SHA-256.
     sizes = {name: size for name, size in offer["bodies"][:WANTED_MAX] if _SHA256.match(name)}
     must_take = sizes.keys() & offer.get("take", [])
-    # This also restarts the grace periods of the files.
+    # A file is reliable if it is here, is not about to be deleted, and is not suspected of damage.
+    # This call also restarts the grace periods of the files.
     reliably_stored = own_files.keep_reliable_files(must_take) if must_take else set()
     lacking = must_take - reliably_stored
     if caller.is_member:
@@ -114,12 +120,13 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
         wanted = list(lacking.union(name for name, _ in absent))
     not_needed = set(sizes).difference(wanted, must_take)
     for name in not_needed:
-        # No object refers to this body until the transfer of the others has ended, which may take
-        # hours. Renewing its age keeps the body from being deleted as unused in the meantime.
+        # If this node has the body, its file must not be deleted as unused before the new object
+        # arrives. That happens only after the wanted bodies are transferred, which may take hours.
         blobs.reset_age(name)
     sent_by = offer.get("sent_by", "") if caller.is_member else caller.region
-    # If the offer comes from a region through a member, report the missing ranges of all bodies. To
-    # show a body, that region sends its spans even to a node that does not want them.
+    # Missing ranges are normally reported only for wanted bodies. But a paired region may also have
+    # begun to send a body that this node already has, in order to show it. So if a member passes on
+    # a region's offer, the ranges of all offered bodies are reported.
     is_passed_on = caller.is_member and bool(sent_by)
     resumable = sizes if is_passed_on else wanted
     missing = partial_bodies.missing_ranges(((name, sizes[name]) for name in resumable), sent_by)
@@ -163,8 +170,9 @@ def _chunks_of(request: SignedRequest) -> Iterator[bytes]:
 def _store_whole_body(request: SignedRequest, sha256: str) -> HttpResponse:
     """Store the body of a PUT as a whole copy.
 
-    Nodes announce their release in their labels. A member of 0.5.0 that has not learnt this node's
-    labels yet assumes a release before 0.5.0, and then sends its copies this way.
+    Only a member that runs release 0.5.0 sends such a PUT. It does so until it has learnt which
+    release this node runs, because it first assumes an even older one. `@fallback_for` marks code
+    that exists only for nodes of that release.
     """
     chunks = _chunks_of(request)
     size_bytes = parse_count(request.META.get("CONTENT_LENGTH", "")) or 0
@@ -199,7 +207,7 @@ def _storing_response(store: Callable[[], object]) -> HttpResponse:
 #: By: members
 @signed(body="stream", scopes=MEMBERS_AND_REGIONS)
 def spans(request: SignedRequest) -> HttpResponseBase:
-    """Store several bodies or pieces of them (PUT), or return them (GET)."""
+    """Store the spans that the query lists (PUT), or return their bytes (GET)."""
     try:
         named_spans = body_spans.parse_spans(request.GET.get("spans", ""))
     except ValueError as error:
@@ -228,8 +236,9 @@ def _store_spans_of_region(
 ) -> SpanResults:
     """Store the spans of another region, and apply the batch of events that came with them.
 
-    A batch is a list of replicated changes, such as the creation of the objects with these bodies.
-    It is applied only if this region now has all the bodies that the batch needs.
+    The optional query parameter `batch` is an encoded list of replicated changes (events), such as
+    the creation of the objects with these bodies. The batch is applied only if this region now has
+    all the bodies that the batch needs.
 
     The query parameter `unoffered` says that the sender has skipped the offer to save a round trip.
     If this node cannot take all the bodies itself, it refuses them and asks for an offer.
@@ -243,14 +252,15 @@ def _store_spans_of_region(
             # members have room for them.
             collections.deque(chunks, maxlen=0)
             return SpanResults(stored=[], failed=dict.fromkeys(sizes, "must offer it first"))
-        # The spans of a body that the region has shown before are not written again, so its
-        # existing file must outlast the transfer. Normally the offer resets that file's age. Here
-        # the first span of each body that comes in several spans does so.
+        # If the region has shown a body before, its spans are not written again, and the existing
+        # file is used. Garbage collection must not delete that file during a transfer of several
+        # spans. No offer has reset the file's age, so do that when the first span arrives.
         beginning = {span.sha256 for span in named_spans if span.start == 0 and not span.is_whole}
         for sha256 in beginning:
             blobs.reset_age(sha256)
     decryption_keys = list(link_keys(sender.region))
-    # `PUSHED_BY_REGION` stores the bodies that are not to become one whole copy on this node.
+    # By default, a body becomes one file on this node. `PUSHED_BY_REGION` takes over the bodies
+    # that are to be stored otherwise, as copies or erasure-coded pieces across the region.
     results = span_streams.store(
         named_spans, chunks, decryption_keys, arriving_bodies.PUSHED_BY_REGION, sender.region
     )
@@ -294,9 +304,10 @@ def _serve_blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
 
 @serve(READ_BODY)
 def read_body(_: Caller, body: tuple[str, int]) -> bytes:
-    """Return the bytes of a body of at most `MODEST_BYTES_MAX`, given its hash and size.
+    """Return the bytes of a small body, given its hash and size.
 
-    The result is shorter than the size if this node has no intact copy.
+    The size may be at most `MODEST_BYTES_MAX`, about 1 MiB. If this node has no intact copy, the
+    result is shorter than the size.
     """
     sha256, size_bytes = body
     has_allowed_size = 0 < size_bytes <= MODEST_BYTES_MAX
@@ -304,6 +315,7 @@ def read_body(_: Caller, body: tuple[str, int]) -> bytes:
         raise RequestRefused("Name a body by its SHA-256, and read a large one with GET.")
     whole_body = body_spans.Span(sha256, size_bytes, start=0, length=size_bytes)
     data = b"".join(span_streams.read_locally(whole_body))
-    # This response does not depend on the database, so it need not wait for the database's sync.
+    # A response normally waits until the database has flushed its commits to disk. This response
+    # does not depend on the database, so it need not wait.
     database.answer_without_sync()
     return data

@@ -1,9 +1,12 @@
-"""Encodes a small batch of events as a query parameter of the requests that upload its bodies.
+"""Encodes a small batch of replication events as a query parameter, to save a round trip.
 
-Replication sends another region events (the records of changes) in batches, and sends the large
-bodies (the objects' bytes) separately, in byte ranges called spans. To save a round trip, each
-request that uploads spans also carries the encoded batch. The receiver applies the batch in the
-request that completes the last body, so the events need no request of their own.
+A region (a cluster) replicates to another region by sending batches of events, which are records of
+changes. The bytes of an object are its "body". A small body travels inside the batch, but a large
+body must be uploaded first, in separate requests. The batch would then need one more request.
+
+To avoid that request, each upload request also "carries" the batch in its query. The receiver
+applies the batch in the request that completes the last body. The sender (`event_transport`) calls
+`may_fit` and `to_text`, and the receiver calls `from_text`.
 
 The batch is in the query because the request's signature covers the query but not the streamed
 content, and because a node that does not know the parameter ignores it.
@@ -15,8 +18,8 @@ import binascii
 from rs3gw.common import url_base64
 
 # The greatest length of an encoded batch, in characters. Proxies allow 8 KiB for a request line,
-# and the names of the spans need the rest. This is enough for a few events, or for one event with
-# ample metadata.
+# and the list of the uploaded byte ranges needs the rest. The limit is enough for a few events, or
+# for one event with ample metadata.
 TEXT_BYTES_MAX = 4096
 # The most large bodies that a carried batch may have. The number is small because each request that
 # completes one body makes the receiver check for all the others.
@@ -27,9 +30,12 @@ PLAIN_BYTES_MAX = 8 * TEXT_BYTES_MAX
 
 
 def may_fit(plain_bytes: int, large_bodies: int) -> bool:
-    """Return whether a batch is worth encoding, by its uncompressed size and its large bodies.
+    """Return whether a batch may be small enough to be carried, and so is worth encoding.
 
-    A batch without large bodies has no upload requests that could carry it.
+    Args:
+        plain_bytes: The size of the serialized batch before compression.
+        large_bodies: The number of the batch's bodies that are uploaded separately. With none,
+            there is no upload request that could carry the batch.
     """
     return 0 < large_bodies <= BODIES_MAX and plain_bytes <= PLAIN_BYTES_MAX
 
@@ -38,7 +44,7 @@ def to_text(frames: bytes) -> str:
     """Encode a batch as URL-safe base64 without padding. Return "" if the result is too long.
 
     Args:
-        frames: The batch, which the caller has serialized and compressed.
+        frames: The batch in its wire format, already serialized and compressed by the caller.
     """
     text = base64.urlsafe_b64encode(frames).decode().rstrip("=")
     return text if len(text) <= TEXT_BYTES_MAX else ""

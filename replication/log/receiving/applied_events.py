@@ -1,16 +1,18 @@
 """Records which replicated events this node has applied, so that no event is applied twice.
 
-An event is the record of one change. It is identified by its writer (the "actor", a number for the
-node that made the change) and a sequence number that the writer counts up. Events can arrive out of
-order. So the table `AppliedActor` has, for each writer, a frontier (all numbers up to it are
-applied) and islands (ranges of applied numbers above the frontier).
+An event is the record of one change. It is identified by its writer and by a sequence number that
+the writer counts up. A writer is a node that makes changes; the code calls its numeric ID `actor`.
 
-Call every function here inside the transaction that applies the events. The statements are raw SQL
-because they run for every batch.
+Events can arrive out of order. So the table `AppliedActor` has, for each writer, a *frontier* (all
+numbers up to it are applied) and *islands* (ranges of applied numbers above the frontier). After
+the events 1, 2, 3, 7 and 8, the frontier is 3, and the only island is (7, 8).
 
-A writer is "remote" if it belongs to another region, that is, to another cluster. A region may
-send only some of a writer's events, so gaps can remain for good. The column `settled` has the
-sequence number up to which the region has sent everything that it is going to send.
+A writer is *remote* if it belongs to another region, that is, to another cluster. A region may send
+only some of a writer's events, so the frontier of a remote writer can stay behind for good. The
+column `settled` therefore has the number up to which no more of its events are going to arrive.
+
+For each batch of events, `applier` calls `lock_and_load`, applies the events that are new, and
+calls `save`, all in one transaction. These two functions use raw SQL because they run so often.
 """
 
 import json
@@ -28,7 +30,8 @@ _LOCK = "SELECT pg_advisory_xact_lock(actor) FROM unnest(%s::bigint[]) AS actor"
 _LOAD = (
     "SELECT actor, frontier, islands FROM replication_appliedactor WHERE actor IN ({placeholders})"
 )
-# Inserts a writer's row, or updates it. A writer that was once marked as remote stays remote.
+# Inserts a writer's row, or updates it. The given `events_applied` is added to the stored count. A
+# writer that was once marked as remote stays remote.
 _SAVE = (
     "INSERT INTO replication_appliedactor AS known (actor, frontier, islands, is_remote, region, "
     "settled, events_applied, last_applied_at) VALUES (%s, %s, %s, %s, %s, 0, %s, %s) "
@@ -38,7 +41,7 @@ _SAVE = (
     "is_remote = known.is_remote OR excluded.is_remote, "
     "region = CASE WHEN excluded.is_remote THEN excluded.region ELSE known.region END"
 )
-# Raises, and never lowers, the number up to which a remote writer has nothing left to send.
+# Increases `settled` of a remote writer, and never decreases it.
 _RAISE_SETTLED = (
     "UPDATE replication_appliedactor SET settled = %s "
     "WHERE actor = %s AND is_remote AND settled < %s"
@@ -76,15 +79,15 @@ def save(
     """Store the newly applied sequence numbers, and return the frontier of each writer.
 
     A writer of another region gets a row even if none of its events was applied, because its region
-    may later ask how far this node has got.
+    may later ask which of them this node has.
 
     Args:
         ranges: The result of `lock_and_load`.
         new: The sequence numbers that were applied just now, by writer.
-        regions: The name of the region of each writer in `ranges`. A writer that is left out counts
-            as local.
-        settled: For remote writers, the number up to which nothing is left to send. It may name
-            writers that are not in `ranges`; such a writer is updated only if it has a row.
+        regions: The name of each writer's region, for writers in `ranges`. A writer that is left
+            out counts as a writer of this region.
+        settled: New values for the column `settled`, by remote writer. A writer that is not in
+            `ranges` gets its value only if it already has a row.
     """
     frontiers = {actor: before.frontier for actor, before in ranges.items()}
     # The rows are written in sorted order, so that two concurrent batches cannot deadlock.
@@ -96,7 +99,7 @@ def save(
             frontiers[actor] = applied.frontier
             islands_json = json.dumps(applied.islands) if applied.islands else "[]"
             region = regions[actor] if is_remote else ""
-            # With None, the row keeps the time that it has.
+            # None leaves the row's `last_applied_at` unchanged.
             applied_at = clock.utcnow() if new_numbers else None
             database.execute(
                 _SAVE,
@@ -116,6 +119,10 @@ def save(
 
 
 def close_gap(actor: int, low: int, high: int) -> None:
-    """Mark a writer's events from `low` through `high` as applied, as they will never arrive."""
+    """Count a writer's events from `low` through `high` as applied, without applying them.
+
+    This is for events that this node must not wait for, such as those whose changes it has got by
+    copying another node's database when it joined. Call this inside a transaction.
+    """
     ranges = lock_and_load([actor])[actor].add_through(low, high)
     AppliedActor.objects.update_or_create(actor=actor, defaults=ranges.to_json())

@@ -1,21 +1,23 @@
 """Checks that another region really has the bytes of the objects that it replicates to this region.
 
-A body is the bytes of an object, and is stored once under its SHA-256 hash. An object that names a
-hash therefore gives access to whatever bytes are stored here under that hash. A region that only
-knew a hash could read somebody else's data in this way, so knowing a hash never counts.
+A region is a cluster, and its nodes are called members. A *body* is the bytes of an object, and is
+stored once under its SHA-256 hash. An object that names a hash therefore gives access to whatever
+bytes are stored here under that hash. A region that knew only a hash could replicate such an object
+and so read somebody else's data. To prevent that, an object is accepted only if the sending region
+has *shown* that it has the body. A body counts as shown in these cases:
 
-A region is a cluster of nodes, which are called its members. Another region has "shown" a body if
-one of these is true:
+- The region has sent all the bytes.
+- The region has sent a *proof*: an HMAC of the bytes, which cannot be derived from their hash.
+- The body belongs to an object version that the region may read anyway (a *shared* version).
+- The body is empty.
 
-- It has sent all the bytes.
-- It has sent a proof, which is an HMAC of the bytes.
-- An object version with these bytes is already shared between the two regions.
+A body is shown before the object that refers to it arrives. In between, a *mark* records that the
+body was shown: an empty file on the member that got the bytes or the proof (see `shown_bodies`).
+The other members can ask for the mark. It expires after a while unless it is renewed.
 
-The empty body always counts as shown.
-
-The body arrives before the object that refers to it. In between, a "mark" records that the body was
-shown. A mark is a small file on the member that saw the evidence (see `shown_bodies`), and the
-other members can ask for it. The functions with `@serve` answer requests of other nodes.
+The functions below handle the steps of one transfer: the region offers hashes
+(`with_bodies_to_show`), and sends bytes or proofs (`handle_proofs`). Its objects are then checked
+(`not_shown`) and stored (`remove_used_marks`). `@serve` marks the handler of a node-to-node call.
 """
 
 import hmac
@@ -48,12 +50,12 @@ from rs3gw.storage.disks.body_locations import Body
 def with_bodies_to_show(
     region: str, sizes: Mapping[str, int], answer: WantedBodies
 ) -> WantedBodies:
-    """Extend the answer to an offer of bodies by those that the sending region must still show.
+    """Add to an offer's answer the bodies that are stored here, but that are not yet shown.
 
     Before it sends bodies, a region offers their hashes, and this node answers which ones it wants.
     A body that is stored here already, but that the region has not shown, is added to the wanted
     bodies and listed as `provable`: a proof will do in place of its bytes. A region that runs 0.5.0
-    knows no proofs, and sends these bodies like the other wanted ones.
+    knows no proofs, and sends the bytes of these bodies.
 
     Each stored body that the region has already shown gets a mark.
 
@@ -64,7 +66,8 @@ def with_bodies_to_show(
     """
     stored_here = sizes.keys() - answer["wanted"]
     stored_bodies = [(sha256, sizes[sha256]) for sha256 in stored_here]
-    # A member that hangs must not hold up the other region. At worst, a body is proven twice.
+    # Wait only briefly for the members' marks, so that a member that hangs does not hold up the
+    # other region. At worst, a body is proven twice.
     provable = not_shown(region, stored_bodies, seconds_max=OVERDUE_SECONDS)
     for sha256 in stored_here - provable:
         # The body may count as shown only because of a shared version. That version could be
@@ -79,13 +82,14 @@ def with_bodies_to_show(
 
 
 def not_shown(region: str, bodies: Collection[Body], seconds_max: float | None = None) -> set[str]:
-    """Return the hashes of those bodies that a region has not shown to have.
+    """Return the hashes of those of `bodies` that `region` has not shown.
 
     The check looks at this node's marks, then at shared versions, and then at the members' marks.
 
     Args:
         bodies: Pairs of hash and size.
-        seconds_max: The longest wait for a member. The marks of a silent member do not count.
+        seconds_max: The longest wait for a member; None for the call's usual timeout. The marks of
+            a member that does not answer in time do not count.
     """
     # `renew` extends the life of a mark, and returns whether the mark exists.
     unmarked = [
@@ -128,11 +132,14 @@ def _marked_at_members(region: str, hashes: set[str], seconds_max: float | None)
 
 
 def remove_used_marks(region: str, delivered: Iterable[ReplicationEvent]) -> None:
-    """Remove the marks for the bodies of delivered objects that were written in `region`.
+    """Remove the marks that are no longer needed, now that a region's objects are stored here.
 
-    Those marks are no longer needed, because the stored version now counts as shared with the
-    region. A version that the region has only forwarded from a third region is not shared with it,
-    so its marks stay.
+    A version that was written in `region` is shared with it, so its bodies count as shown without
+    marks. A version that `region` has only forwarded from a third region is not shared with
+    `region`, so its marks stay.
+
+    Args:
+        delivered: The events (records of changes) that `region` has delivered.
     """
     for event in delivered:
         if event.origin_region == region:
@@ -152,8 +159,8 @@ def handle_proofs(caller: Caller, proofs: list[BodyProof]) -> list[str]:
     accepted = []
     for claim in proofs[: body_proofs.REQUEST_BODIES_MAX]:
         sha256, size_bytes = claim["body"]
-        # Computing the proof reads the body. With a wrong size, that read would report intact files
-        # as damaged.
+        # Do not trust the claimed size. Computing the proof reads the body, and a read with a wrong
+        # size would report intact files as damaged.
         if not is_hash(sha256) or size_bytes != _recorded_size(sha256):
             continue
         # The expected proof is "" if the body cannot be read here.

@@ -1,19 +1,21 @@
-"""Answers the question "How much room is left?" for a region, in figures and in sentences.
+"""Calculates how much clients can still write to a region (a cluster), and puts it into words.
 
-The admin, the REST API and the command line all show this one answer. The room left is the size of
-the objects that clients can still write. It is less than the disks' free space, because each object
-is stored as several copies or erasure-coded pieces, which must go to different disks and nodes. A
-file system that several nodes share is divided evenly among them, so that its space counts once.
+This *room* is less than the disks' free space, for three reasons:
 
-This module is pure. `answer` turns the collected `RoomFacts` into a `RoomLeft`.
+- Each object is stored as several copies or erasure-coded pieces, on different disks and nodes.
+- Each file system keeps a *reserve* of free space that objects may not take.
+- Several nodes may report the same file system. It is divided evenly among them, to count once.
 
-A protection goal says how many disks and nodes may fail without a loss. A region with such a goal
-places copies and pieces on single disks, by a `PiecePlan`, whose `machines` are the nodes with the
-sizes of their disks. A region without a goal places whole copies on nodes.
+This module does no I/O. `rs3gw.usage.room_left` collects the `RoomFacts`, and `answer` turns them
+into the `RoomLeft` that the admin, the REST API and the command line show.
 
-A drive is a physical device. A disk is the unit that may fail: all file systems on one drive count
-as one disk. The reserve is free space that objects may not take. In a `Room`, `free_bytes` excludes
-the reserve; in `NodeSpace` and `FileSystemSpace` it includes it. A node's name is its ID.
+The calculation depends on whether the region has a *protection goal*, which says how many disks and
+nodes may fail without a loss. Without a goal, whole copies are placed on nodes, so only each node's
+sum matters. With a goal, a `PiecePlan` places copies and pieces on single disks. The plan's
+`machines` are the nodes, each with the sizes of its disks.
+
+A *drive* is a physical device. All file systems on one drive fail together, and count as one
+*disk*. A node's `name` and its `node_id` are the same thing.
 """
 
 from collections import defaultdict
@@ -37,7 +39,8 @@ class FileSystemSpace(TypedDict):
 
     Attributes:
         disk: A number that is equal for file systems that share a drive, and so count as one disk.
-        room_bytes: The free bytes that objects may take, that is, without the reserve.
+        free_bytes: The free space, including the reserve.
+        room_bytes: The free space that objects may take, that is, without the reserve.
     """
 
     name: str
@@ -52,7 +55,9 @@ class NodeSpace:
     """The space that a node sees, whether or not it shares that space with other nodes.
 
     Attributes:
-        room: The space that objects may still take; `UNLIMITED` if the node has reported no disk.
+        room: The node's total space, and in `room.free_bytes` its free space without the reserves.
+            It is `UNLIMITED` if the node stores its objects at an S3 endpoint and not on disks, or
+            has not reported its space yet.
         free_bytes: The free space, including the reserves that objects may not take.
         file_systems: The space of each file system; empty if only the sums are known.
     """
@@ -90,8 +95,8 @@ class RoomFacts:
     """The inputs from which `answer` works out how much room is left.
 
     Attributes:
-        plan: The placement map, which says on which nodes objects belong. Its `pieces` is set if
-            the region has a protection goal.
+        plan: The placement map, which says on which nodes objects belong. Its `pieces` is the
+            `PiecePlan` if the region has a protection goal, and None otherwise.
         replication_factor: How many nodes get a whole copy of an object; 0 for all nodes.
         spaces: The space of each node, by the node's name.
         sharing: Which nodes share drives and file systems.
@@ -145,9 +150,10 @@ def writable_bytes(facts: RoomFacts) -> int | None:
     piece_plan = facts.plan.pieces
     room_bytes: int | None
     if piece_plan and piece_plan.machines and not has_unlimited_node:
+        # The region has a protection goal, and the space of all takers is known.
         room_bytes = _writable_bytes_with_goal(piece_plan, portions, facts.large_share)
     elif len(facts.spaces) == 1 or not any(member.weight for member in facts.plan.members):
-        # There is one node, or the map places nothing, so the free space is simply added up.
+        # There is only one node, or no node has a weight, so the free space is simply added up.
         room_bytes = None if has_unlimited_node else sum(room.free_bytes for room in rooms.values())
     else:
         # The placement map spreads whole copies over several nodes.
@@ -180,7 +186,8 @@ def with_fair_shares(plan: PiecePlan, sharing: Sharing) -> PiecePlan:
 def _portion_of(facts: RoomFacts, node_id: str, among: Collection[str]) -> NodeSpace:
     """Return a node's space after each file system is divided among the nodes that use it.
 
-    Only the nodes in `among` count as users. A node that uses a file system alone keeps all of it.
+    For example, a node gets half of a file system that it shares with one other node. Only the
+    nodes in `among` count as users.
     """
     space = facts.spaces[node_id]
     if space.room == UNLIMITED:
@@ -216,10 +223,10 @@ def _writable_bytes_with_goal(
 ) -> int:
     """Return the bytes of objects that still fit in a region that has a protection goal.
 
-    There each copy or piece needs a disk of its own, so the space of each single disk counts.
+    Each copy or piece of an object needs a disk of its own, so the room on each disk matters.
     """
     # First estimate the room on each disk from its node's sum. Then replace the estimates with the
-    # exact figures, for the nodes that have reported their file systems.
+    # exact figures. `with_disks` keeps the estimates of a node that has reported no file systems.
     machines = piece_room.with_rooms(plan, {name: space.room for name, space in portions.items()})
     for name, space in portions.items():
         room_by_disk: dict[int, int] = defaultdict(int)
@@ -231,8 +238,9 @@ def _writable_bytes_with_goal(
 
 def _count_disks(facts: RoomFacts, nodes: Collection[str]) -> int:
     """Count the working disks of these nodes. A drive that several nodes use counts once."""
-    # Each drive group is a set of nodes that share drives. `shared_disk_count` covers all the disks
-    # of those nodes. Any other node counts with one disk if its number of disks is not known.
+    # Each drive group is a set of nodes that share drives, and `shared_disk_count` is the number of
+    # disks that the nodes of all groups have together. So only the other nodes are counted here,
+    # each with one disk if its number of disks is not known.
     nodes_sharing_nothing = set(nodes).difference(*facts.sharing.drive_groups)
     unshared_disk_count = sum(facts.working_disks.get(name, 1) for name in nodes_sharing_nothing)
     return unshared_disk_count + facts.sharing.shared_disk_count
@@ -248,7 +256,8 @@ def _headline(facts: RoomFacts, free_bytes: int | None) -> str:
 def _detail(facts: RoomFacts, free_bytes: int | None, disk_free_bytes: int | None) -> str:
     """Return the sentences that explain how the room left relates to the disks' free space."""
     if free_bytes is None or disk_free_bytes is None:
-        # Unless a report is still missing, a node without a limit stores its objects on no disk.
+        # No limit is known, because a node has not reported yet or uses an S3 endpoint. The first
+        # case is explained by `_unknowns`.
         return "" if facts.unreported_nodes else "Objects are stored at an S3 endpoint."
     copies = wanted_copies(facts.plan, facts.replication_factor)
     protection_clause = f", with {copies} copies of each object" if copies > 1 else ""

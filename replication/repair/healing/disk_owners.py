@@ -1,13 +1,13 @@
-"""Decides whether a used disk belongs to this node, and takes the node's own disks back.
+"""Gives a node its own disks back after it has lost its data directory, and keeps them marked.
 
 Each disk has a *marker*: a file that names the disk's ID, its node and its cluster. A node that has
-lost its data directory joins its region (another word for its cluster) again with an empty
-database. It then refuses the disks in its settings, because it does not know their markers. Once
-the node has copied the region's index of objects from the other nodes, `tend` adds those disks
-again, with their files.
+lost its data directory joins its cluster (also called its region) again with an empty database. The
+disks in its settings still have their files, but the node does not know their markers any more, and
+lists the disks as `REFUSED`. Once it has copied the index of objects from the other nodes,
+`take_back` adds those disks again, with their files.
 
-`cluster_id` and `owner_named` give the storage layer, which knows nothing of the cluster, the facts
-that it needs to judge a marker.
+The storage layer, which knows nothing of the cluster, also has to decide whose disk a marker names,
+for example when an operator adds a used disk. It calls `cluster_id` and `owner_named` for that.
 """
 
 import logging
@@ -38,6 +38,7 @@ def owner_named(node_id: str) -> Owner:
     Raises:
         DiskError: This node is not an active member of the region yet, and so cannot tell.
     """
+    # The snapshot is this node's view of the region. `rows` has the known nodes by their IDs.
     snapshot = cluster.read_fresh_snapshot()
     member = snapshot.rows.get(node_id)
     refuses_writes = bool(snapshot.closed_because)
@@ -56,13 +57,13 @@ def owner_named(node_id: str) -> Owner:
 
 
 def tend() -> None:
-    """Take this node's former disks back and update markers, if the node has caught up.
+    """Take this node's former disks back, and write the present cluster ID into the markers.
 
-    The node has caught up once it has all writes that were confirmed before it joined. A node
-    without peers does nothing here.
+    Nothing is done on a node without peers, or until the node has all the writes that were
+    confirmed before it joined.
 
-    Call this whenever the disks have changed, because a disk may be mounted after the node has
-    joined.
+    `disk_jobs` calls this whenever the disks' states have changed, because a disk may be mounted
+    only after the node has joined.
     """
     if cluster.peers() and cluster.self_info().has_all_writes:
         take_back()
@@ -70,12 +71,13 @@ def tend() -> None:
 
 
 def take_back() -> None:
-    """Add the refused disks again that this node used before it lost its data directory.
+    """Put those refused disks back into use that this node had before it lost its data directory.
 
     A disk that cannot be added is logged and skipped.
     """
     for disk in disk_list.all_disks():
-        # `has_marker` is what this node's list of disks says; `marker_at` reads the disk itself.
+        # Look for a disk with a marker that this node does not know of. `has_marker` comes from the
+        # node's list of disks, and is False for a new or unused disk. `marker_at` reads the disk.
         is_candidate = disk.state == DiskState.REFUSED and not disk.has_marker
         marker = disk_probes.marker_at(disk) if is_candidate else None
         if not marker:
@@ -89,7 +91,7 @@ def take_back() -> None:
 
 
 def _is_own(path: str, marker: Marker) -> bool:
-    """Return whether a marker names this node and region, and a disk that is not listed yet."""
+    """Return whether a marker names this node and region, and a disk ID that is not listed yet."""
     if marker.node_id != identity.load().node_id:
         return False
     if disk_list.find(marker.disk_id):
@@ -108,6 +110,7 @@ def _update_markers() -> None:
         if marker and marker.disk_id == disk.id and marker.cluster_id != cluster_id():
             # `write_marker` fills in the present cluster ID itself.
             rewrite_marker = partial(disk_probes.write_marker, disk, marker.node_id)
-            # An error is ignored here, because the next health check of the disk reports a failure.
+            # `run` makes the call in a thread of that disk. An error is ignored here, because the
+            # next health check of the disk reports a failure.
             with suppress(OSError):
                 disk_folder(disk).run(rewrite_marker)

@@ -1,12 +1,12 @@
-"""Advises the operator of unprotected disks on the next step towards surviving a dead disk.
+"""Tells an operator which command to run so that a dead disk no longer loses objects.
 
-A region's protection goal says how many disks may fail without a loss of objects. The advice is the
-command that sets such a goal. Each goal is tried in a preview first, so the advice never names a
-command that would be refused.
+The admin's checklist and a warning in the log show this advice while objects have only one copy.
+The remedy is a *protection goal*, the setting that says how many disks of the region (the cluster)
+may fail without a loss. Each goal is tried in a preview first, so the advice never names a goal
+that would be refused.
 
-The region is the cluster of nodes. A *disk* is a folder in which a node stores objects, and a
-*drive* is the physical device beneath it. Disks on one drive fail together, and so count as one.
-A *plan* is the layout of copies that a goal leads to; its `machines` are the nodes.
+A *disk* is a folder in which a node stores objects, and a *drive* is the physical device beneath
+it. Disks on one drive fail together, so a second disk on the same drive gives no protection.
 """
 
 from typing import NamedTuple
@@ -34,15 +34,21 @@ class Advice(NamedTuple):
 
 
 def for_unprotected_disks() -> Advice:
-    """Return the command that protects against two failed disks, or else against one.
+    """Return the next step towards surviving failed disks.
 
-    If neither goal would be accepted, return the obstacle instead.
+    There are three possible results:
+
+    - The command that sets a goal of two failed disks, or else of one, and no obstacle.
+    - `ADD_DISK` and an obstacle, if the region has too few separate drives for any goal.
+    - Only an obstacle, if the goal would be refused for another reason.
     """
-    # A node that lists no disks counts as one disk.
+    # A plan is the layout of the objects' copies on disks, and its `machines` are the nodes. A node
+    # that lists no disks counts as one disk.
     disk_count = sum(len(machine.disks) or 1 for machine in goal_status.current_plan().machines)
     # `goal_for` builds a goal that lets this many disks fail. It does not set the goal.
     weakest_plan = goal_status.plan_for(goal_changes.goal_for(disks=1))
-    # A plan's margin says how many disks could really fail, which can be fewer than the goal says.
+    # The margin's `disks` is how many disks could really fail under that plan. It can be 0 despite
+    # the goal, for example if all disks are on one drive.
     if disk_count < 2 or not region_answers.expected_margin(weakest_plan).disks:
         # Even the weakest goal would not help.
         sentences = [*_describe_shared_hardware(), "Add a working disk on another drive first."]

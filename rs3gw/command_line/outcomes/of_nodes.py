@@ -1,16 +1,21 @@
-"""Declares the messages of the commands that change nodes and disks, or repair their data.
+"""Declares what the commands for nodes, disks and repairs print after they have changed something.
 
-After a change, a command tells a person at a terminal what is true now and what to do next. That
-message is an `Outcome`. `OUTCOMES` maps each command to its outcome, or to a function that builds
-the outcome from the "facts": the command's arguments together with the fields of its REST response.
-A function returns None if the command has changed nothing, and the command then prints its
-ordinary output.
+Such a message is an `Outcome`. Its first text says what is true now, and its second text is printed
+after "Next:". For example, `rs3gw maintenance end node-1` prints:
 
-The first text of an outcome says what is true now, and the second is printed after "Next:". In
-both, `{name}` is later replaced by the fact of that name, and `{node}` by the node that the command
-has acted on. `{given_id}` is the argument `id`, even if the response has an `id` of its own.
-`details` are further lines after the first text, and `to_copy` after the second. Empty `warnings`
-are left out. `format_cell` makes a text from the response safe to print as one line.
+    node-1 is no longer under maintenance.
+    Next: check the region with `rs3gw overview`.
+
+`OUTCOMES`, at the end of this file, maps each command to its outcome, or to a function that builds
+the outcome from the *facts*: one mapping with the command's arguments and the fields of its REST
+response. If the function returns None, nothing was changed, and the ordinary output is printed.
+
+Both texts are templates, in which `{name}` stands for the fact of that name. `{node}` is the node
+that the command has acted on. A field of the response hides an argument of the same name, so each
+argument is also available with a prefix, as in `{given_id}`.
+
+An outcome can also have `details` (lines after the first text), `warnings` (of which empty ones are
+left out), and `to_copy` (lines after the second text). `format_cell` escapes a text for a terminal.
 """
 
 from collections.abc import Callable
@@ -68,7 +73,8 @@ def _scrub(job: Facts) -> Outcome:
             "Damaged index entries that {node} has given up: {removed_entries}.",
             "write their objects again, or restore them from a backup.",
         )
-    # A sentence on how much of its daily allowance the regular scrub has used, if there is one.
+    # `budget` is an optional sentence on how much of its daily allowance the regular
+    # scrub has used.
     budget_sentence = job.get("budget")
     return Outcome(
         "The scrub of {node} is {state}: {done_bodies} of {total_bodies} files read, "
@@ -79,10 +85,10 @@ def _scrub(job: Facts) -> Outcome:
 
 
 def _rebalance(status: Facts) -> Outcome | None:
-    """Return the outcome of `rebalance`.
+    """Return the outcome of `rebalance`, which moves objects to the nodes where they belong.
 
-    With `--by-size`, the command switches the region to placing objects by the sizes of the nodes.
-    The result is None if the response says that the region has not switched.
+    With `--by-size`, the command switches the region (the cluster) to placing objects by the sizes
+    of the nodes. The result is None if the response says that the region has not switched.
     """
     is_switch_requested = status["by_size"]
     if not is_switch_requested:
@@ -93,7 +99,7 @@ def _rebalance(status: Facts) -> Outcome | None:
     return Outcome(
         "Objects are placed by the size of the nodes, and move in the background.",
         _FOLLOW_WORK,
-        # Why the region cannot switch, as a sentence, or "".
+        # `obstacle` says why a region cannot switch. It is "" once the region has switched.
         warnings=[status["obstacle"]],
     )
 
@@ -101,8 +107,9 @@ def _rebalance(status: Facts) -> Outcome | None:
 def _repair(result: Facts) -> Outcome | None:
     """Return the outcome of `compare --repair`, or None for a comparison without `--repair`.
 
-    The response is one job if the command has compared with a remote region, and otherwise one run
-    for each other node. The full report is added only if differences remain.
+    If the argument `region` is given, the command has compared this region's objects with that
+    region's, and the response is one job. Otherwise it has compared nodes of this region, and the
+    response has one run for each other node. The full report is added only if differences remain.
     """
     if not result["repair"]:
         return None
@@ -145,8 +152,8 @@ def _reviewed_keys(sentence: str) -> Callable[[Facts], Outcome]:
     """Return a function that builds the outcome of a decision about access keys from MinIO.
 
     The outcome says `sentence`. Its next step depends on whether other keys still await a decision.
-    Two kinds do: a key *to review* works although MinIO may have refused it, and a *held* key was
-    imported turned off although MinIO may have admitted it.
+    The response counts two kinds of such keys: those `to_review` work although MinIO may have
+    refused them, and those `held` were imported turned off although MinIO may have admitted them.
     """
 
     def outcome_of(review: Facts) -> Outcome:
@@ -190,7 +197,8 @@ OUTCOMES: Outcomes = {
     "confirm": lambda status: _CONFIRMED if status["is_confirmed"] else None,
     "confirmation confirm": _CONFIRMED,
     "disks add": Outcome("{node} uses the disk {path}, and moves objects to it.", _FOLLOW_DISKS),
-    # The response is a job, so `{id}` would be the job's ID. `{disk}` is the disk of that job.
+    # The response is the job that drains the disk, so `{id}` would be the job's ID. `{given_id}` is
+    # the disk as the user has named it, and `{disk}` is the disk as the job names it.
     "disks drain": Outcome(
         "{node} has started to move the objects off its disk {given_id}.",
         "when `rs3gw disks` shows it as drained, run `rs3gw disks remove {disk}`.",

@@ -1,13 +1,14 @@
-"""Serves `/api/takeover/keys/`: the review of the access keys from MinIO's drives.
+"""Serves `/api/takeover/keys/`, where an admin decides about doubtful access keys from MinIO.
 
-When a node takes over the drives of a stopped MinIO, it imports MinIO's keys and public buckets.
-MinIO may have locked some of these out by means that rs3gw does not have. These views list such
-keys and buckets, and let an admin turn them off, turn them on, or keep them as they are.
-`key_decisions` does the work.
+In a "takeover", a node imports the access keys and public buckets from the drives of a stopped
+MinIO. MinIO may have blocked some of these through settings that rs3gw cannot reproduce. The list
+of those keys and buckets is the *review*, and each is an *item*. Two states call for a decision:
 
-The review is that list, and an item is one key or bucket in it. Two states call for a decision: an
-item in `to_review` works now, and an item in `held` was imported turned off. Every view returns the
-review as it is after the request.
+- `to_review`: The item works now, although MinIO may have refused it. It can be turned off.
+- `held`: The key was imported turned off, although MinIO may have admitted it. It can be turned on.
+
+Each POST decides about all such items at once, and returns the updated review. `key_decisions` does
+the work.
 
 `@operation` gives a method its name in the OpenAPI schema, and the serializer (`answer`) for the
 dataclass that it returns. The docstrings of the methods appear in that schema. `Access` names the
@@ -25,9 +26,9 @@ from rs3gw.importing.minio.key_decisions import KeyReview, ReviewedItem
 
 PERMISSION = "s3.change_accesskey"
 
-# `serializer_of` takes a dataclass, its name in the schema, and help texts for its fields as
-# keywords. It remembers each serializer that it builds. That is why the first result is not
-# assigned: the second call finds that serializer for the `ReviewedItem`s inside a `KeyReview`.
+# `serializer_of` builds a serializer from a dataclass, a name for the schema, and help texts for
+# the fields as keywords. It also remembers the serializer. The first call is made only for that
+# effect: the second call then finds that serializer for the `ReviewedItem`s inside a `KeyReview`.
 serializer_of(
     ReviewedItem,
     "MinioReviewedItem",

@@ -1,21 +1,18 @@
-"""Finds the access keys that release 0.5.0 has imported from MinIO with too many rights.
+"""Finds the access keys and public buckets to which rs3gw 0.5.0 may have given too many rights.
 
 A "takeover" imports the users, access keys and objects on the drives of a stopped MinIO. MinIO can
-lock keys out by means that rs3gw does not have, and `access_rules` describes each such case as a
-`Restriction`. Release 0.5.0 imported keys turned on although MinIO had locked them out, or may
-have. It also ignored that Silo, a fork of MinIO, allows less than MinIO for the same policy.
+lock clients out through settings that rs3gw cannot reproduce; each such case is a `Restriction`.
+Today's takeover imports the affected keys turned off, but release 0.5.0 imported them turned on. It
+also ignored that Silo, a fork of MinIO, allows less than MinIO for the same policy.
 
-This review applies today's rules to those keys, and to the buckets that the takeover has made
-public. It stores a `Record` for each doubtful key or bucket. It turns nothing off, because clients
-may depend on the keys by now; `key_decisions` does that when a person asks.
+So each start of a node on MinIO's drives calls `run`, the *review*. It reads MinIO's settings
+again, applies today's rules (`access_rules`), and stores a `Record` for each doubtful key or public
+bucket. It turns nothing off, because clients may depend on the keys by now. `key_decisions` does
+that when a person asks.
 
-One more record, under the name `WHOLE_REVIEW`, stands for the review itself. Its `reason` lists the
-*gaps*, the parts of MinIO's settings that could not be read, and is "" once a review was complete.
-A takeover that applies today's rules itself writes that record too.
-
-`AUTHOR` is the author's name on all that the takeover has created. `Iam` is MinIO's users, groups,
-policies and keys. `ROOT` is the root account of rs3gw, and `root_user` is the name of MinIO's root
-user. "Here" means in rs3gw.
+Three imported names recur. `AUTHOR` is stored as the author of everything that a takeover creates.
+`Iam` holds MinIO's users, groups, policies and keys. `ROOT` is the root account of rs3gw, whereas
+`root_user` is the name of MinIO's root user. "Here" means in rs3gw, as opposed to in MinIO.
 """
 
 import os
@@ -41,9 +38,12 @@ from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.storage import selectors
 
-# The name that a new node gives its first key, which is MinIO's root user after a takeover.
+# The label of the access key that a new node creates at its first start. In a takeover, that key is
+# made from the name and password of MinIO's root user.
 FIRST_KEY = "first"
 _ROOT_USER_VARIABLE, _ROOT_PASSWORD_VARIABLE = minio_drives.ROOT_KEY_VARIABLES
+# The message for a node that has only those of MinIO's environment variables that `rs3gw setup`
+# has copied. "That release" is 0.5.0.
 _ONLY_SOME_VARIABLES = (
     "The setup of that release kept only some of MinIO's variables. Look in MinIO's file of "
     "variables, usually /etc/default/minio, for MINIO_API_ROOT_ACCESS, MINIO_POLICY_PLUGIN_URL and "
@@ -53,8 +53,9 @@ _ONLY_SOME_VARIABLES = (
 
 def has_taken_over() -> bool:
     """Return whether this node has imported anything from MinIO's drives before."""
-    # The catalog is the result of a scan of the drives. It gets its `report` once MinIO's buckets
-    # and users are imported.
+    # Any of three signs is enough: a job that imports a bucket, a report, or an imported key. The
+    # catalog (the result of a scan of the drives) gets its `report` once MinIO's buckets and users
+    # are imported.
     catalog = minio_catalog.state()
     if takeover_status.jobs() or (catalog and catalog.report):
         return True
@@ -72,6 +73,9 @@ def run(say: Callable[[str], None]) -> None:
         say: Receives each line for the log.
     """
     stored_records = key_records.read_all()
+    # The record `WHOLE_REVIEW` stands for the review itself. Its `reason` lists the *gaps*: the
+    # parts of MinIO's settings that could not be read. The reason is "" after a complete review,
+    # and after a takeover that has applied today's rules itself.
     last_review = stored_records.get(WHOLE_REVIEW)
     is_due = has_taken_over() if last_review is None else bool(last_review.reason)
     if not is_due:
@@ -80,7 +84,7 @@ def run(say: Callable[[str], None]) -> None:
     new_records = {
         name: record for name, record in _find(config, contents) if name not in stored_records
     }
-    # The subject is the kind of thing that a record is about: a key or a bucket.
+    # A record's `Name` is a pair: the subject (key or bucket), and the key's ID or bucket's name.
     for (subject, name), record in new_records.items():
         say(
             f"{subject} {name} (open to clients): {record.reason} To turn it off, run "
@@ -90,15 +94,20 @@ def run(say: Callable[[str], None]) -> None:
     # Stop warning about the gaps once a person has made a decision about them.
     if gaps and not review.decided_by:
         say(f"It is unknown whether MinIO had locked out keys that work here. {review.reason}")
-    # This record is written last, so that an interrupted review is repeated.
+    # `save` keeps the order. `WHOLE_REVIEW` comes last, so that an interrupted review is repeated.
     if review != last_review:
         new_records[WHOLE_REVIEW] = review
     key_records.save(new_records, author=AUTHOR)
 
 
 def _read_minio() -> tuple[ServerConfig, Contents, list[str]]:
-    """Return as much as can be read of MinIO's settings, and a sentence for each missing part."""
-    # These values stay if the drives cannot be read: only what the environment says.
+    """Read as much of MinIO's settings as possible.
+
+    Returns:
+        The server configuration, the users and bucket settings, and a sentence for each gap (a part
+        that could not be read).
+    """
+    # If the drives cannot be read, these defaults remain, with only the environment's variables.
     config = ServerConfig(variables=minio_variables.current(), sections={})
     iam, buckets, gaps = Iam(), {}, []
     try:
@@ -124,7 +133,8 @@ def _find(config: ServerConfig, contents: Contents) -> Iterator[tuple[Name, Reco
     if services.is_silo(config, contents):
         restrictions += _rights_that_silo_withheld(contents.iam)
     root_user = minio_drives.variable(_ROOT_USER_VARIABLE)
-    # A key is reported with the first restriction that concerns it, so the order matters.
+    # A key is reported with the first restriction that concerns it. The restriction for a replaced
+    # root key is certain, so it goes first.
     restrictions = [*_replaced_root_key(root_user), *restrictions]
     keys = _imported_keys(root_user, contents.iam)
     restricted = access_rules.restricted_keys(restrictions, keys, contents.iam, root_user)
@@ -144,14 +154,15 @@ def _find(config: ServerConfig, contents: Contents) -> Iterator[tuple[Name, Reco
 def _imported_keys(root_user: str, iam: Iam) -> dict[str, Key]:
     """Return the access keys that were imported from MinIO, by their IDs and without secrets.
 
-    Each key names its user as MinIO did, so keys of the account `root` belong to `root_user`.
+    Restrictions name users as MinIO did. So a key that belongs to `ROOT` here is returned with
+    `root_user` as its user.
     """
-    # The ID of a root key is the root user's name. There can be two such names, because MinIO's
-    # file of variables may have replaced the root user that the environment gave.
+    # The ID of a root key is the root user's name. There can be two such names: the one that MinIO
+    # used, and one from the environment that MinIO ignored (see `_replaced_root_key`).
     root_key_ids = {root_user, os.environ.get(minio_variables.REPLACED_ROOT_USER)}
     imported = {}
     for key_id, key in access_keys.KEYS.read_all().items():
-        # The key's field "name" is only a label.
+        # The root key is recognised by its ID and its label, which is the field "name".
         is_minio_root_key = key_id in root_key_ids and key["name"] == FIRST_KEY
         if key.get("made_by") == AUTHOR or is_minio_root_key:
             user = root_user if key["owner"] == ROOT else key["owner"]
@@ -164,8 +175,9 @@ def _imported_keys(root_user: str, iam: Iam) -> dict[str, Key]:
 def _replaced_root_key(root_user: str) -> Iterator[Restriction]:
     """Yield a restriction for a root key that exists here although MinIO did not accept it.
 
-    This happens if the key was imported from the environment, while the file in
-    `MINIO_CONFIG_ENV_FILE` gave MinIO another root user or password.
+    MinIO lets the file in `MINIO_CONFIG_ENV_FILE` override the environment's root user and
+    password. A root key that was imported from the environment may thus be one that MinIO refused.
+    If there was such an override, `REPLACED_ROOT_USER` has the environment's original root user.
     """
     replaced_user = os.environ.get(minio_variables.REPLACED_ROOT_USER, "")
     key = access_keys.find_key(replaced_user)

@@ -1,11 +1,13 @@
 """Reads the configuration, the users and the bucket settings from the drives of a stopped MinIO.
 
-MinIO keeps these files in its system folder `.minio.sys`, and stores each like an object: as a
-folder on every drive, with erasure-coded content. So they are read with the same code as clients'
-objects. Some are also encrypted. `stored_settings` parses the content.
+rs3gw needs these settings when it takes over MinIO's drives. A `Volume` is all the drives of one
+MinIO.
 
-A `Volume` is all the drives of one MinIO. A "file" here is such an object, and its name is its path
-within the system folder.
+MinIO keeps its settings in files below the system folder `.minio.sys`, but stores each file like an
+object. For example, `config/config.json` is really a folder on every drive, with erasure-coded
+content. So a "file" here is such an object, named by its path within the system folder, and is read
+with the same code as clients' objects. This module reads and decrypts the files, and the module
+`stored_settings` parses their content.
 """
 
 from collections.abc import Iterator
@@ -40,7 +42,10 @@ class StoredSettings:
     volume: Volume
 
     def pools(self) -> list[str]:
-        """Return the command-line argument of each pool (group of drives) that MinIO used."""
+        """Return the argument of `minio server` for each pool (group of drives) that MinIO used.
+
+        The result is empty if the drives have no `pool.bin`, in which MinIO records its pools.
+        """
         with _reading("pool.bin"):
             data = self._read("pool.bin")
             return stored_settings.pools_in_use(data) if data else []
@@ -69,8 +74,9 @@ class StoredSettings:
     def iam(self) -> Iam:
         """Return MinIO's users, groups, policies and keys (IAM).
 
-        The folder `config` may also have files that the import does not know. Such a file might
-        limit access, so the result gets a restriction: a reason to import some keys turned off.
+        The records are the files in `config/iam`. The rest of `config` is searched too, for files
+        that rs3gw does not know. Such a file might limit access, so the result then includes a
+        restriction: a reason to import some access keys turned off.
         """
         format_path = f"{_IAM}/format.json"
         with _reading(format_path):
@@ -78,6 +84,7 @@ class StoredSettings:
         iam_files, unknown_files = {}, []
         for name in self._names_below("config"):
             below_iam = name.removeprefix("iam/")
+            # The treatment is `UNKNOWN` for a name that is not in the table of known files.
             treatment = known_settings.look_up(known_settings.CONFIG_FILES, name)
             path = f"config/{name}"
             with _reading(path):
@@ -96,12 +103,17 @@ class StoredSettings:
         return sum(name.count("/") == 1 for name in self._names_below("multipart"))
 
     def _names_below(self, folder: str) -> set[str]:
-        """Return the relative paths of all folders below a system folder, on any of the drives."""
+        """Return the paths of all folders below `.minio.sys/FOLDER`, relative to that folder.
+
+        A folder counts if any drive has it. Since each file is stored as a folder, the result has
+        the names of files as well as those of plain folders; `_is_file` tells them apart.
+        """
         names: set[str] = set()
         # Walk the tree one level at a time. `prefixes` has the folders of the present level.
         prefixes = [""]
         drives = tuple(self.volume.drives)
         while prefixes:
+            # For each of these places, `read_folders` returns one listing per drive.
             places = [(drives, f"{SYSTEM_FOLDER}/{folder}/{prefix}") for prefix in prefixes]
             subfolders = {
                 prefix + name
@@ -114,10 +126,9 @@ class StoredSettings:
         return names
 
     def _is_file(self, name: str) -> bool:
-        """Return whether a path in MinIO's system folder names a settings file.
+        """Return whether a path in the system folder is a file (an object), not a plain folder.
 
-        MinIO stores each such file as an object, which is a folder on the drives. An object with
-        damaged metadata counts as a file too.
+        An object with damaged metadata, for which `versions` raises `ValueError`, counts as a file.
         """
         try:
             return bool(self.volume.versions(SYSTEM_FOLDER, name))
@@ -134,7 +145,8 @@ class StoredSettings:
         is_delete_marker = version.stored is None
         if is_delete_marker:
             return b""
-        # No master key is passed: it is a file's content that may be encrypted (see `_read_json`).
+        # No master key is needed, because the object has no server-side encryption. MinIO encrypts
+        # some files before it stores them, and `_read_json` decrypts those.
         opened = stored_objects.open_object(SYSTEM_FOLDER, name, version, master=None)
         reader = VersionReader(opened, found)
         # `is_strict` makes the reader verify the bytes, so that this method need not.
@@ -143,11 +155,11 @@ class StoredSettings:
     def _read_json(self, name: str) -> bytes:
         """Return the text of a JSON file, decrypted if necessary; b"" if the file is absent.
 
-        The file is plain, or is encrypted with MinIO's master key, or with the name and password of
-        its root user. A file that was encrypted by KES, MinIO's key server, cannot be read.
+        A file has one of three forms: "sealed" (encrypted with a key), plain JSON, or encrypted
+        with the name and password of MinIO's root user. A sealed file can be read only if the key
+        is MinIO's master key, and not if the key is kept by KES, MinIO's key server.
         """
         data = self._read(name)
-        # "Sealed" means encrypted with the master key or by KES.
         if sealed_data.is_sealed_file(data):
             if self.volume.master_key is None:
                 raise ValueError(f"it is encrypted by KES, or {MASTER_KEY_VARIABLE} is not set")
@@ -165,5 +177,6 @@ def _reading(name: str) -> Iterator[None]:
     try:
         yield
     except (*SHAPE_ERRORS, Unreadable) as error:
+        # `SHAPE_ERRORS` are the built-in errors, such as `TypeError`, that unexpected data causes.
         why = str(error) if isinstance(error, ValueError) else "it has an unknown format"
         raise VolumeUnusable(f"{SYSTEM_FOLDER}/{name} cannot be read: {why}.") from None

@@ -1,12 +1,15 @@
 """Defines `Source`, the interface through which an import reads the bucket that it copies.
 
 `S3Source` implements it for a bucket at another S3 server, and `DriveSource` for a bucket on the
-drives of a stopped MinIO. A `ListedVersion` is a version as a listing shows it, and a
-`SourceObject` adds the version's headers. An entity tag is an object's ETag, which is usually made
-from the MD5s of its parts. A `version_id` of "" means the newest version of a key.
+drives of a stopped MinIO.
 
-`EventRefused` is replication's error for one item that fails while others may succeed; an import
-uses it for one object. `PeerError` is the error of the source as a whole.
+An import lists the keys (`list_keys`), and gets a `ListedVersion` for each object version. It asks
+`part_sizes` how to fetch a version, and then fetches it whole (`open`) or in parts (`read`). Last,
+it compares the MD5s of the fetched bytes with the version's entity tag (ETag). If they do not
+match, it calls `verify`.
+
+A `SourceObject` is a `ListedVersion` together with the version's headers. A `version_id` of ""
+means the newest version of a key.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -25,13 +28,15 @@ class BytesMismatch(EventRefused):
 
 
 class Source(Protocol):
-    """A bucket that is being imported. The versions of a key come with the oldest first.
+    """A bucket that is being imported. In each list of a key's versions, the oldest comes first.
 
-    All methods raise `PeerError` if the source fails or answers wrongly, and `EventRefused` if one
-    object cannot be read.
+    The methods raise two errors that are borrowed from replication. `PeerError` means that the
+    source as a whole fails or answers wrongly. `EventRefused` means that one object cannot be read,
+    while others may succeed.
     """
 
-    # What has been learned about the source's speed, which limits the parallel transfers.
+    # Decides how many transfers from the source run at once. The number grows while transfers end
+    # quickly, and shrinks when they are slow or fail.
     window: EndpointWindow
 
     def list_keys(
@@ -47,16 +52,17 @@ class Source(Protocol):
         """Return all versions of one key."""
 
     def is_on_drives(self, key: str) -> bool:
-        """Return whether a key is on MinIO's drives, even if the listing omits it.
+        """Return whether a key exists on MinIO's drives, even if `list_keys` omits it.
 
-        A source that cannot tell returns False.
+        MinIO's listing hides some keys (see `keys_below`), and a hidden key must not be taken for a
+        deleted one. `S3Source` asks MinIO's admin API. A source that cannot tell returns False.
         """
 
     def keys_below(self, key: str) -> list[list[ListedVersion]] | None:
-        """Return the keys that the listing omits below an object; None if that is unknown.
+        """Return the keys that an object hides from the listing; None if the source cannot tell.
 
-        MinIO does not list a key such as `a/b` while an object `a` exists. For the `key` `a`, the
-        result has one list of versions for each such hidden key.
+        MinIO does not list a key such as `a/b` while an object `a` exists. So `keys_below("a")`
+        returns the versions of `a/b`, and one further list of versions for each other hidden key.
         """
 
     def head(self, key: str, version_id: str = "") -> SourceObject | None:
@@ -78,14 +84,16 @@ class Source(Protocol):
     def verify(self, found: SourceObject, parts: Sequence[PartDigest], pace: Pace) -> bool:
         """Verify fetched bytes by other means, after their MD5s did not match the entity tag.
 
+        The bytes may be right all the same, because not every entity tag is made from MD5s.
+
         Args:
             found: The object that was fetched.
             parts: The size and MD5 of each fetched part; one item for an object without parts.
             pace: Limits the bandwidth, if the object must be read again.
 
         Returns:
-            True if something else that the source recorded verifies the bytes. False if the bytes
-                may be stored, but nothing verifies them.
+            True if the bytes are verified, for example by another checksum that the source has
+            recorded. False if nothing can verify them; they may then be stored as unverified.
 
         Raises:
             BytesMismatch: The bytes are wrong, and must not be stored.

@@ -1,17 +1,17 @@
-"""Resends corrected versions to the paired regions that ran 0.5.0 when the versions were repaired.
+"""Sends repaired object versions again to other regions, which refused them while they ran 0.5.0.
 
-The "check" (`recheck`) is the job that repairs objects which were copied wrongly from MinIO's
-drives. A repair writes the version again, and the replication log sends that write to the paired
-regions, which are other rs3gw clusters. `fallback_for` marks code that is needed only while release
-0.5.0 may still run somewhere.
+Release 0.5.0 may have copied objects wrongly from MinIO's drives. A background job, the *check*
+(`recheck`), finds those versions and writes each again: with the right bytes, or marked as wrong so
+that it is not served. Such a write is a *correction*. Like any write, it is replicated to the
+paired regions, which are other rs3gw clusters.
 
-Release 0.5.0 refuses new bytes for a version that a lock or a bucket's history protects. The check
-repairs this region without waiting for the regions on 0.5.0. Its job then stays open until all
-paired regions are upgraded and the corrections are sent again. A "correction" is the check's write
-of a version: it repairs the version, or marks it as wrong so that it is not served.
+But a region that still runs 0.5.0 refuses new bytes for a version that Object Lock or the bucket's
+history protects. The check repairs this region without waiting for such regions. Its job then stays
+open until all paired regions are upgraded, and `send_again` has resent the corrections.
 
-The check is stored as a `HealingJob`, and a worker runs it in time slices, each called a `Turn`. A
-`TakenVersion` is the check's record of one version from MinIO's drives.
+The check's job is a `HealingJob`, which a worker runs in time slices, each called a `Turn`. A
+`TakenVersion` is the check's record of one version from MinIO's drives. `@fallback_for` only labels
+code that can be removed once no node runs 0.5.0.
 """
 
 from django.db.models import QuerySet
@@ -37,11 +37,12 @@ from rs3gw.importing.objects import version_corrections
 from rs3gw.importing.takeover.job_threads import KEYS_PER_STEP
 from rs3gw.storage import selectors
 
-# The values of the job's field `phase`. At first, all regions are taken to accept corrections.
+# The three values of the job's field `phase`.
+# No region was found that might refuse a correction. A job begins in this phase.
 _ALL_ACCEPT = 0
 # Some region may have refused a correction, so all corrections must be sent again later.
 _MUST_SEND_AGAIN = 1
-# They are being sent again. The job's cursor is the id of the last `TakenVersion` that was sent.
+# The corrections are being resent. The job's `cursor` is the ID of the last `TakenVersion` sent.
 _SENDING_AGAIN = 2
 # The records of the versions that the check has rewritten: repaired, or marked as wrong.
 # The query set is lazy: each `exists` or `filter` on it asks the database anew.
@@ -75,11 +76,12 @@ def is_sending_again(job: HealingJob) -> bool:
 
 @fallback_for(Level.V0_5_0)
 def send_again(turn: Turn[HealingJob]) -> bool:
-    """Rewrite the corrected versions so that the log resends them; return whether that is done.
+    """Resend the corrections, by writing each corrected version again so that it is replicated.
 
-    Nothing is rewritten if all regions accepted corrections from the start. While a region still
-    refuses them, the job's error names the region and the result is False. The result is also False
-    if the turn ends first. The next turn then continues at the job's cursor.
+    Returns:
+        True if all corrections are resent, or if none needs to be. False if a later turn has to
+        call again: either this turn has ended, or a region still refuses corrections. In the second
+        case, the job's error names the region.
     """
     job = turn.job
     if job.phase == _ALL_ACCEPT or not _corrected.exists():
@@ -92,8 +94,8 @@ def send_again(turn: Turn[HealingJob]) -> bool:
         return False
     if job.phase == _MUST_SEND_AGAIN:
         job.phase, job.cursor = _SENDING_AGAIN, ""
-        # A change that a region has refused is parked until someone retries it. Retry the changes
-        # that were refused because of a lock.
+        # Replication sets a refused change aside ("parks" it) until someone retries it. Retry the
+        # changes that were refused because of a lock, now that the regions accept them.
         refused = Delivery.objects.filter(state=DeliveryState.PARKED, cause=Cause.LOCKED.value)
         operator_actions.retry_all(refused)
     while turn.should_continue():
@@ -104,7 +106,7 @@ def send_again(turn: Turn[HealingJob]) -> bool:
         for record in records:
             _resend_version(turn, record)
         # A halted turn (paused, cancelled or stopping) may have skipped records, so the cursor
-        # stays and the batch is repeated.
+        # stays, and the next turn repeats these records.
         if not turn.is_halted():
             job.cursor = str(records[-1].pk)
     return False
@@ -124,6 +126,7 @@ def _resend_version(turn: Turn[HealingJob], record: TakenVersion) -> None:
 def _refusing_regions() -> list[str]:
     """Return the names of the enabled, paired regions that are not known to accept corrections."""
     enabled = ReplicationRegion.objects.filter(kind=RegionKind.RS3GW, is_enabled=True)
+    # A region is paired if a key for it is stored. "Sealed" means encrypted.
     paired = enabled.exclude(sealed_pairing_key="")
     return [region.name for region in paired if not _accepts(region)]
 
@@ -131,7 +134,7 @@ def _refusing_regions() -> list[str]:
 def _accepts(region: ReplicationRegion) -> bool:
     """Ask a region whether it accepts corrections. No answer counts as a refusal."""
     try:
-        # A peer group lets the nodes of a region be called like a single peer.
+        # The peer group stands for all nodes of the region, and is called like a single node.
         peer = event_transport.peer_group(region_routes.region_destination(region))
         return call(peer, ACCEPTS_CORRECTIONS, None).get("accepts", False)
     except PeerError:

@@ -1,18 +1,20 @@
-"""Decides whether a new node may be created in some folders, and words the refusals.
+"""Decides whether a new node may be created in the given folders, and explains why not.
 
-A new node must never be created over existing data: the files of an earlier node, the files of
-another object store, or a drive that cannot be examined. A starting node calls these functions,
-and so does `rs3gw setup` before it changes anything. Each function returns a message for the
-operator that ends with advice.
+A new node must never be created over existing data, be it an earlier node's or another object
+store's. A starting node calls these functions, and so does `rs3gw setup` before it changes
+anything. Each function returns a *refusal*: a message for the operator that ends with advice.
 
-A node's index is its database with the metadata of all objects, which is in its data directory. Its
-drives, also called disks, are the folders for the objects' bytes. Without the index, the files on
-the drives are of no use.
+A node has two kinds of folder. Its *data directory* has its *index*, the database with the metadata
+of all objects. Its *drives*, also called disks, are the folders for the objects' bytes. Without the
+index, the files on the drives are of no use.
 
-A `Folder` is what was found in the data directory or on one drive. Its `reach` says whether it
-could be examined, and reads as the end of a sentence. Its `name` is the name of the node that has
-used it, "" if that name is unknown, or None if no node has used it. Its `trace` is a file of an
-object store that was found in a folder which no node has marked as its own.
+This module does no I/O. The caller has examined each folder, and describes it in a `Folder`:
+
+- `reach`: Whether the folder could be examined. The value is a phrase such as "does not answer".
+- `name`: The name of the node that has used the folder; "" if that name is unreadable, and None if
+  no node has marked the folder as its own.
+- `trace`: In a folder that no node has marked, a file that belongs to an object store (rs3gw, MinIO
+  or another); None if there is no such file.
 """
 
 import shlex
@@ -35,13 +37,17 @@ def why_not_here(
 ) -> str:
     """Return why no new node may be created in these folders, and what to do; "" if one may be.
 
+    Three things prevent a new node: an unmounted folder, an earlier node's data, and a trace of an
+    object store. A folder that hangs or cannot be read is left to the caller (see `why_unknown`).
+
     Args:
-        is_member: Whether the node joins other nodes. It then gets its index from those nodes, and
-            so may bring the disks and files of a former node along.
+        is_member: Whether the node joins an existing cluster. It then gets its index from the other
+            nodes, and so may use folders that have an earlier rs3gw node's files.
         takes_over: Whether the node takes over MinIO's drives. An unmounted drive is then no
             obstacle, because MinIO's objects can be read from the other drives.
-        cluster_id: The cluster of the new node. Disks of a former node of the same cluster are
-            accepted.
+        cluster_id: The ID of the cluster in the new node's settings; "" if there is none. Even
+            without `is_member`, a disk of this cluster is accepted, unless it has a backup of an
+            index.
     """
     must_be_mounted = (data_dir,) if takes_over else (data_dir, *drives)
     for folder in must_be_mounted:
@@ -61,7 +67,10 @@ def why_not_here(
 
 
 def why_unknown(folder: Folder) -> str:
-    """Return the refusal for a folder that is unmounted, hangs or cannot be read."""
+    """Return the refusal for a folder whose content is unknown.
+
+    The folder must be unmounted, silent (it hangs) or unreadable.
+    """
     found = f"{folder.path} {folder.reach}" + (f" ({folder.problem})" if folder.problem else "")
     path = shlex.quote(folder.path)
     advice = {
@@ -134,9 +143,10 @@ def _describe_trace(folder: Folder, trace: Trace) -> str:
             f"{found} A new node would show none of it. Use an empty folder, and copy the objects "
             f"by S3 (docs/reference/import-a-bucket.md):\n  {elsewhere}"
         )
+    # The data is MinIO's. A node can take it over (import it), but needs MinIO's `.minio.sys`.
     if "/.minio.sys" in trace.file:
-        # A volume is the folder that MinIO was started on. Unlike `rs3gw serve`, the command
-        # `rs3gw server` takes such folders as its arguments, as `minio server` does.
+        # A volume is the folder that MinIO was started on. `rs3gw server` is no typo for `rs3gw
+        # serve`: it takes such folders as its arguments, as `minio server` does.
         volume, _, _ = trace.file.rpartition("/.minio.sys")
         return (
             f"{found} A new node would show none of it. To take that volume over, name it:\n"

@@ -1,28 +1,24 @@
-"""Reads and writes the stamps that show whether a disk matches this node's index.
+"""Notices when somebody has put back an old copy of a disk or of this node's database.
 
-The index is the node's database of objects. A *stamp* is a small file on each disk with a
-generation number, which rises after the disk's files have changed. The index records which
-generation each disk should have; `core.generations` explains the comparison. A mismatch shows that
-somebody has put back an old copy of a disk or of the database. The node then reacts:
+The database is called the *index*, because it lists the objects. A node with an old index would
+take the files of newer objects for garbage, and delete them. To detect that, each disk has a
+*stamp*: a small file with a *generation* number, which rises after the disk's files have changed.
+The index records which generation each disk should have. Background work calls `compare` to check
+the stamps, and `renew_changed` to write new ones. The node reacts to a mismatch as follows:
 
 - A disk that is older or newer than the index is scanned again, to learn which files it has.
 - On a newer disk, files that the index does not know are kept, and not deleted as garbage.
 - If a disk is newer and the node had no other node from which it could learn the missing objects,
   the node becomes *unconfirmed*: it deletes and sends nothing until a person confirms it.
 
-The data directory gets a stamp too, once it has stored files of objects. After a mismatch it is
-only scanned again. Its unknown files are already protected by the module `blind_periods`, which
-records in a file, outside the database, the periods whose writes the index may have missed.
+A stamp and the index cannot be written atomically, so the index records a range in `Expected`. The
+node sets `issued` before it writes a stamp, and `written` afterwards. `noticed` is a generation
+that this index did not issue, but to which the node has already reacted. A disk is `Age.OLDER` if
+its generation is below `written`, and `Age.NEWER` if it is above both `issued` and `noticed`.
 
-For each disk the index has an `Expected` with these fields. `issued` is the last generation that
-the node began to write, and `written` is the last that surely reached the disk. `noticed` is a
-foreign generation to which the node has already reacted. `contents` is a fingerprint of the disk's
-files when it was stamped. A disk matches the index (`Age.SAME`) if its generation is at least
-`written`, and at most the higher of `issued` and `noticed`.
-
-A `Folder` is a disk or the data directory. Its `run` makes a call in a thread of that disk, and
-`Wait` says how long to wait if the disk is slow. `cached_while_quiet` caches a function's result
-until the database changes.
+The node's data directory can have files of objects too, and then also gets a stamp. A `Folder` is a
+disk or the data directory. `Folder.run` makes a call in a thread of that disk, and `Wait` says how
+long to wait if the disk is slow.
 """
 
 import json
@@ -81,6 +77,7 @@ def expectations() -> Expectations:
     )
 
 
+# `cached_while_quiet` caches a function's result until the database changes.
 _cached_expectations = cached_while_quiet(expectations)
 
 
@@ -119,13 +116,13 @@ def compare(wait: Wait = Wait.BRIEFLY) -> list[Disk]:
     """Compare each disk's stamp with the index, and react to mismatches.
 
     Returns:
-        The disks whose stamps could be read.
+        The disks whose stamps could be read, whether or not they matched.
     """
     stamps = _read_all(_present_disks(), wait)
     expected = _cached_expectations() if stamps else Expectations()
     disk_ages = (expected[disk.id].age_of(stamp.generation) for disk, stamp in stamps.items())
     if any(age is not Age.SAME for age in disk_ages):
-        # The mismatch may only be a stamp that another thread is writing. So read again, locked.
+        # Another thread may just be writing a stamp. So read again under the lock before reacting.
         with _locked():
             stamps = _read_all(stamps.keys(), wait)
             _react(stamps)
@@ -190,7 +187,8 @@ def _mark_unconfirmed(newer: Sequence[Disk]) -> None:
     if node_confirmation.has_unconfirmed_mark():
         return
     reason = describe_newer_disks([disk.path for disk in newer])
-    # The actor is the ID under which this node writes changes. The newer index has used it too.
+    # The actor is the ID under which this node writes changes. It is recorded as "shared" because
+    # the newer index, which was replaced by this older one, has written changes under it too.
     node_confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=identity.load().actor)
     logger.error("this node deletes and sends nothing until it is confirmed. %s", reason)
 
@@ -207,6 +205,7 @@ def _accept(folder_id: str, stamp: Stamp) -> None:
     """Record a folder's present stamp in the index, so that it no longer counts as a mismatch."""
     known = expectations()[folder_id]
     noticed = max(known.noticed, stamp.generation)
+    # `contents` (see `_contents_of`) is left empty, so the folder is due for a new stamp.
     _store({folder_id: Expected(written=stamp.generation, issued=known.issued, noticed=noticed)})
 
 
@@ -227,14 +226,18 @@ def _age_of(folder: Folder, expected: Expectations) -> Age:
 def compare_data_directory(read_again: Callable[[], None]) -> None:
     """Notice that the data directory or the database was replaced by a copy from another time.
 
+    The only reaction is a new scan of the directory. Its unknown files need no protection here,
+    because `blind_periods` already records, outside the database, the periods whose writes the
+    index may have missed.
+
     Args:
-        read_again: Is called in that case, and must schedule a scan of the directory's files. The
-            database adopts the directory's stamp only afterwards, so a crash cannot lose the scan.
+        read_again: Is called after a mismatch, and must schedule a scan of the directory's files.
+            The database adopts the stamp only afterwards, so a crash cannot lose the scan.
     """
     folder = data_folder()
     if _age_of(folder, _cached_expectations()) is Age.SAME:
         return
-    # The mismatch may only be a stamp that another process is writing. So compare again, locked.
+    # Another process may just be writing a stamp. So compare again under the lock before reacting.
     with _locked():
         if (age := age_of_data_directory()) is not Age.SAME:
             _log_difference(folder.root, age)
@@ -254,8 +257,9 @@ def note_restore(*, restored: int, found: int) -> None:
     are recorded as noticed, and do not count as newer afterwards.
 
     Args:
-        restored: The generation of the restored backup.
-        found: The generation of the newest backup of the index on the disks.
+        restored: The generation of the restored backup. A generation is normally a Unix time, so
+            the time of the backup can serve as one.
+        found: The generation of the newest backup of the index that the node keeps on its disks.
     """
     stamps = _read_all(_present_disks(), Wait.FULLY).values()
     noticed = max([found, *(stamp.generation for stamp in stamps)])
@@ -275,8 +279,11 @@ def renew_changed(disks: Iterable[Disk]) -> None:
 def renew_data_directory() -> bool:
     """Write a new stamp into the data directory if it has gained or lost files of objects.
 
-    A stamp is written at most once in `PAUSE_SECONDS`. Return True if a change still waits for its
-    stamp, so that the caller calls again soon. An unconfirmed node writes none, and gets False.
+    A stamp is written at most once in `PAUSE_SECONDS`. None is written if the node is unconfirmed,
+    or if the directory has never had such files.
+
+    Returns:
+        Whether a change still waits for its stamp, so that the caller should call again soon.
     """
     folder = data_folder()
     may_be_stamped = _has_had_object_files(folder.id) and node_confirmation.is_confirmed()
@@ -309,15 +316,21 @@ def _has_changed(folder_id: str) -> bool:
 def _contents_of(folder_id: str) -> str:
     """Return a fingerprint that changes whenever a folder needs a new stamp.
 
-    It covers the folder's files, and whether the region has other nodes, which a stamp records.
+    The fingerprint changes when the folder gains or loses a file. It also changes when the node
+    gets its first peer or loses its last, because a stamp records that in `is_alone`. The index
+    keeps the fingerprint from the time of the last stamp in `Expected.contents`.
     """
     return f"{disk_totals.change_mark(folder_id)} {has_other_members()}"
 
 
 def renew(disk: Disk, *, above: int) -> int:
-    """Write a new stamp on a disk, before the disk's backup of the index is replaced.
+    """Write a new stamp on a disk, even if its files are unchanged, and return the generation.
 
-    Return the new generation, which is higher than `above`.
+    The node keeps backups of its index on its disks. It calls this before it writes such a backup,
+    and numbers the backup with the returned generation.
+
+    Args:
+        above: The new generation is higher than this, which is the number of the last backup.
 
     Raises:
         DiskError: The disk cannot be written, or the node is unconfirmed, for example because this
@@ -330,9 +343,10 @@ def renew(disk: Disk, *, above: int) -> int:
 
 
 def _stamp_disks(disks: Sequence[Disk], above: int, wait: Wait) -> int:
-    """Check the present stamps of these disks, and then write new ones unless that is unsafe.
+    """React to any mismatch on these disks, and then write new stamps if the node is confirmed.
 
-    Return the new generation number; 0 if the node is unconfirmed, or no disk could be written.
+    Return the new generation, which is higher than `above`; 0 if the node is unconfirmed, or if no
+    disk could be written.
     """
     with _locked():
         stamps = _read_all(disks, wait)
@@ -385,7 +399,7 @@ def _write(folder: Folder, stamp: Stamp, wait: Wait) -> bool:
 
 
 def _store(rows: Mapping[str, Expected]) -> None:
-    """Save the expected generations of some disks, and wait until the database has synced them."""
+    """Save the expected generations of some folders in one transaction, and flush it to disk."""
 
     def write() -> None:
         if connection.vendor == "postgresql":

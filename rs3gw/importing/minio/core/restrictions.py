@@ -1,11 +1,12 @@
-"""Defines restrictions: the reasons why MinIO has, or may have, locked clients out.
+"""Defines `Restriction`: a reason why MinIO has, or may have, locked some clients out.
 
-An import from MinIO must give nobody more rights than MinIO did. If MinIO has a setting that rs3gw
-cannot reproduce or does not know, the import creates the affected access keys turned off, and
-leaves the affected buckets private. `access_rules` finds the restrictions and applies them.
+rs3gw can import the users, access keys and buckets of a MinIO server, and must then give nobody
+more rights than MinIO did. But MinIO may have a setting that limits access, and that rs3gw cannot
+reproduce or does not know. Each such setting becomes a restriction, whose `Scope` says whom it
+affects. The import creates the affected access keys turned off, and leaves the affected buckets
+private. `access_rules` finds the restrictions and applies them.
 
-A "key" is always an access key here, not the name of an object. A service account is a further
-access key that belongs to a user.
+A "key" is always an access key here, not the name of an object.
 """
 
 from collections.abc import Iterable
@@ -14,7 +15,11 @@ from enum import Enum, auto
 
 
 class Scope(Enum):
-    """The clients that a restriction concerns. A user includes the user's service accounts."""
+    """The clients that a restriction affects.
+
+    The keys of a user include the user's service accounts, which are further access keys. "Named"
+    below means named by `Restriction.name`.
+    """
 
     # All keys, and anonymous requests.
     EVERYONE = auto()
@@ -22,9 +27,9 @@ class Scope(Enum):
     ALL_KEYS = auto()
     # The keys of the root user, MinIO's administrator.
     ROOT = auto()
-    # All users except the root user.
+    # The keys of all users except the root user.
     ALL_USERS = auto()
-    # The keys of the user that `Restriction.name` names.
+    # The keys of the named user.
     USER = auto()
     # The keys of the members of the named group.
     GROUP = auto()
@@ -43,7 +48,8 @@ class Restriction:
     Attributes:
         name: The name of the user, group, policy, key or bucket that `scope` refers to; "" for the
             scopes that need no name.
-        reason: Whole sentences for the log and the admin. They never quote a setting's value.
+        reason: The explanation for the log and the web admin, in whole sentences. It never quotes a
+            setting's value.
         is_certain: True if MinIO is known to have refused the keys, and False if MinIO only may
             have refused them.
     """
@@ -57,14 +63,15 @@ class Restriction:
 def restrictions_for_unknown(
     scope: Scope, name: str, what: str, unknown: Iterable[str]
 ) -> list[Restriction]:
-    """Return a list with one restriction that names unknown settings, fields or files.
+    """Build the restriction for settings, fields or files of MinIO that rs3gw does not know.
 
-    The list is empty if `unknown` is empty.
+    Anything unknown might limit access. The result is a list with one restriction for all the names
+    in `unknown`, or an empty list if there are none.
 
     Args:
         name: The user, group, policy, key or bucket that `scope` refers to.
-        what: The beginning of the sentence that lists the unknown names, such as "The group staff
-            has fields".
+        what: The first words of the reason, such as "The group staff has fields". The reason goes
+            on with "that rs3gw does not know", and ends with the unknown names.
         unknown: The names of the settings, fields or files that rs3gw does not know.
     """
     # Escape control characters, because the names come from MinIO's files and go into the log.
