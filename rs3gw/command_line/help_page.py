@@ -1,8 +1,11 @@
 """Renders the pages of `rs3gw --help` and `rs3gw help --all`, and the error for an unknown command.
 
-The names of the commands, their sections and their one-line summaries come from `catalog.py`.
-There, `PAGE` lists all commands by section, and `EVERYDAY` only the common ones. In the texts, a
-*step* is a subcommand, and `HOME` is the folder in which rs3gw's documents are installed.
+This module only lays the text out. To add or describe a command, edit these tables in `catalog.py`:
+
+- `PAGE`: all commands, by the title of their section. `EVERYDAY` has only the common commands.
+- `SUMMARIES`: the one-line summary of each command, derived from `PAGE`.
+- `ON_MACHINE`: the commands that must run on the node's own machine, and not through `--url`.
+- `FORMER_NAMES`: the current name of each renamed command, by its old name.
 """
 
 from collections.abc import Iterable, Mapping
@@ -11,12 +14,15 @@ from difflib import get_close_matches
 from rs3gw.command_line.catalog import EVERYDAY, FORMER_NAMES, ON_MACHINE, PAGE, SUMMARIES
 from rs3gw.common.installation import HOME
 
+# The text above the list of commands. A STEP is a subcommand: `create` in `rs3gw buckets create`.
 HEAD = """\
 rs3gw is an S3 store for several nodes and regions.
 
 Usage: rs3gw COMMAND [STEP] [OPTIONS]             on a node; needs no login
        rs3gw --url https://node:9000 COMMAND ...  from elsewhere, after `rs3gw login`
 """
+# The text below the list. Its first line explains the star that `_page` puts after some commands.
+# `HOME` is the folder in which rs3gw's documents are installed.
 FOOT = f"""\
 * Runs only on the machine itself, not with --url.
 

@@ -1,8 +1,11 @@
 """Formats the terminal output of `rs3gw takeover` and `rs3gw takeover remove-files`.
 
-In a "takeover", a node starts on the drives of a stopped MinIO server, copies each object version
-into its own format, and verifies the copy. MinIO's files can be removed afterwards. Each function
-here takes a decoded REST response about the takeover, and returns or yields the text to print.
+In a *takeover*, a node starts on the drives of a stopped MinIO server, copies each object version
+into its own format, and verifies the copy. `rs3gw takeover` reports how far that is. Afterwards,
+`remove-files` shows a plan, and starts the *removal*: a job that deletes MinIO's files.
+
+Each function takes a decoded response of `importing/minio/takeover_api.py`, and returns or yields
+the text to print.
 """
 
 from collections.abc import Iterator, Mapping
@@ -14,15 +17,17 @@ from rs3gw.common.units import format_bytes
 
 
 def report(takeover: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the takeover's state, the number of versions in each state, and the leftover files.
+    """Yield the lines of `rs3gw takeover`, from the response of `GET /api/takeover/`.
 
-    A table lists the versions that are "unsettled" (such as missing or unverified) or were
-    "repaired": their copies were wrong or missing, and were fetched again from MinIO's drives.
+    They are a headline, the number of versions in each state, a table of notable versions, and the
+    files that a removal has left. The table has two kinds of versions. For an "unsettled" version,
+    MinIO's files are still needed, for example because the copy is missing or unverified. The copy
+    of a "repaired" version was wrong or missing, and was fetched again from MinIO's drives.
     """
     # The advice may be "".
     yield f"{takeover['headline']}. {takeover['advice']}".strip()
     for state_count in takeover["counts"]:
-        # `meaning` describes the state in words that complete "Versions that ...".
+        # `meaning` describes the state in words, such as "could not be copied".
         yield f"  Versions that {state_count['meaning']}: {state_count['count']:,}"
     versions = takeover["unsettled"] + takeover["repaired"]
     if versions:
@@ -33,7 +38,8 @@ def report(takeover: Mapping[str, Any]) -> Iterator[str]:
 def files_left(takeover: Mapping[str, Any]) -> Iterator[str]:
     """Yield the lines that name the files which the last removal has left on MinIO's drives.
 
-    `left_count` counts all those files, but `left_files` has the paths of only the first ones.
+    `takeover` is the same response as for `report`. Its `left_count` counts all those files, but
+    `left_files` has the paths of only the first ones.
     """
     if takeover["left_files"]:
         yield f"Files and folders that are left on the drives: {takeover['left_count']:,}"
@@ -44,8 +50,9 @@ def files_left(takeover: Mapping[str, Any]) -> Iterator[str]:
 def removal_plan(plan: Mapping[str, Any]) -> Iterator[str]:
     """Yield the lines that say what a removal of MinIO's files would delete, and what stays.
 
-    "Verified here" means that the copy in rs3gw is checked. `plan["stays"]` is a list of sentences,
-    each about something that the removal leaves on the drives.
+    `plan` is the response of `GET /api/takeover/remove-files/`. Its `stays` is a list of sentences,
+    each about something that the removal leaves on the drives. In the text, "here" means in rs3gw:
+    the job verifies rs3gw's copy of a version again before it deletes MinIO's files.
     """
     yield (
         f"Versions whose files on MinIO's drives are removed: {plan['versions']:,}, with "
@@ -63,8 +70,8 @@ def removal_plan(plan: Mapping[str, Any]) -> Iterator[str]:
 def removal_progress(job: Mapping[str, Any]) -> str:
     """Return one line with the progress of the removal job, and its last error if it has one.
 
-    The removal uses the counters of the node's repair jobs: `done_bodies` and `total_bodies` count
-    versions here, and `dropped_bytes` is the freed space.
+    The job has the same fields as a node's repair jobs, so their names fit badly: for a removal,
+    `done_bodies` and `total_bodies` count object versions, and `dropped_bytes` is the freed space.
     """
     freed = format_bytes(job["dropped_bytes"])
     counts = f"{job['done_bodies']:,} of {job['total_bodies']:,} versions"

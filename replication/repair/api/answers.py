@@ -1,22 +1,27 @@
-"""The REST serializers for two summaries of a region: what may fail, and how much room is left.
+"""REST serializers for the answers to two questions that an operator has about the cluster.
 
-Several responses include both summaries, by deriving their serializer from `AnswersSerializer`.
-`serializer_of` builds a serializer from the fields of a dataclass. Its keywords give the help texts
-of those fields in the OpenAPI schema. A field without a keyword is included too, without a help
-text.
+- "What may fail?" (`MayFail`): how many more disks or nodes can be lost without losing data.
+- "How much room is left?" (`RoomLeft`): how many more bytes clients can write.
 
-A region is a cluster of nodes. It stores each object as whole copies or as erasure-coded pieces.
-The "wanted protection" is how many disks and nodes the operator wants to be able to lose. The
-"write mode" says how safely a write must be stored before it is confirmed to the client.
+The responses for the overview, the cluster's status, its protection and its disks all include both
+answers, by deriving their serializers from `AnswersSerializer`.
+
+`serializer_of` builds a serializer with all fields of a dataclass. Each keyword argument is the
+help text of one field in the OpenAPI schema. The dataclasses document the fields in full.
 """
 
 from replication.repair.core.may_fail_answer import MayFail
 from replication.repair.core.room_answer import RoomLeft
 from rs3gw.common.rest.api_operations import Serializer, serializer_of
 
-# `detail`, `writes` and `unknown` are sentences for people, and `tone` is the colour in which the
-# summary is shown. `disks` and `nodes` are alternatives: that many disks may fail, or that many
-# nodes. The help texts of the numbers are meant to be read in this order.
+# `detail`, `writes` and `unknown` hold sentences for people, and `tone` chooses the colour in which
+# the answer is shown. The numbers are alternatives: `disks` = 2 and `nodes` = 1 means that either
+# two disks or one node may fail. The help texts use these terms:
+# - The "wanted protection" is how many disks and nodes the operator wants to be able to lose.
+#   `detail` says so if the stored objects survive fewer failures ("less holds than is wanted").
+# - A "write mode" (async, quorum or sync) says how many nodes must have a write before it is
+#   confirmed to the client. The "region" is this cluster.
+# - A "data directory" is the folder in which a node keeps its database and its own state.
 MayFailSerializer = serializer_of(
     MayFail,
     detail="Whether less holds than is wanted, and which nodes fail together.",
@@ -32,6 +37,8 @@ MayFailSerializer = serializer_of(
     "null if they are refused already.",
     is_as_wanted="Whether the wanted protection holds; null while that is being counted.",
 )
+# An object is stored as several whole copies, or as the "pieces" of an erasure code. So
+# `free_bytes` is what clients can still write, while `disk_free_bytes` is raw disk space.
 RoomLeftSerializer = serializer_of(
     RoomLeft,
     unknown="What could not be taken into account; empty if all is known.",

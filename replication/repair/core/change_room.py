@@ -1,24 +1,26 @@
-"""Checks whether the stored data would fit on the disks after a change of the protection.
+"""Calculates whether a cluster's data would fit on its disks if it were stored in another way.
 
-The *protection* is the number of disks and nodes that may fail in a region (a cluster of nodes)
-without a loss of data. A *body* is the stored bytes of an object. Small bodies are kept as whole
-copies. *Large* bodies are kept either as whole copies, or as the pieces of an erasure code, of
-which any `k` restore the body. Such a way of storing is called a *form*; whole copies are the form
-with `k` = 1. A change of the protection rewrites bodies, and each body exists in both forms for a
-while. So the data must fit at the end, and also on the way there. A *file* is one copy or one piece
-on a disk. In names, a *share* is a fraction; it never means a piece.
+When the operator asks for more protection against failures, or a node joins, the region (the
+cluster) may have to rewrite its data: for example, from three whole copies to an erasure code. Such
+a change must not begin unless it can finish. So `placement.plan_room` measures the disks, and asks
+these pure functions two questions:
 
-The functions take these types from other modules:
+1. Does all data fit at the end? See `room_bytes`, `needed_bytes` and `missing_by_node`.
+2. Is there room on the way, while old and new files both exist? See `nodes_too_full_to_begin`.
 
-- `PiecePlan` says how bodies are to be stored. Its `scheme` is the erasure code, or None for whole
-  copies only. `copies` is the number of disks that may fail plus one, and `node_copies` is the same
-  for nodes. `factor` is the number of nodes that get a whole copy.
-- `Stored` counts the present bodies, the `small` and the `large` ones apart. It maps each *group*
-  to a `Load`, which is a number of bodies and their total size. Bodies are in the same group if
-  the same nodes have the same number and kind of files of them.
-- `Machine` is a node's name with a number of bytes for each of its `disks`.
+If a change has got stuck, `was_never_reached` helps to decide whether the region may go back.
 
-These functions are pure. `placement.plan_room` gives them the measured space.
+A *body* is the stored bytes of an object. Its *form* is either whole copies, or the pieces of an
+erasure code of which any `k` restore the body. Whole copies count as the form with `k` = 1. Only
+*large* bodies can be erasure-coded. A *file* is one copy or one piece on a disk.
+
+Two arguments recur:
+
+- `plan` says how the bodies are to be stored after the change. `plan.scheme` is the erasure code,
+  or None for whole copies only.
+- `bodies` counts the bodies as they are stored now. `bodies.small` and `bodies.large` each map a
+  *group* to its *load*. A group is all bodies that have the same number and form of files on the
+  same nodes, and its load is the number and the total size of those bodies.
 """
 
 from collections.abc import Mapping, Sequence
@@ -36,12 +38,11 @@ GROWTH_SHARE = 0.25
 # The room for growth is not required beyond this fraction of the capacity that the region has
 # without the change. So a nearly full region may still make a change that costs little space.
 KEPT_SHARE = 0.9
-# The margin of free space that a node needs before a conversion begins: room for its share of this
-# many large bodies. Converting a body frees space only on the nodes that had its old files. So a
-# node may receive pieces of several bodies in a row without being able to delete anything. If it
-# filled up meanwhile, the conversion would stall. The number is meant to cover a long run of such
-# bodies, and still be small beside a disk, so that a nearly full region can begin a change that
-# frees space.
+# Before a conversion to a new form begins, each node needs free space for its pieces of this many
+# large bodies. The reason is that converting a body frees space only on the nodes that had its old
+# files. So a node may receive pieces of several bodies in a row without deleting anything, and the
+# conversion would stall if the node filled up. The number should cover a long run of such bodies,
+# yet be small enough that a nearly full region can still begin a change that frees space.
 BODIES_AHEAD = 16
 
 
@@ -49,13 +50,15 @@ BODIES_AHEAD = 16
 class Space:
     """The space on the working disks of a plan's nodes.
 
+    A `Machine` stands for one node. Its `disks` are one number of bytes for each of its disks.
+
     Attributes:
         usable: For each node, the capacity of each disk for bodies: the bytes that it stores now,
-            plus the free bytes that a rebuild may use.
+            plus the free bytes that background work may fill.
         free: For each node, the bytes that each disk has free for files of the new form, while the
             old files still exist.
-        shares: By the node's name, how many bytes the placement map puts on that node for each
-            byte of all bodies.
+        shares: By node ID, the node's *share*: how many bytes the plan puts on that node for each
+            byte of all bodies. With three whole copies on four equal nodes, each share is 0.75.
     """
 
     usable: Sequence[Machine]
@@ -64,13 +67,18 @@ class Space:
 
 
 def room_bytes(plan: PiecePlan, space: Space, large_share: float) -> int:
-    """Return how many bytes of bodies fit on the disks in the form of this plan.
+    """Return the total size of the bodies that fit on the disks if they are stored by this plan.
+
+    The result counts each body once, however many copies or pieces it has.
 
     Args:
         large_share: The fraction of all bytes that is in bodies large enough for erasure coding.
     """
+    # What fits on all disks together, regardless of the share that each node is meant to get.
     region_limit = piece_room.storable_bytes(plan, space.usable, large_share)
-    # If a node is full, a spare node can take its whole copies, but not its pieces.
+    # `plan.factor` nodes get a whole copy of a body, and any further nodes are spare. A spare node
+    # can take the whole copies of a full node, but not its pieces. So the first node to fill up
+    # limits the result, unless there are spare nodes and no pieces.
     has_spare_nodes = len(space.usable) > plan.factor
     has_pieces = plan.scheme is not None and large_share != 0
     # For each node, the total size of all bodies at which its share fills its disks.
@@ -99,6 +107,9 @@ def missing_by_node(space: Space, needed_bytes: int) -> dict[str, int]:
 def needed_bytes(stored_bytes: int, room_before_bytes: int) -> int:
     """Return the capacity that a change must leave: the stored bytes, plus room to grow.
 
+    For example, with a capacity of 100 TB before the change, 40 TB of bodies need 50 TB afterwards,
+    80 TB need only 90 TB (`KEPT_SHARE`), and 95 TB need just their own 95 TB.
+
     Args:
         room_before_bytes: The region's capacity without the change.
     """
@@ -109,9 +120,7 @@ def needed_bytes(stored_bytes: int, room_before_bytes: int) -> int:
 def nodes_too_full_to_begin(plan: PiecePlan, space: Space, bodies: Stored) -> list[str]:
     """Return the nodes that lack the free space to hold bodies in the old and new form at once.
 
-    Only large bodies are considered. If the region cannot take even one of them in the new form,
-    the result is the nodes that have a disk too full for a new file. Otherwise each node is checked
-    by itself, which is necessary only for an erasure code.
+    Callers let the conversion begin if the list is empty. Only large bodies are considered.
     """
     new_form = goal_costs.large_form(plan)
     groups_to_convert = {
@@ -123,16 +132,20 @@ def nodes_too_full_to_begin(plan: PiecePlan, space: Space, bodies: Stored) -> li
     average_sizes = [load.size_bytes // load.bodies for load in groups_to_convert.values()]
     body_bytes = max(average_sizes, default=0)
     file_bytes = body_bytes // new_form.k
+    # First, the region as a whole must have room for one body in the new form. If it has not, name
+    # the nodes that have a disk too full for a new file.
     nodes_that_may_fail = plan.node_copies - 1
     free_bytes_in_new_form = schemes.capacity_bytes(new_form, nodes_that_may_fail, space.free)
     if free_bytes_in_new_form < body_bytes:
         return [node.node_id for node in space.free if min(node.disks) <= file_bytes]
+    # Second, with an erasure code, each node must have room for its own pieces.
     if plan.scheme is None:
         return []
 
     def has_room(node: Machine) -> bool:
         """Return whether a node has room for one new piece, and for the margin `BODIES_AHEAD`."""
-        # The node has no old files of these bodies, so converting them frees nothing on it.
+        # Add up the bodies of which the node has no old files. Converting those frees nothing on
+        # the node, so only they need a margin.
         new_to_node = total_of(
             load
             for group, load in groups_to_convert.items()
@@ -146,21 +159,23 @@ def nodes_too_full_to_begin(plan: PiecePlan, space: Space, bodies: Stored) -> li
 
 
 def was_never_reached(plan: PiecePlan, earlier: PiecePlan, bodies: Stored) -> bool:
-    """Return whether the stored bodies show that the change from `earlier` to `plan` never ended.
+    """Return whether the stored bodies show that they never got the protection of `plan`.
 
-    `earlier` lets fewer nodes fail than `plan`. The caller wants to fall back to it, which gives up
-    nothing if the bodies have never had the protection of `plan`.
+    The change to `plan` is stuck, and `scheme_changes` considers going back to `earlier`, a plan
+    that survives fewer failed nodes. That gives up nothing if the change was never completed.
 
-    A body is *behind* if it survives as many failed disks as `plan` asks for, but no more failed
-    nodes than `earlier` asked for. One erasure-coded body that is behind is proof enough. Whole
-    copies are weaker evidence, because the last writes to a full region may leave copies that look
-    the same. So they count only if they make up more than a tenth of all bytes.
+    The evidence is bodies that are *behind*: they survive as many failed disks as `plan` asks for,
+    but no more failed nodes than `earlier` asked for. One erasure-coded body that is behind is
+    proof enough. Whole copies are weaker evidence, because the last writes to a full region may
+    leave copies that look the same. So they count only if they are more than a tenth of all bytes.
     """
     behind_bytes = 0
     for group, load in (*bodies.small.items(), *bodies.large.items()):
         # The fewest disks, and the fewest nodes, whose failure would lose a body of this group.
         # Only the files on the nodes that `working_disks` names are counted.
         fatal_disks, fatal_nodes = holdings.failures_to_lose(group, plan.working_disks)
+        # `copies` and `node_copies` are the values that a plan wants for these two numbers: one
+        # more than the disks, and one more than the nodes, that may fail.
         is_behind = fatal_disks >= plan.copies and fatal_nodes <= earlier.node_copies
         if is_behind:
             is_erasure_coded = max(_k_values_in(group)) > 1

@@ -1,16 +1,17 @@
 """Remembers which bodies were deleted, so that other nodes can tell garbage from lost data.
 
-A body is the stored bytes of an object, named by their SHA-256. The nodes of a cluster are the
-*members* of a *region*, and a node's *index* is its database of objects. When a node with a new
-index takes over the disks of a dead node, it finds files that no object refers to. Such a file may
-belong to a deleted object, and can go. Or it may be the only copy of an object whose index entry
-was lost, and must stay. The node therefore asks the other members (`DELETED_BODIES`).
+A *body* is the stored bytes of an object, named by their SHA-256. When a node with a new database
+takes over the disks of a dead node, it finds files of bodies that no object refers to. Such a file
+may belong to a deleted object, and can go. Or it may be the only copy of an object whose database
+entry was lost, and must stay. So the node (in `outdated_files`) asks the other nodes of the cluster
+(its *members*) whether and when the body was deleted. `times_of` gives the answer.
 
-The *census* counts the files of each body in the region. For that, each node keeps a copy of every
-other member's list of files, which is called that member's *table*. The census has a `RegionBody`
-row for a deleted body only while some node lists a file of that body. When the census removes the
-row, this module records the time of the deletion in a `DeletedBody` row. It does so only while
-disks may still turn up whose files are in no table.
+The answer comes from two models:
+
+- `RegionBody` belongs to the *census*, the count of each body's files on all members. The census
+  keeps the row of a deleted body only while some member is known to have a file of that body.
+- `DeletedBody` keeps the time of the deletion after that. The census calls `remember` when it
+  removes its row, and a background task later calls `forget_old`.
 """
 
 from collections.abc import Mapping
@@ -26,7 +27,7 @@ from rs3gw.storage import short_transactions
 from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.disks.body_references import is_referenced
 
-# Deletions are recorded for this long (one day) after a node was removed from the region, because
+# Deletions are recorded for this long (one day) after a node was removed from the cluster, because
 # somebody may still give that node's disks to another node.
 AFTER_REMOVAL_MS = 86_400_000
 # For how many milliseconds the record of a deletion is kept: 14 days.
@@ -49,9 +50,10 @@ DELETED_BODIES = Endpoint(
 
 
 def remember(deleted_ms: Mapping[str, int]) -> None:
-    """Record when these bodies lost their last object, if disks with unlisted files may turn up.
+    """Record when these bodies were deleted, that is, when their last object was deleted.
 
-    Call this in the transaction in which the census removes the rows of these bodies.
+    Call this in the transaction in which the census removes the rows of these bodies. The census
+    then knows no more files of them, so a record is written only if unknown files may still exist.
 
     Args:
         deleted_ms: The time of deletion in Unix milliseconds, by the body's hash.
@@ -63,8 +65,9 @@ def remember(deleted_ms: Mapping[str, int]) -> None:
 def _may_unknown_disks_appear() -> bool:
     """Return whether disks may turn up with files that this node's census does not know.
 
-    That is possible for a day after a node was removed, and whenever there is a member whose
-    complete and current table this node does not have.
+    That is possible for a day after a node was removed from the cluster. It is also possible while
+    this node lacks a complete and current copy of some other member's list of files. Such a list is
+    called the member's *table*.
     """
     snapshot = cluster.snapshot()
     if any(clock.now_ms() - removal.at_ms < AFTER_REMOVAL_MS for removal in snapshot.removals):
@@ -89,15 +92,16 @@ def forget_old() -> None:
 
 
 def times_of(hashes: list[str]) -> dict[str, int]:
-    """Return when each of these bodies lost its last object, in Unix milliseconds.
+    """Return when each of these bodies was deleted, in Unix milliseconds, by the body's hash.
 
-    A body that the census counts as needed gets `IN_USE`. Any other body is left out if this node
-    knows no time for it, or if something on this node still refers to it.
+    A body that the census counts as needed by an object or an upload gets `IN_USE` instead. Any
+    other body is left out if this node knows no time for it, or if this node still refers to it.
     """
     census_rows = list(RegionBody.objects.filter(pk__in=hashes))
     deleted_ms = dict(DeletedBody.objects.filter(pk__in=hashes).values_list("pk", "deleted_ms"))
-    # If the census still lists a body that an object once referred to, its time wins over a record.
-    # `since_ms` is when the census found the body in its present state.
+    # A row of the census wins over a `DeletedBody` row. `had_object` says that an object once
+    # referred to the body. If the body is no longer needed, `since_ms` serves as its time of
+    # deletion. If it is still needed, the last loop replaces the time with `IN_USE`.
     for row in census_rows:
         if row.had_object:
             deleted_ms[row.sha256] = row.since_ms
@@ -112,7 +116,7 @@ def times_of(hashes: list[str]) -> dict[str, int]:
 def handle_deletion_request(_: Caller, hashes: list[str]) -> dict[str, int]:
     """Answer another member's question about when some bodies were deleted.
 
-    Entries after the first `BATCH_ROWS` (400) are ignored, and so are texts that are no hashes.
+    Entries after the first `BATCH_ROWS` (400) are ignored, and so is any invalid hash.
     """
     valid_hashes = [text for text in hashes[: body_queue.BATCH_ROWS] if is_hash(text)]
     return times_of(valid_hashes)

@@ -1,33 +1,24 @@
-"""Receives a new body, and writes its files on the region's nodes while the body arrives.
+"""Receives the bytes of a new object, and writes them to the cluster's nodes while they arrive.
 
-A body is the stored bytes of an object, named by their SHA-256. Its files are whole copies, or
-pieces of an erasure code of which any `k` restore it. The `Placer` chooses the nodes and disks for
-these files, which depend on the hash. Bodies come from S3 uploads (`receive`), and from other
-regions and backups (`receive_stored`). Both functions return a *staged* body: the caller checks its
+The stored bytes of an object are its *body*, which is named by its SHA-256. The region (this
+cluster) keeps a body as several *files*: whole copies, or pieces of an erasure code of which any
+`k` restore the body. The difficulty is that the hash may decide which nodes get these files, but is
+often not known before the last byte has arrived.
+
+S3 uploads call `receive`, and transfers from other regions and backups call `receive_stored`. Both
+return a *staged* body, which has been read but is not stored for good yet. The caller checks its
 digests, and then calls `install` to keep the body or `discard` to throw it away.
 
-The type `Body` is a pair of a body's hash and its size.
-
-A body is written in *segments* of about 2 MiB, and takes one of three ways:
+A tiny body is *inline*: it is kept in the database, and has no files. For the other bodies, an
+`Arrival` gathers the bytes into *segments* of about 2 MiB, and takes one of three ways:
 
 - A body of one segment stays in memory until its hash is known.
-- A larger body is streamed straight into its final files.
-- If the unknown hash decides which nodes get the files, or if too many bodies arrive at once, the
-  body first goes into a *spool*. That is a temporary whole copy, from which the final files are
-  made. The spool is synced only if it becomes one of the final files.
+- A larger body is streamed straight into its final files, if possible.
+- That is not possible if the unknown hash decides which nodes get the files, or if too many bodies
+  arrive at once. The body then goes into a *spool*: a temporary whole copy, from which the final
+  files are made afterwards.
 
-`Arrival` does this work, with these types from other modules:
-
-- `Files` is a plan that lists the files of each node. `WHOLE` is a node's first whole copy.
-- A `WritePlanner` makes such plans, and judges whether the stored files make the write safe.
-- The `Placer` carries the plans out. `own` is this node's ID, and `next_files` is the plan to try
-  next. `learn` records which files of a stream were stored or have failed, for the later plans.
-- A `Gatherer` collects the arriving chunks into segments. `rest` is what it has not passed on yet.
-- A `FileStream` sends the segments to the nodes. It has a *share* for each node, with the files
-  that the node was `asked` to write, those that it is still writing (`pieces`), and their
-  `temporary` names.
-
-A *member* is a node of the region. An *inline* body is so small that it is kept in the database.
+The type `Body` is a pair of a body's hash and its size. A *member* is a node of the region.
 """
 
 import hashlib
@@ -66,8 +57,8 @@ from rs3gw.storage.errors import BodyMissing, StorageFull
 IN_MEMORY_MAX = 24
 # The size of the chunks in which a spool is read back.
 SPOOL_READ_BYTES = 2**20
-# How many of a body's first bytes make up its provisional name while its hash is not known. Equal
-# bodies get the same name, and so the same nodes and disks.
+# While a body's hash is not known, its nodes and disks are chosen by a provisional name, which is
+# computed from this many of its first bytes. So equal bodies still get the same nodes and disks.
 NAMING_BYTES = 16 * 1024
 # The arrivals that count against `IN_MEMORY_MAX`.
 _in_memory: WeakSet[Arrival] = WeakSet()
@@ -85,14 +76,15 @@ def receive(
 ) -> StagedBody:
     """Read a client's upload, and return it as a staged body whose `install` stores it.
 
-    A small body, and any body in a region that has only one place for it, is left to `blobs.stage`,
-    which stores it on this node.
+    `blobs.stage` reads the bytes, computes their digests and encrypts them. By itself, it keeps the
+    body on this node. That suffices for an inline body, and in a region that stores each body as a
+    single file. Otherwise an `Arrival` takes the bytes from it, and distributes them.
 
     Args:
         need: Returns how many nodes must have the body, and which nodes can be reached. It is
             called again at the end of a long upload.
         algorithms: The checksums to compute besides MD5 and SHA-256.
-        key: The key with which the body is encrypted, if any.
+        key: The key with which to encrypt the body; None to store it unencrypted.
         expected_bytes: The size that the sender has announced; 0 if it is not known.
         expected_sha256: The hash that the sender has announced, if any. The caller must compare it
             with the real hash before it installs the body.
@@ -147,12 +139,13 @@ def restore(body: Body, chunks: Iterable[bytes], *, is_accepted: bool = True) ->
 
 
 def restore_absent(bodies: Collection[Body], *, is_accepted: bool = True) -> None:
-    """Store those of these bodies that the region's nodes lack, before a new version shares them.
+    """Bring those of these bodies that the region's nodes lack back onto the nodes.
 
-    The bytes are read from wherever they were moved, such as a storage class. Small bodies are
-    skipped, because they are kept in the database. `is_accepted` is passed on to `restore`.
+    Call this before a new object version refers to the bodies of an existing one. The bytes are
+    read from wherever they were moved, such as a storage class. Inline bodies are skipped.
+    `is_accepted` is passed on to `restore`.
     """
-    # Keep the garbage collector from deleting the bodies that are here before they are shared.
+    # Keep the garbage collector from deleting this node's files before the new version exists.
     for sha256, _ in bodies:
         blobs.reset_age(sha256)
     large = [(sha256, size) for sha256, size in bodies if not body_reads.is_inline(size)]
@@ -172,11 +165,14 @@ def _is_in_region(body: Body) -> bool:
     return not stored_bodies.absent_from_region([body])
 
 
-# How a transfer stores the bodies that another region sends ahead of their objects.
+# A `FinalForm` tells a transfer between regions how to store a body as all its copies or pieces,
+# and not as one copy on this node: for which bodies (`applies`), by which function (`stage`), and
+# whether the body is there already (`is_stored`).
+# This one is for the bodies that another region sends ahead of their objects.
 PUSHED_BY_REGION = span_streams.FinalForm(
     applies=_needs_placer, stage=partial(receive_stored, is_accepted=False), is_stored=_is_in_region
 )
-# How a transfer stores the lost bodies that this node fetches back from another region.
+# This one is for the lost bodies that this node fetches back from another region.
 PULLED_FROM_REGION = span_streams.FinalForm(
     applies=_needs_placer,
     stage=partial(receive_stored, is_accepted=True),
@@ -188,14 +184,14 @@ PULLED_FROM_REGION = span_streams.FinalForm(
 
 def _has_one_place() -> bool:
     """Return whether every body is kept as just one file on this node, and needs no plan."""
-    # The plan is None if the region has no protection goal. Its `copies` is one more than the
-    # number of disks that may fail.
+    # `plan` is None unless the operator has set how many disks and nodes may fail. `plan.copies` is
+    # one more than that number of disks.
     plan = body_holders.current_plan().pieces
     own_id = identity.load().node_id
     if plan and plan.copies > 1 and plan.disk_counts.get(own_id, 0) > 1:
         # The body gets files on several disks of this node.
         return False
-    # The takers are the members that take new bodies.
+    # Otherwise there is one place if no other member accepts new bodies.
     return write_room.taker_ids() in ([], [own_id])
 
 
@@ -203,13 +199,27 @@ class Arrival:
     """Handles the bytes of one body, from the first chunk until all its files are stored.
 
     Call `stage` to read the body. The `NewBody` that it returns calls `place` and `close`.
+
+    Three helpers share the work:
+
+    - A `WritePlanner` decides which files each node should get. Such a *plan* has the type `Files`:
+      a list of files by node ID, in which `WHOLE` stands for a whole copy. The planner also judges
+      whether the stored files make the write *safe*, that is, suffice to confirm it to the client.
+    - A `FileStream` carries out one plan: it encodes each segment and sends it to the nodes.
+    - The `Placer` creates planners and streams, and replaces the nodes and disks that fail.
+      `placer.learn(stream)` records which files were stored or have failed, and `placer.next_files`
+      then returns the plan to try next. `placer.own` is this node's ID.
     """
 
     def __init__(self, need: Callable[[], Need], expected_bytes: int, expected_sha256: str) -> None:
+        # `_sha256` is "" if the hash is not known in advance. `receive` describes the arguments.
         self._need, self._expected_bytes, self._sha256 = need, expected_bytes, expected_sha256
         self.placer = Placer(need())
+        # Collects chunks into segments. Its `rest` is the bytes that it has not passed on yet.
         self._gatherer = Gatherer()
+        # Writes the final files or the spool; None until the first segment is sent.
         self._stream: FileStream | None = None
+        # Reads the spool back; None if there is no spool, or if it is on another node.
         self._spool: _Spool | None = None
 
     @property
@@ -259,7 +269,7 @@ class Arrival:
             self._spool.note_written(chunks)
 
     def _send_or_refuse(self, stream: FileStream, chunks: Sequence[Block]) -> None:
-        """Write a later segment, and raise an error if too few files are left to hold the body.
+        """Write a segment after the first; raise an error if too few files can still be written.
 
         If the file that has failed is this node's spool, the body is sent again from its start, to
         a newly chosen place.
@@ -267,14 +277,16 @@ class Arrival:
         try:
             stream.send(chunks)
         except CodeBroken as error:
+            # The library for erasure coding is missing or computes wrong bytes.
             raise StorageFull(f"The body cannot be coded. {error}") from error
+        # Failed files have dropped out of the stream. Any `k` of the others restore the body.
         if stream.file_count() >= stream.k:
             return
         self.placer.learn(stream)
         spool = self._spool
         if spool is None:
             raise self._refusal()
-        # This node's disk has filled up or failed, so a member takes over.
+        # The spool's disk has filled up or failed. Begin anew with the bytes that the spool has.
         self._spool = None
         with spool.file:
             # Each chunk that is read back from the spool is sent as a segment of its own.
@@ -295,13 +307,15 @@ class Arrival:
             files = self.placer.next_files(planner)
             if not files:
                 break
+            # The stream will write either the body's final files, or else a spool.
             is_final = self._can_stream(files, planner)
             if not is_final:
                 files = self._place_for_spool(planner)
             if not files:
                 break
-            # If the write waits for its pieces (`k` > 1), the spool is deleted before the client
-            # gets an answer. `Purpose.SPOOL` tells the disk that such a file need not be synced.
+            # If the body is erasure-coded (`k` > 1) and the client's answer waits for the other
+            # nodes (`need.waits`), the spool is deleted before that answer. `Purpose.SPOOL` tells
+            # the disk that such a file needs no fsync.
             is_short_lived = not is_final and self.placer.need.waits and planner.k > 1
             self._stream = stream = self.placer.open_stream(
                 files,
@@ -311,7 +325,8 @@ class Arrival:
                 purpose=Purpose.SPOOL if is_short_lived else Purpose.WRITE,
                 # Whether `name` is the real hash.
                 is_named=bool(self._sha256),
-                # These files will be the only source of the bytes, so wait for enough slow nodes.
+                # The sender's bytes cannot be read a second time. So the stream must not give up
+                # on a slow node if the body could not be restored without that node's files.
                 can_read_again=False,
             )
             if self._has_begun(stream, chunks, name, is_final=is_final):
@@ -336,10 +351,13 @@ class Arrival:
         except CodeBroken as error:
             self.placer.give_up_coding(error)
             return False
+        # A stream has one *share* for each node. `share.asked` is the files that the node was asked
+        # to write, and `share.pieces` is those that it is still writing. So here none has failed.
         if all(len(share.pieces) == len(share.asked) for share in stream.shares):
             return True
         self.placer.learn(stream)
         if not is_final:
+            # A spool is a single file, so nothing is left of this stream.
             return False
         planner = self._planner(name)
         # Compare the files that are still being written with those of a new plan.
@@ -357,15 +375,19 @@ class Arrival:
     def _can_stream(self, files: Files, planner: WritePlanner) -> bool:
         """Return whether the body can go straight into these files, without a spool.
 
-        That needs a segment in memory, and a plan that the still unknown hash cannot change. A
-        single copy on this node is always written as a spool, which then becomes that copy.
+        This arrival must be allowed to keep a segment in memory (see `IN_MEMORY_MAX`), and the hash
+        must be known or have no effect on the plan. If the plan is just one copy on this node, the
+        answer is False: that copy is written as a spool, which then becomes the final file.
         """
         if self not in _in_memory or files == write_plans.only_here(self.placer.own):
             return False
         return bool(self._sha256) or not planner.depends_on_hash()
 
     def _place_for_spool(self, planner: WritePlanner) -> Files:
-        """Plan the spool: on this node, or else on the emptiest node; empty if none fits."""
+        """Return a plan for the spool: one whole copy, on this node if possible.
+
+        The other nodes are tried in the order of most free space. The plan is empty if none fits.
+        """
         reachable = {node.node_id for node in cluster_selectors.routable()}
         by_room = sorted(reachable & set(write_room.taker_ids()), key=write_room.free_bytes)
         for node in [self.placer.own, *reversed(by_room)]:
@@ -374,7 +396,11 @@ class Arrival:
         return {}
 
     def _refusal(self) -> Exception:
-        """Return the error that says why the body cannot be stored, or raise `RegionFull`."""
+        """Return the error that says why the body cannot be stored, for the caller to raise.
+
+        Raises:
+            RegionFull: The cause is that the region has no room for the body.
+        """
         # If the hash is not known, any name of the same form serves to find the cause.
         planner = self._planner(self._sha256 or "0" * 64)
         # This call raises `RegionFull` if lack of room is the cause.
@@ -384,7 +410,8 @@ class Arrival:
     def place(self, sha256: str) -> None:
         """Complete the files of the fully received body, and store any that are still missing.
 
-        It raises the errors of `Placer.complete`.
+        `Placer.complete` stores the missing files, for which it reads the body back through `read`.
+        It raises an error if the region is full, or if too few nodes or disks work.
         """
         body, placer = (sha256, self.size_bytes), self.placer
         if self._stream is not None:
@@ -403,7 +430,8 @@ class Arrival:
     def _finish(self, stream: FileStream, sha256: str) -> None:
         """Send the last segment, so that the nodes sync their files and move them into place.
 
-        It does nothing if the stream has no temporary files left.
+        Until then, the nodes write to temporary files. A stream that has none left has finished or
+        failed already, and is left alone.
         """
         if any(share.temporary for share in stream.shares):
             try:
@@ -454,8 +482,8 @@ def _name_by_beginning(chunks: Sequence[Block], expected_bytes: int) -> str:
 class _Spool:
     """Reads back the temporary whole copy that this node writes of an arriving body.
 
-    It keeps the file open, so the file stays readable after it was moved into place or deleted.
-    All work on the disk goes through a `run` method, which raises `OSError` if the disk hangs.
+    The file is kept open, so it stays readable after it was moved into place or deleted.
+    `folder.run` and `file.run` call a function, but raise `OSError` if the disk hangs meanwhile.
     """
 
     def __init__(self, file: BodyFile) -> None:
@@ -511,10 +539,12 @@ class _Spool:
 
 
 class NewBody(StagedBody):
-    """A large body that has arrived completely, and waits for `install` or `discard`.
+    """The staged body of an `Arrival`: fully received, and waiting for `install` or `discard`.
 
     `install` stores the body on its nodes, which need not include this node. The nodes keep the
     files only if an object or an upload soon refers to the body.
+
+    `digests` is the result of `blobs.stage` or `blobs.stage_raw`, with the body's size and hashes.
     """
 
     def __init__(self, digests: StagedBody, arrival: Arrival) -> None:
@@ -529,7 +559,7 @@ class NewBody(StagedBody):
 
     @property
     def rule(self) -> CopyRule:
-        """The rule that the stored files satisfy: how many nodes and zones it needed."""
+        """On how many nodes and failure zones the body must be before its write is confirmed."""
         return self._arrival.placer.need.rule
 
     @property
@@ -538,7 +568,9 @@ class NewBody(StagedBody):
         return self._arrival.size_bytes
 
     def install(self, *, records_later: bool = False) -> None:
-        """Store the body on its nodes. After an error of `Placer.complete`, the body is discarded.
+        """Store the body's files on their nodes, and record this node's files in its database.
+
+        The memory and the temporary files are freed in any case, so a failed call is final.
 
         Args:
             records_later: Do not commit the database rows of this node's files yet. The caller

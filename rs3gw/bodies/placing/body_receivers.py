@@ -1,21 +1,24 @@
-"""Chooses which nodes of this region receive the bodies that another region offers.
+"""Chooses which nodes of this region receive the object data that another region replicates to it.
 
-A body is the bytes of an object, named by its SHA-256. Before it sends bodies, a region offers
-their names and sizes to one node here. A region is a cluster, and a member is a node of this one.
-The answer (`WantedBodies`) has these fields:
+A *region* is a cluster, and a *member* is a node of this region. A *body* is the bytes of an
+object, and its *name* is its SHA-256. Before another region sends bodies, it makes an *offer*: it
+sends their names and sizes to one member, which answers with the bodies that it wants.
+
+That member receives the bodies itself while it has ample room. Otherwise its answer directs each
+body straight to a member that will keep the body, so that the answering node's own disks do not
+limit what the region can receive. The members that accept new bodies are called *takers*.
+
+The view for offers builds its answer with `share_out` and `add_stored_bodies`. The answer
+(`WantedBodies`) has these fields:
 
 - `wanted`: the names of all bodies to send.
 - `missing`: for each body that the answering node has in part, the byte ranges that it still lacks.
 - `receivers`: for each body that should go to another member, that member's ID.
 - `missing_at`: for each of those members, its own `missing`.
-- `full`: in a member's answer, the bodies that it lacks and has no room for.
+- `full`: if an offer was passed on to a member, the bodies that it lacks and has no room for.
 
-The node that gets the offer takes the bodies itself while it has ample room. Otherwise each body
-goes directly to a member that will keep it, so an object may be larger than any node. A taker is a
-member that accepts new bodies.
-
-A batch is a group of changes that a region replicates together. The bodies of one batch may come in
-several offers.
+A *batch* is a group of changes that a region replicates together. Its bodies may come in several
+offers, or inside the request with the changes. `batch_receiver` chooses the member for the latter.
 """
 
 from collections.abc import Mapping, Sequence
@@ -47,9 +50,10 @@ def share_out(
 
     Args:
         sizes: The size of each offered body, by its hash.
-        own_answer: This node's answer for itself alone.
-        other_bytes: The bytes of the same batch's other offers: those sent, and those not yet sent.
-        sent_by: The offering region.
+        own_answer: The answer that this node would give if it received all wanted bodies itself.
+        other_bytes: If a batch needs several offers, the total size of the bodies in its earlier
+            offers, and of those in its later offers.
+        sent_by: The name of the offering region.
 
     Raises:
         RegionFull: The copies of these bodies do not fit together.
@@ -71,20 +75,23 @@ def share_out(
 
 
 def add_stored_bodies(sizes: Mapping[str, int], answer: WantedBodies, sent_by: str) -> WantedBodies:
-    """Add to an answer the bodies that are here already, but that the sender must prove to have.
+    """Return a copy of `answer` that also asks for some bodies that this region stores already.
 
-    Without a proof, a region could get at stored bytes by merely knowing their hash. So the region
-    `sent_by` sends a proof or the bytes. Each body is assigned to the member that has received a
-    part of it, or else to the member with the most room. A full region refuses nothing here,
-    because a proof needs no room.
+    The offering region must prove that it has these bodies, or else send their bytes. Otherwise it
+    could get at stored data by merely knowing a hash. This function chooses the member that is to
+    receive each proof or body: a member that has already received a part of the body, or else the
+    member with the most room. A full region refuses nothing here, because a proof needs no room.
 
-    `sizes` has the size of each such body, by its hash. The result is an extended copy of `answer`.
+    Args:
+        sizes: The size of each body that needs a proof, by its hash.
+        sent_by: The name of the offering region.
     """
     this_node = identity.load().node_id
     # For each member that can be chosen, the missing ranges of the bodies that it has in part.
     missing_by_node = {this_node: partial_bodies.missing_ranges(sizes.items(), sent_by)}
     if not takes_bodies_itself(sum(sizes.values())):
-        # A member that runs release 0.5.0 would not record that the sender has given its proof.
+        # `level` stands for a node's release. A member that runs 0.5.0 would not record that the
+        # sender has given its proof.
         members = [node for node in _other_takers() if node.level >= Level.V0_6_0]
         for node, reply in _offer_to_members(members, sizes, sent_by).items():
             missing_by_node[node] = reply.get("missing", {})
@@ -116,8 +123,9 @@ def takes_bodies_itself(total_bytes: int) -> bool:
 def _room_beside(sent_bytes: int, unsent_bytes: int) -> dict[str, int]:
     """Return each taker's free bytes, less the room that the rest of the batch will need.
 
-    Bytes that were sent already have one copy, and need room only for the others. The needed room
-    is divided among the takers in proportion to their free bytes.
+    The bodies of the batch's earlier offers (`sent_bytes`) have one copy here already, and need
+    room only for their other copies. Those of its later offers (`unsent_bytes`) need room for all
+    copies. The needed room is divided among the takers in proportion to their free bytes.
     """
     free_bytes = {node: write_room.free_bytes(node) for node in write_room.taker_ids()}
     copies = write_room.copies_needed(takers=free_bytes.keys())
@@ -131,8 +139,12 @@ def _choose_receivers(
 ) -> dict[str, str]:
     """Return the receiving member for each body that no member has yet, by the body's hash.
 
-    A member that has begun to receive the body is preferred, and then one that will keep it. The
-    room for each body's copies is subtracted from `free_bytes`, which is changed in place.
+    A member that has begun to receive the body is preferred, and then a member that will keep it.
+
+    Args:
+        answers: Each member's answer to the offer, by node ID.
+        free_bytes: The free bytes of each taker. The room for each body's copies is subtracted from
+            this dictionary in place.
 
     Raises:
         RegionFull: Too few takers have room for the copies of a body.
@@ -181,8 +193,8 @@ def _offer_to_members(
 
     A member that does not answer is left out.
 
-    The offer also renews the age of the files that they have of these bodies. Nothing refers to
-    those files yet, so they would otherwise be deleted as unused.
+    As a side effect, each member resets the age of the files that it already has of these bodies.
+    No object refers to those files yet, so the garbage collector would otherwise delete them.
     """
     # `take` names the bodies that the member is asked to keep, which here are all of them.
     offer = OfferedBodies(bodies=list(sizes.items()), take=list(sizes), sent_by=sent_by)
@@ -193,6 +205,7 @@ def _offer_to_members(
 
 
 def _other_takers() -> list[NodeInfo]:
+    """Return the result of `_answering_takers` without this node."""
     return [node for node in _answering_takers() if not node.is_self]
 
 
@@ -208,12 +221,17 @@ def _answering_takers() -> list[NodeInfo]:
 
 
 def batch_receiver(size_bytes: int, node_id: str) -> NodeInfo | None:
-    """Return the member that should take a batch because `node_id` lacks room for its bodies.
+    """Return the member that should receive a batch in place of `node_id`, or None for no change.
 
-    That is the answering taker with the most room, which may still be `node_id`. The result is None
-    if `node_id` has room for twice the batch's `size_bytes`, or if there is no other choice.
+    `cluster.peer.relaying` asks this for each request with a batch of changes, which may carry
+    bodies. If `node_id` lacks room for twice the request's size, the result is the answering taker
+    with the most room. That may still be `node_id`.
+
+    Args:
+        size_bytes: The size of the request's content.
+        node_id: The member that would normally handle the request.
     """
-    # A body that small is stored in the database, and needs no room on a disk.
+    # Any body in so small a request is stored in the database, and needs no room on a disk.
     if size_bytes <= settings.RS3GW_INLINE_BODY_MAX_BYTES or not cluster_selectors.peers():
         return None
     if write_room.free_bytes(node_id) >= 2 * size_bytes:

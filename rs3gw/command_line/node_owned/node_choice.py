@@ -1,19 +1,21 @@
-"""Chooses the node that a command acts on or reads from.
+"""Chooses the node that a command of the `rs3gw` command line acts on or reads from.
 
 Some resources, such as disks and the audit log, belong to a single node of a region (a cluster). If
 the command's `--url` is a load balancer, any node may receive a request, and an action such as
 `rs3gw leave` must not hit a node by chance. So a command first calls `choose` (for an action) or
-`lists_region` (for reading). The choice is stored in `invocation.options()`. From then on
-`invocation.api()` adds `?node=NAME` to the requests for such resources, and the receiving node
-relays (forwards) each of them to the named node.
+`lists_region` (for reading). From then on, the command's REST client adds `?node=NAME` to the
+requests for such resources, and the receiving node *relays* (forwards) them to the named node.
 
-The "answering node" is the node that responded to the command's first request for the list of
-nodes. Nodes of release 0.5.0 ignore `?node=` and cannot relay, which needs care during a rolling
-upgrade.
+The user can name a node with `--node`. The default is the *answering node*: the node that responded
+to the command's first request for the list of nodes.
 
-`invocation.options()` is a dict that lasts for one command. This module keeps in it the value of
-`--node` ("given_node"), the chosen node ("node"), and the list of nodes ("region"). A command is
-*local* (`invocation.is_local()`) if it calls this machine's node in its own process, without HTTP.
+Nodes of release 0.5.0 ignore `?node=` and cannot relay, which needs care during a rolling upgrade.
+`@fallback_for` marks the functions that exist only for such nodes. It does not change them.
+
+The module `invocation` describes the running command. `api()` is its REST client, and `is_local()`
+says whether that client calls this machine's node in-process, without HTTP. `options()` is a dict
+that lasts for the command. This module keeps in it the value of `--node` ("given_node"), the chosen
+node ("node"), and the list of nodes ("region").
 """
 
 from collections.abc import Callable, Sequence
@@ -48,6 +50,7 @@ def _store_node(ctx: click.Context, _param: click.Parameter, name: str | None) -
         ctx.find_root().ensure_object(dict)["given_node"] = name
 
 
+# The option `--node`. Commands read its value with `given_node()`, not as a parameter.
 NODE = click.Option(
     ["--node"],
     help="The node that it is about; for a list also `all`.",
@@ -63,7 +66,7 @@ class Region:
 
     Attributes:
         nodes: The entries of `GET /api/cluster/nodes`. Empty if the user may not list the nodes.
-        is_proxied: Whether that request has passed an HTTP proxy.
+        is_proxied: Whether that request has come through an HTTP proxy.
     """
 
     nodes: Sequence[Node]
@@ -100,8 +103,8 @@ class Region:
     def is_balanced(self) -> bool:
         """Whether the command's `--url` is a load balancer, and so may lead to any node.
 
-        If the nodes' announced addresses do not settle this, up to `PROBES` further requests show
-        whether different nodes answer.
+        `address_kinds` first compares the URL with the addresses that the nodes announce. If that
+        does not settle it, up to `PROBES` further requests show whether different nodes answer.
         """
         if invocation.is_local() or not self.has_peers:
             return False
@@ -125,7 +128,7 @@ def _read_region() -> Region:
     try:
         response = invocation.api().send("GET", NODES)
     except RemoteError as error:
-        # Members of teams may not list the nodes.
+        # A user who may see only the buckets of their own teams may not list the nodes.
         if error.status != HTTPStatus.FORBIDDEN:
             raise
         return Region(())
@@ -138,9 +141,9 @@ def given_node() -> str:
 
 
 def is_this_machine() -> bool:
-    """Return whether the command runs on the chosen node, and so can run that node's jobs.
+    """Return whether the command is local, and has not chosen another node than this machine's.
 
-    A local command for which no node was chosen counts too.
+    Only then can the command run the chosen node's jobs in its own process.
     """
     name = invocation.options().get("node")
     return invocation.is_local() and (name is None or name == region().answering)
@@ -153,12 +156,13 @@ def chosen_name() -> str:
 
 
 def lists_region() -> bool:
-    """Return whether a read-only command should show all nodes of the region.
+    """Decide whether a read-only command shows all nodes (True), or a single node (False).
 
-    If the result is False, the command's single node has been chosen as a side effect. Without
-    `--node`, a person at a terminal sees all nodes. A script sees only the answering node, as in
-    release 0.5.0. Behind a load balancer that node would be random, so there a script sees all
-    nodes too.
+    In the second case, this call also chooses that node, as `choose_answering` does.
+
+    `--node all` and `--node NAME` decide the matter. Without `--node`, a person at a terminal sees
+    all nodes. A script sees only the answering node, as in release 0.5.0. Behind a load balancer
+    that node would be random, so there a script sees all nodes too.
 
     Raises:
         RemoteError: `--node` names an unknown node, or needs a relay that the answering node lacks.
@@ -179,8 +183,8 @@ def lists_region() -> bool:
 def _needs_node_list() -> bool:
     """Return whether the command should request the list of nodes in order to choose a node.
 
-    Only a script that runs on a node without `--node` skips this request. It always means that
-    node.
+    The request is skipped only for a local command that a script has called without `--node`,
+    because such a command always means this machine's node.
     """
     is_person = invocation.reader() is invocation.Reader.PERSON
     return is_person or bool(given_node()) or not invocation.is_local()
@@ -246,14 +250,14 @@ def name_node(name: str) -> None:
 def _use(name: str) -> None:
     """Record `name` as the command's node, and make `invocation.api()` name it in requests.
 
-    In a region with several nodes, `advises_node` also makes `invocation.show` add `--node` to the
-    commands that the output advises. If the answering node has no relay, only the name is recorded.
+    If the answering node cannot relay, the name is only recorded, and the requests stay unchanged.
     """
     options, members = invocation.options(), region()
     options["node"] = name
     if members.has_relay:
-        # `invocation.api()` wraps its client with this function.
+        # `invocation.api()` passes its client through this function. `AtNode` adds `?node=`.
         options[invocation.AT_NODE] = lambda api: AtNode(api, name, members.has_peers, api.url)
+        # If the output suggests further commands, this makes `invocation.show` add `--node NAME`.
         options["advises_node"] = members.has_peers
 
 

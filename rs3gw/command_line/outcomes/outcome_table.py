@@ -1,11 +1,16 @@
 """Looks up and renders the message that a command prints for a person after a change.
 
-This message, the command's "outcome", says what is true now and what to do next. The modules
-`of_*.py` declare the outcomes by subject. `invocation.show` calls `lines` when the output goes to a
-terminal.
+This message, the command's *outcome*, says what is true now and what to do next. It is declared as
+a template, such as this one for `rs3gw buckets create`:
 
-An outcome is a template with placeholders such as `{name}`. The "facts" are the values for these
-placeholders, by name. They come from the command's arguments and from the node's response.
+    Created the bucket {name} for {owner}.
+    Next: make an access key for a client with `rs3gw keys create {owner}`.
+
+The values for the placeholders are called *facts*. They are a dict, made of the command's arguments
+and the fields of the node's REST response.
+
+The modules `of_*.py` declare the outcomes by subject, and this module joins them into one table.
+`invocation.show` calls `lines` when the output goes to a person at a terminal.
 """
 
 from collections.abc import Mapping
@@ -31,9 +36,10 @@ def lines(command: str, given: Facts, response: Any) -> list[str]:
 
     Args:
         command: The command's name without `rs3gw`, such as "buckets create".
-        given: The command's arguments and options. A field of the response hides an argument of
-            the same name, so templates can also use each argument as `{given_NAME}`.
-        response: The decoded REST response. Anything but a JSON object becomes the fact `results`.
+        given: The command's arguments and options. A template can use an argument `name` as
+            `{name}`, or as `{given_name}` if the response has a field `name` too.
+        response: The decoded REST response. Each field of a JSON object becomes a fact. Any other
+            response, such as a list, becomes the single fact `results`.
     """
     declared = OUTCOMES.get(command)
     if declared is None or given.get("dry_run"):

@@ -1,10 +1,15 @@
 """Resolves MinIO's environment variables to the values that MinIO itself would use.
 
-MinIO also reads variables from the file in `MINIO_CONFIG_ENV_FILE`, and it accepts older names for
-its root user. `resolve` applies both rules to `os.environ`, so that the rest of rs3gw can read each
-variable under its current name.
+rs3gw can be started in place of a MinIO server, with the same drives and the same environment. It
+must then arrive at the same root user, password and settings as MinIO did. But MinIO takes a value
+from several places:
 
-A variable `NAME_FILE` names a secret file that contains the value of `NAME`.
+- the variable itself, such as `MINIO_ROOT_USER`, or its older name, such as `MINIO_ACCESS_KEY`;
+- a *secret file*, which contains just that value, and whose path is in `MINIO_ROOT_USER_FILE`;
+- the *file of variables*, which has `NAME=value` lines, and is named by `MINIO_CONFIG_ENV_FILE`.
+
+The code that starts or sets up such a node calls `resolve`, which merges the older names and the
+file of variables into `os.environ`. Secret files are read later, by `minio_drives.variable`.
 """
 
 import os
@@ -15,12 +20,15 @@ from rs3gw.common.errors import SettingError
 from rs3gw.common.text_files import decode_text
 
 CONFIG_FILE = "MINIO_CONFIG_ENV_FILE"
-# rs3gw keeps the next two facts in environment variables, so that they outlast a restart of the
-# process. `ARE_COMPLETE` is set if the process has all of MinIO's variables, as under `rs3gw
-# server`, and not only the variables that `rs3gw setup` has copied.
+# The next two constants name variables of rs3gw's own. They are notes for `key_review`, which looks
+# for imported access keys that MinIO may have refused. The notes are kept in the environment so
+# that they survive when the process replaces itself with `exec`.
+#
+# `rs3gw server` sets this variable to say that the process has all of MinIO's variables. A node
+# that was made by `rs3gw setup` has only the variables which that command has copied.
 ARE_COMPLETE = "_RS3GW_HAS_MINIO_VARIABLES"
-# If the file in `MINIO_CONFIG_ENV_FILE` sets a root user or password, this variable keeps the root
-# user that the environment had before. `key_review` uses it to find a key that MinIO refused.
+# If the file of variables sets a root user or password, this variable keeps the root user that the
+# environment had before. MinIO used the file's values, and so may have refused that earlier key.
 REPLACED_ROOT_USER = "_RS3GW_REPLACED_MINIO_ROOT_USER"
 # MinIO's container image sets these defaults. MinIO ignores a default whose file does not exist.
 _DEFAULTS_OF_IMAGE = {
@@ -60,12 +68,12 @@ def resolve() -> None:
         SettingError: The file of variables exists, but it cannot be read.
     """
     _drop_defaults_without_file()
-    # Give the variables that name secret files their current names.
+    # Rename `MINIO_ACCESS_KEY_FILE` to `MINIO_ROOT_USER_FILE`, and likewise for the password.
     for older, newer in _OLDER_NAMES.items():
         if secret_file := os.environ.pop(f"{older}_FILE", ""):
             os.environ.setdefault(f"{newer}_FILE", secret_file)
-    # Apply the file of variables. Its variable is removed so that the file is read only once,
-    # because the process may later lose the right to read it.
+    # Apply the file of variables. `MINIO_CONFIG_ENV_FILE` is unset so that the file is read only
+    # once, because the process may later lose the right to read the file.
     if variables_file := os.environ.pop(CONFIG_FILE, ""):
         _apply(_read_file(variables_file))
     # Copy the values from the former names last, because the file may use those names too.
@@ -86,7 +94,7 @@ def _drop_defaults_without_file() -> None:
 
 
 def _apply(values: dict[str, str]) -> None:
-    """Copy the `MINIO_*` variables that were read from the file into `os.environ`.
+    """Copy the `MINIO_*` entries of the file of variables into `os.environ`.
 
     As in MinIO, the file's values replace the values from the environment and from secret files.
     If the file sets a root user or password, `REPLACED_ROOT_USER` is set first.
@@ -107,7 +115,7 @@ def _apply(values: dict[str, str]) -> None:
 
 
 def _read_file(path: str) -> dict[str, str]:
-    """Return the variables in MinIO's file, or {} if it is absent.
+    """Read and parse the file of variables; return {} if it is absent.
 
     Raises:
         SettingError: The file cannot be read, or has a malformed line.

@@ -1,11 +1,13 @@
-"""Reports problems in how the nodes of this region work together: releases, settings and writes.
+"""Checks whether the nodes of this cluster (its *members*) work together, and reports problems.
 
-A region is a cluster of nodes, its members. A finding is one occurrence of a problem that is
-declared in `declared`; the overview page, the REST API, the metrics and the alerts all show the
-findings. A finding without a `headline` or an `advice` of its own gets the declared one.
+The checks look for members with too old a release or with differing settings, and for reasons why
+writes are refused, delayed or less safe than usual. `assessment` calls `cluster_findings`, and the
+overview page, the REST API, the metrics and the alerts all show the result.
 
-A seed is a node whose address is in the settings, so that this node can find its cluster. A quorum
-is a majority of the members. Backpressure delays or refuses writes while a member lags far behind.
+Each kind of problem is a constant in the module `declared`, with a default headline and advice. Its
+method `finding()` builds a `Finding`, which is one present occurrence of the problem. The arguments
+`headline` and `advice` replace the defaults, `detail` gives the facts of the case, `about` names
+what is affected, and `buttons` are offered beside the text.
 """
 
 from collections.abc import Iterator, Sequence
@@ -39,24 +41,29 @@ def _disagreement_findings() -> Iterator[Finding]:
             buttons=[OPEN_NODES],
             about=node.node_id,
         )
+    # A seed is a node whose address is in the settings, so that this node can find its cluster. A
+    # mistyped address may lead to a node of another cluster, a "foreign" seed.
     first_seed_warning = next(iter(foreign_seeds.seed_warnings()), "")
     if first_seed_warning:
         yield declared.WRONG_SEED.finding(
             headline="A seed node belongs to another cluster", advice=first_seed_warning
         )
+    # Some settings should be equal on all members. The text is "" if they are.
     differences_text = region_wide_settings.describe(cluster.differing_settings())
     if differences_text:
         yield declared.SETTINGS_DIFFER.finding(detail=differences_text)
 
 
 def _write_mode_findings(nodes: Sequence[NodeFacts]) -> Iterator[Finding]:
-    """Yield findings if writes lack a quorum, or if buckets with `sync` writes are degraded.
+    """Yield findings if too few members answer for writes to be confirmed as configured.
 
-    A bucket is degraded if it accepts writes although members that should confirm them are down.
+    Unless the cluster's replication mode is "async", a write by default needs a quorum: a majority
+    of the members. A bucket in the mode "sync" needs all members, but can be set to fall back to
+    asynchronous writes once a member has been silent for some time. It is then *degraded*.
     """
     writes_need_quorum = settings.RS3GW_REPLICATION_MODE != "async"
     if writes_need_quorum and not cluster.is_quorum_available():
-        members = [node for node in nodes if node.counts]  # Those that count for a majority.
+        members = [node for node in nodes if node.counts]  # The nodes that count for a quorum.
         # A suspect node has stopped answering, but is not regarded as down yet.
         answering_count = sum(node.is_up and not node.is_suspect for node in members)
         yield declared.NO_QUORUM.finding(
@@ -75,11 +82,15 @@ def _write_mode_findings(nodes: Sequence[NodeFacts]) -> Iterator[Finding]:
 
 
 def _backpressure_findings() -> Iterator[Finding]:
-    """Yield a finding if a member lags so far behind that writes may be delayed or refused."""
+    """Yield a finding if a member lags so far behind that writes may be delayed or refused.
+
+    The *backlog* is the changes (`events`) that the slowest member has not received yet. Beyond a
+    soft limit, the backlog causes this finding. Beyond a hard limit, writes may also be delayed or
+    refused so that the member can catch up, which is called backpressure.
+    """
     backlog = member_backlog.current()
     decision = decide_backpressure(backlog, member_backlog.default_limits())
-    # Passing the soft limit only causes this finding. Writes are affected beyond a hard limit, and
-    # whenever they are, `exceeds_soft_limit` is set too.
+    # `exceeds_soft_limit` is also set whenever writes are delayed or refused.
     if not decision.exceeds_soft_limit:
         return
     effect = "Applications can still write."

@@ -1,10 +1,10 @@
-"""Serves the manual at `/admin/docs/` to everybody who is logged in.
+"""Serves rs3gw's manual at `/admin/docs/` in the web interface (the *admin*), after a login.
 
-The pages come from the files of this installation, so they need no network and no other node.
+The manual is the Markdown files, pictures and examples that are installed with rs3gw, so it needs
+no network and no other node. `manual_files` finds the files, and `markdown_pages` renders them.
 
-An *address* is the part of a URL after `/admin/docs/`, and a *name* is the path of a file, relative
-to the root of the repository. The manual's *index* is the page that lists the other pages. It sorts
-them under two levels of headings: *tabs*, and *groups* within a tab.
+A file's *name* is its path in the source tree, such as `docs/alerts.md`. Its *address* is the part
+of its URL after `/admin/docs/`, here `alerts.md`.
 """
 
 from collections.abc import Sequence
@@ -21,14 +21,15 @@ from rs3gw.people import members
 
 # A page gets a table of contents if it has at least this many sections.
 CONTENTS_SECTIONS_MIN = 4
-# Above this many sections, the table of contents lists only the main ones.
+# Above this many sections, the table of contents lists only `##` headings, and no `###` headings.
 CONTENTS_SECTIONS_MAX = 30
 # The Content-Security-Policy for SVG drawings. A drawing has its colours in a style element, which
 # the admin's own policy would refuse.
 DRAWING_POLICY = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'; sandbox"
 
 
-# The admin refuses members of teams at most pages. `any_member` lets them in here.
+# `@page(path, url_name)` registers the view below `/admin/`, behind the login. Most pages refuse a
+# "member", a user who may see only their own teams' buckets. `any_member` admits all such users.
 @page("docs/<path:address>", "manual-page", members=members.any_member)
 @page("docs/", "manual", members=members.any_member)
 @require_safe
@@ -53,6 +54,7 @@ def manual_page(request: HttpRequest, address: str = "") -> HttpResponse:
 
 def _markdown_page(request: HttpRequest, name: str, markdown: str) -> HttpResponse:
     """Render a Markdown file as a page of the admin. Its first heading becomes the title."""
+    # Links in the Markdown point to files, relative to this file. They must become URLs.
     resolve_link = partial(manual_files.url_of_link, on_page=name)
     html, sections = markdown_pages.render_page(markdown, resolve_link)
     title_section = sections[0] if sections else None
@@ -68,7 +70,11 @@ def _markdown_page(request: HttpRequest, name: str, markdown: str) -> HttpRespon
 
 
 def _place_in_index(name: str) -> dict[str, object]:
-    """Return the context for a page's navigation: the headings above it, and its group's pages.
+    """Return the template context for a page's breadcrumbs and for the list of related pages.
+
+    Both come from the manual's *index*, the page that lists the other pages under two levels of
+    headings. An upper heading is called a `tab`, and a lower heading a `group`. The related pages
+    are those under the same two headings, including the page itself.
 
     The result is empty for a page that the index does not list, such as that of a design decision.
     """

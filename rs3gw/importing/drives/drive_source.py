@@ -1,21 +1,21 @@
-"""Offers a bucket on the drives of a stopped MinIO as the source of an import.
+"""Reads a bucket straight from the drives of a stopped MinIO, as the source of an import.
 
-Listings come from the catalog (`minio_catalog`), a list of all versions that a scan of the drives
-has written. Headers and bytes come from the drives, where `VersionReader` rebuilds each object from
-MinIO's erasure-coded shards. Both the import job and clients that ask for an object before it is
-copied read through this class. "Here" means in this region, where the copies are stored.
+An import copies a bucket into this rs3gw cluster ("here"), while clients already use the bucket. So
+`DriveSource` has two kinds of readers: the import job, and clients that ask for an object before it
+is copied. Listings come from the *catalog* (`minio_catalog`), a list of all versions that an
+earlier scan of the drives has written. Headers and bytes come from the drives.
 
-A version is *verifiable* if MinIO recorded something that would reveal wrong bytes: an MD5 as its
-entity tag, an additional checksum, or a cipher's authentication tags. Other versions are read with
-`is_strict`, which checks each block by a spare shard or by the shards' slow checksums.
+Much of this module is about not handing out wrong bytes. MinIO cuts an object into *blocks*, and
+erasure-codes each block into one *shard* for each drive. `VersionReader` puts them together again,
+and there are two ways to check the result:
 
-A `ListedVersion` is a version as the catalog lists it, and `reader.opened` is the same version as
-the drives describe it. `reader.opened.object_key` is its encryption key (not its name), and is set
-only for an encrypted object. A `Pace` wraps a stream of chunks to keep it within a bandwidth limit.
+- A version is *verifiable* if MinIO saved something that would reveal wrong bytes: an MD5 as the
+  entity tag, an additional checksum, or the authentication tags of its encryption. An MD5 or a
+  checksum can be compared only after the whole object has been read.
+- A read with `is_strict` checks each block by itself: against a spare shard, or else against the
+  shards' own checksums, which are slow to compute. This works for any version and any range.
 
-A *key* is the name of an object, and is often passed as the list of its versions. A *block* is the
-part of an object that MinIO encodes at a time. `EventRefused` is the error by which a source says
-that it cannot supply a version.
+A *key* is the name of an object. A listing gives each key as the list of its `ListedVersion`s.
 """
 
 import threading
@@ -49,8 +49,9 @@ from rs3gw.storage.models import ObjectVersion
 VERIFIED_FIRST_BYTES_MAX = 2**30
 # How many versions `_verified` may hold before it is emptied, to limit its memory.
 VERIFIED_KEPT_MAX = 10_000
-# The versions whose bytes this process has read whole without a mismatch, each with the CRC32 of
-# its blocks. Those take four bytes for each MiB. The dictionary's key is (bucket, version).
+# The versions that this process has verified, as (bucket, version), each with the CRC32s of its
+# blocks. Those take four bytes for each MiB. `resettable` registers the cache to be cleared with
+# the process's other state.
 _verified: dict[tuple[str, ListedVersion], Sequence[int]] = process_state.resettable({})
 # Locks, chosen by the hash of a version. Clients fetch the ranges of an object at the same time,
 # and the lock lets only one of their threads verify the object.
@@ -58,7 +59,11 @@ _verifying = tuple(threading.Lock() for _ in range(64))
 
 
 class DriveSource:
-    """One bucket on MinIO's drives. `import_source.Source` describes the common methods."""
+    """One bucket on MinIO's drives. It implements the protocol `import_source.Source`.
+
+    Reading raises `EventRefused` if the drives cannot supply a version, and `BytesMismatch` if the
+    bytes are wrong. A `pace` argument wraps a stream of chunks to keep it within a bandwidth limit.
+    """
 
     def __init__(self, bucket: str) -> None:
         self._bucket = bucket
@@ -67,8 +72,8 @@ class DriveSource:
         # Each thread's cache of the last key's versions. A key may have thousands of versions, and
         # all are in one file, which should not be parsed again for each of them.
         self._last_key = threading.local()
-        # Limits the number of parallel transfers from this source. The "" stands for a region's
-        # name, which the drives do not have.
+        # Limits the number of parallel transfers from this source. Such limits are kept by the name
+        # of a remote cluster. The drives have no such name, and use "".
         self.window = window_of("", is_upload=False)
 
     def keys_from(self, first: str, count: int) -> list[list[ListedVersion]]:
@@ -90,10 +95,14 @@ class DriveSource:
     def without_deleted(self, keys: list[list[ListedVersion]]) -> list[list[ListedVersion]]:
         """Return the versions of these keys, without those that clients may have deleted here.
 
-        A version is left out only if it may have arrived here and vanished without a trace, since
-        offering it could bring it back. So it stays if it is known never to have arrived, or if it
-        has a row here. That row may be a tombstone: callers compare the result with the rows, and
-        see that deletion for themselves. A key with no remaining version is dropped.
+        A client may delete a version after it was copied, while MinIO's drives still have it. The
+        deletion leaves a tombstone (an `ObjectVersion` row), but only for a while. Listing the
+        version after that would import it again. So a version stays in the result only if:
+
+        - it has a row here, even a tombstone, which the callers then see for themselves; or
+        - it is known never to have been copied.
+
+        A key with no remaining version is dropped.
         """
         names = [_key_of(versions) for versions in keys]
         # The import records what has become of each version. Without such records, and without an
@@ -135,13 +144,14 @@ class DriveSource:
         return next(iter(self.without_deleted(matching)), [])
 
     def is_on_drives(self, key: str) -> bool:
-        """Return whether the catalog has a version of this key that no client may have deleted."""
+        """Return whether `versions_of` finds any version of this key."""
         return bool(self.versions_of(key))
 
     def keys_below(self, key: str) -> list[list[ListedVersion]]:
-        """Return the keys that the listing hides below an object, which here is always none.
+        """Return the keys that the listing hides below an object: always none for this source.
 
-        MinIO's S3 listing omits a key such as `a/b` while an object `a` exists. The catalog has it.
+        MinIO's S3 listing omits a key such as `a/b` while an object `a` exists. The catalog lists
+        such keys like any other.
         """
         return []
 
@@ -161,26 +171,36 @@ class DriveSource:
         return headers, self.read(headers.listed, 0, headers.listed.size_bytes)
 
     def read(self, listed: ListedVersion, start: int, length: int) -> Iterator[bytes]:
-        """Yield a range of a version for the import job, which verifies the bytes afterwards."""
+        """Yield a range of a version for the import job.
+
+        The job verifies the whole object afterwards, so the strict check is used only for a version
+        that is not verifiable.
+        """
         with _reading(listed.key):
             reader = self._reader_if_unchanged(listed)
             yield from reader.read(start, length, is_strict=not reader.is_verifiable)
 
     def verify(self, found: SourceObject, parts: Sequence[PartDigest], pace: Pace) -> bool:
-        """Verify fetched bytes that do not match their entity tag; see `Source.verify`.
+        """Verify an object by other means, after the import job's MD5 did not match its entity tag.
 
-        Return True if something else verifies the bytes, and False if nothing can. An encrypted
-        object is already verified by its cipher. Any other verifiable object is read again
-        and compared with its additional checksum.
+        An entity tag need not be an MD5, so the bytes may still be right. An encrypted object was
+        already verified by its decryption. Any other verifiable object is read again, and compared
+        with the checksum that MinIO saved.
 
         Args:
-            parts: The digests of the bytes that were fetched.
+            found: The headers of the object that the job has fetched.
+            parts: The size and MD5 of each part that the job has fetched.
+
+        Returns:
+            True if the bytes are verified, and False if nothing can verify them.
 
         Raises:
-            BytesMismatch: The second read contradicts MinIO's records or the first read.
+            BytesMismatch: The second read contradicts what MinIO saved, or the first read.
         """
         with _reading(found.listed.key):
             reader = self._reader_if_unchanged(found.listed)
+            # `opened` is the version as the drives describe it. Its `object_key` is the key of its
+            # encryption, not its name, and is empty for an unencrypted object.
             is_encrypted = bool(reader.opened.object_key)
             if is_encrypted:
                 return True
@@ -192,7 +212,7 @@ class DriveSource:
             return verdict.is_verified
 
     def verify_on_drives(self, listed: ListedVersion, pace: Pace) -> Verdict:
-        """Read a whole version; return its digests, and whether a record of MinIO verifies it.
+        """Read a whole version; return its digests, and whether they could be verified.
 
         Unlike `verify`, this needs no fetched bytes. `stored_copies` calls it to learn what a copy
         that is already stored here should contain.
@@ -210,11 +230,12 @@ class DriveSource:
             reader = self._reader_if_unchanged(listed)
             is_one_block = listed.size_bytes <= reader.opened.stored.block_bytes
             is_whole_object = length == listed.size_bytes
+            # `WHOLE_BYTES_MAX` is 64 MiB, above which an import fetches an object in parts.
             is_long_download = length > WHOLE_BYTES_MAX
             is_encrypted = bool(reader.opened.object_key)
             if is_encrypted or not reader.is_verifiable:
                 # Reading more than the range gains nothing: decryption verifies any range by
-                # itself, and an unverifiable object has no record to compare with.
+                # itself, and an unverifiable object has no checksum to compare with.
                 yield from reader.read(start, length, is_strict=True)
             elif is_whole_object and (is_one_block or is_long_download):
                 # This holds the last block back until all is verified. So a single block is still
@@ -225,7 +246,8 @@ class DriveSource:
                 block_sums = self._verify_once(reader)
                 yield from reader.read_again(start, length, block_sums)
             else:
-                # The object is too large to verify for the sake of a range.
+                # The object is too large to verify for the sake of a range. Refuse it if the import
+                # has failed on it, and otherwise rely on the strict check.
                 self._require_no_failed_copy(listed)
                 yield from reader.read(start, length, is_strict=True)
 

@@ -1,16 +1,20 @@
-"""Lists the imported keys that MinIO may have locked out, and carries out an admin's decision.
+"""Lets an admin decide about imported access keys and public buckets that MinIO may have blocked.
 
 When a node takes over the drives of a stopped MinIO, it imports MinIO's access keys and bucket
-policies. MinIO may have refused some of them by means that rs3gw does not have, such as an
-authorization plugin. Release 0.6.0 of rs3gw imports such keys turned off (they "arrive off"), but
-0.5.0 imported them turned on.
+policies. But MinIO may have refused some of them by means that rs3gw does not have, such as an
+authorization plugin. In rs3gw they would then allow more than they did in MinIO.
 
-`key_records` has a `Record` with the reason for each such key or public bucket. This module
-combines the records with the present state of the keys and buckets into the "review". `AUTHOR` is
-the author name of the takeover's own writes, which tells them from a person's changes.
+So each doubtful key or public bucket has a `Record` with the reason, in `key_records`. `current`
+combines these records with the present state of the keys and buckets into a list, the *review*. Two
+kinds of items in it wait for a decision:
 
-A record is stored under a pair of a `Subject` (key or bucket) and a name. `turn_off`, `turn_on` and
-`keep` record their `author` as the person who has decided, and return the review after the change.
+- `TO_REVIEW`: in force, but perhaps should not be. Release 0.5.0 imported doubtful keys enabled.
+- `HELD`: disabled, but perhaps need not be. Release 0.6.0 imports doubtful keys disabled, which is
+  called "arriving off".
+
+The REST API and the web interface offer three decisions: `turn_off`, `turn_on` and `keep`. Each
+applies to all items in the states concerned, records its `author` as the person who has decided,
+and returns the new review. The constant `AUTHOR` is the author of the takeover's own writes.
 """
 
 from dataclasses import dataclass, replace
@@ -88,7 +92,8 @@ class KeyReview:
 def current() -> KeyReview:
     """Return the recorded keys and buckets that still exist, each with its present state."""
     records = key_records.read_all()
-    # One special record is about the review as a whole, and not about a key or a bucket.
+    # Records are stored by (subject, name), where the subject says "key" or "bucket". One special
+    # record says why the review may be incomplete, for example if MinIO's settings were unreadable.
     overall_record = records.pop(WHOLE_REVIEW, Record())
     keys = {key.access_key_id: key for key in AccessKey.objects.all()} if records else {}
     items = []
@@ -113,11 +118,14 @@ def _key_item(key: AccessKey, record: Record) -> ReviewedItem:
     is_decided = bool(record.decided_by)
     might_have_been_admitted = not record.is_certain
     if key.is_enabled:
-        # A key that arrived off and is on now was turned on deliberately.
+        # An enabled key needs a review unless a person has decided about it. Enabling a key that
+        # arrived off counts as such a decision.
         state = State.ON if is_decided or record.has_arrived_off else State.TO_REVIEW
     elif record.has_arrived_off and might_have_been_admitted and not is_decided:
+        # The key is disabled on a mere suspicion, unless a person has changed it since.
         state = State.OFF if _was_changed_by_person(key) else State.HELD
     else:
+        # A person has disabled the key or left it disabled, or MinIO certainly refused it.
         state = State.OFF
     return ReviewedItem(
         kind=Subject.KEY,
@@ -152,6 +160,7 @@ def _bucket_item(name: str, record: Record) -> ReviewedItem | None:
         # The policy is still the one that the takeover has imported.
         state = State.TO_REVIEW
     else:
+        # A person has replaced the policy, or has decided to keep it.
         state = State.ON
     return ReviewedItem(
         kind=Subject.BUCKET,
@@ -198,7 +207,8 @@ def turn_on(*, author: str) -> KeyReview:
 def keep(*, author: str) -> KeyReview:
     """Record that all undecided keys and buckets stay as they are, which ends the warnings.
 
-    If the review is incomplete, the author also accepts that.
+    If the review is incomplete (`KeyReview.unknown`), this also records that the author accepts the
+    risk that further keys or buckets are affected.
     """
     records = key_records.read_all()
     record_ids = [(item.kind, item.name) for item in _items_in(State.TO_REVIEW, State.HELD)]

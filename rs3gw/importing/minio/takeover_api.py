@@ -1,15 +1,17 @@
-"""Serves `/api/takeover/`: the state of a takeover of MinIO's drives, its check, and the removal.
+"""The REST endpoints with which an admin follows and completes a takeover of MinIO's drives.
 
-In a takeover, a node copies the objects on the drives of a stopped MinIO into rs3gw. The "check" is
-a job that verifies and repairs the copies, and the "removal" is a job that deletes MinIO's files
-afterwards. Both are stored as a `HealingJob`, the model of a node's repair jobs. A version of an
-object is "settled" once MinIO's files of it are no longer needed. "Here" means in rs3gw.
+In a *takeover*, a node copies the object versions on the drives of a stopped MinIO into rs3gw
+("here"). A version is *settled* once MinIO's files of it are no longer needed: its copy is verified
+or repaired, or a client has deleted or overwritten it.
 
-Only one node has the drives, so the views are `NodeOwnedView`s, whose requests can name that node.
-The docstrings of the serializers and methods appear in the OpenAPI schema.
+- `/api/takeover/` reports the progress, and lists the versions that are not settled.
+- `/api/takeover/check/` starts the *check*, a job that tries those versions again.
+- `/api/takeover/remove-files/` previews (GET) or starts (POST) the *removal*, a job that deletes
+  MinIO's files.
 
-`Access` names the permission for GET (`read`) and for POST (`change`). `@operation` validates the
-`query` or `body`, passes it to the method as `data`, and serializes the result with `answer`.
+Both jobs are returned as a `HealingJob`, the model that a node's repair jobs use too. Only one node
+has the drives. So each view is a `NodeOwnedView`, which forwards a request with `?node=NAME` to
+that node. The docstrings of the serializers and methods appear in the OpenAPI schema.
 """
 
 from rest_framework import serializers
@@ -33,9 +35,9 @@ from rs3gw.importing.takeover import file_removal, removal_plan
 from rs3gw.importing.takeover.removal_plan import RemovalPlan
 from rs3gw.people.core.roles import ADMIN_ONLY
 
-# `serializer_of` builds a serializer from a dataclass, and its keywords are the help texts of the
-# fields. It also remembers the serializer, so a call whose result is unused declares how a nested
-# dataclass appears in the later serializers.
+# `serializer_of(dataclass, name, **help_texts)` builds a serializer with all fields of a dataclass,
+# under that name in the OpenAPI schema. It also remembers the serializer for later calls. So the
+# first two calls only give schema names to two dataclasses that are nested in `TakeoverReport`.
 serializer_of(VersionCount, "TakeoverVersionCount")
 serializer_of(VersionState, "TakeoverVersionState")
 ReportSerializer = serializer_of(
@@ -78,6 +80,9 @@ class TakeoverCheckSerializer(Serializer):
     )
 
 
+# In the views below, `Access` names the permission for GET (`read`) and for POST (`change`).
+# `@operation` takes the operation's ID in the schema. It validates the request's `query` or `body`,
+# passes the values to the method as `data`, and serializes the method's result with `answer`.
 class TakeoverView(NodeOwnedView):
     access = Access(read=ADMIN_ONLY)
 

@@ -1,11 +1,11 @@
 """Finds the physical drives beneath a file system, through partitions, LVM, encryption and RAID.
 
-A node uses the result to notice that two of its storage folders share a drive, and so fail
-together, and to tell the operator which drive to replace.
+A node calls `drives_under` for its storage folders. It uses the result to notice that two folders
+share a drive, and so fail together, and to tell the operator which drive to replace.
 
 The module reads only what Linux keeps in memory and shows to every user, in /sys and in udev's
-database. It opens nothing in /dev, which containers and the systemd units hide, and so it wakes no
-sleeping drive.
+database. It opens no device in /dev. So it wakes no sleeping drive, and it also works in containers
+and under rs3gw's systemd units, which hide the devices.
 
 A "volume" is any block device that a file system or another volume lies on: a partition, a device
 of LVM, encryption or RAID, or a whole drive. Both volumes and drives are passed around as the paths
@@ -27,7 +27,7 @@ UDEV_DATA = Path("/run/udev/data")
 BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 # How many characters of a drive's model or serial number are kept.
 LABEL_LENGTH_MAX = 64
-# The length of the header before the serial number in the SCSI page `vpd_pg80`.
+# The file `vpd_pg80` in /sys has a SCSI drive's serial number, after a binary header of this size.
 SCSI_PAGE_HEADER_BYTES = 4
 # Hypervisors, storage networks and RAID controllers hide the real drives behind their volumes.
 # These two patterns recognise such a volume by its path in /sys, and by its vendor and model.
@@ -56,22 +56,25 @@ def drives_under(device: int, source: str) -> tuple[Drive, ...]:
 def request_counts(drive: Drive) -> tuple[str, ...]:
     """Return the kernel's counts of a drive's completed reads and writes, as text.
 
-    Callers only compare two results, to see whether the drive was in use between them.
+    `smart_checks` compares two results to see whether the drive was in use between them, and so is
+    awake and can be asked for its SMART data.
     """
     counters = _read(SYSFS / "class/block" / Path(drive.device).name / "stat").split()
-    # These are the first and the fifth number. Slices also work if the file could not be read.
+    # The first number counts reads, and the fifth writes. Slices also work for an unreadable file.
     reads, writes = counters[:1], counters[4:5]
     return (*reads, *writes)
 
 
 def _volumes(device: int, source: str) -> list[Path]:
     """Return the folders in /sys of the block devices that a file system lies on directly."""
-    # The major number is 0 if the device number is not that of a block device, as with btrfs.
+    # Most file systems have the device number of their block device. Others, such as btrfs, tmpfs
+    # and NFS, get a made-up number whose major part is 0.
     if os.major(device) != 0:
         return [SYSFS / f"dev/block/{os.major(device)}:{os.minor(device)}"]
     if not source.startswith("/dev/"):
         return []
-    # A btrfs has a number of its own, and its source names only one of its devices.
+    # A btrfs may span several devices, of which `source` names only one. Find the btrfs that has
+    # this device, and return all its devices.
     source_name = Path(os.path.realpath(source)).name
     for devices_folder in SYSFS.glob("fs/btrfs/*/devices"):
         members = list(devices_folder.iterdir())
@@ -99,9 +102,13 @@ def _whole_devices(volume: Path) -> Iterator[Path]:
 def _read_labels(whole: Path, _version: tuple[int, str]) -> tuple[str, str]:
     """Return the model and the serial number of a drive; "" for what cannot be read.
 
-    Udev's values are preferred, because in /sys SCSI cuts models short and USB hides serial
-    numbers. The argument `_version` is only part of the cache key. It changes when another drive
-    takes the same name. `resettable` lets the cache be cleared with the process's other state.
+    Udev's values are preferred, because /sys has only a shortened model for SCSI drives, and no
+    serial number for USB drives. `resettable` lets the cache be cleared with the process's other
+    state.
+
+    Args:
+        _version: Unused, except by the cache. It changes when another drive takes the same device
+            name, so that the new drive does not get the old drive's cached labels.
     """
     # Udev has a file "b<major>:<minor>" for each block device, with lines such as "E:ID_MODEL=x".
     major_and_minor = _read(whole / "dev")
@@ -121,8 +128,9 @@ def _read_labels(whole: Path, _version: tuple[int, str]) -> tuple[str, str]:
 def _identify(whole: Path) -> Drive:
     """Build the `Drive` for the folder of a whole drive in /sys.
 
-    Its `key` is the text by which callers tell whether two drives are the same. The key contains
-    the serial number if that is unique. Otherwise the key is valid only until the next boot.
+    Callers compare the `key` of two results to tell whether they are the same drive. The key is the
+    device's name and serial number. Without a trustworthy serial number, the name is combined with
+    numbers that stay the same only until the drive is detached or the machine reboots.
     """
     # Each time that a drive is attached, its folder in /sys gets a new inode. Since Linux 5.15, the
     # drive also gets a new sequence number.
@@ -153,6 +161,7 @@ def _identify(whole: Path) -> Drive:
 def _is_virtual(whole: Path, model: str) -> bool:
     """Return whether a block device is a virtual or network volume, and not a physical drive."""
     hardware = whole / "device"
+    # A block device without any hardware, such as a loop device, has no link `device`.
     if not hardware.exists() or _VIRTUAL_BUS.search(str(whole)):
         return True
     if whole.name.startswith("nvme"):

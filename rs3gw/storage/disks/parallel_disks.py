@@ -22,11 +22,12 @@ from rs3gw.storage.disks.disk_threads import DiskTimeout, threads_of
 
 # For each key that the caller chooses: the folder of a disk, and the work to do there.
 type Jobs[Key, T] = Mapping[Key, tuple[Folder, Callable[[], T]]]
-# Once the other disks are done, a late disk gets this many times as long again as they took. The
-# limit is relative, because under load all disks are slow.
+# A disk is "late" if its job is still running when the others have finished. If the write can do
+# without the late disk, it waits this many times the others' duration more: after 0.1 s, another
+# 0.2 s. The limit is relative, because under load all disks are slow.
 BEHIND_FACTOR = 2
-# On top of that, a late disk gets `SLOW_SECONDS`, or only this many seconds if it is already known
-# to be slow.
+# On top of that, a late disk gets a grace period: `SLOW_SECONDS` (2 s) plus the time that its bytes
+# need, or only this many seconds if the disk is already marked as slow.
 KNOWN_SLOW_SECONDS = 0.25
 
 
@@ -39,20 +40,22 @@ def run[Key, T](
     one after the other if they belong to background work, or if one is in the data directory.
 
     Args:
-        size_bytes: How many bytes each job writes or syncs, which extends its time.
-        may_lose: How many jobs may fail or be abandoned early. Never more than half of the jobs
-            are abandoned that way.
+        size_bytes: How many bytes each job writes or syncs. Larger jobs get longer timeouts.
+        may_lose: How many jobs the caller can do without. That many jobs, less those that have
+            failed, may be abandoned before the full disk timeout, but at most half of all jobs.
         has_other_disk: Whether the caller can repeat a job on another disk. Jobs that do not run
             in parallel then wait only briefly for a slow disk.
     """
     can_run_in_parallel = len(jobs) > 1 and all(folder.disk for folder, _ in jobs.values())
     if can_run_in_parallel and not disk_priority.is_background.get():
+        # The time that a busy but healthy disk may need for these bytes.
         expected_seconds = size_bytes / BYTES_PER_SECOND_MIN
         return _run_in_threads(jobs, expected_seconds, may_lose)
     results: dict[Key, T | OSError] = {}
     for key, (folder, work) in jobs.items():
         try:
-            # `IF_FEW` waits for the full timeout, unless several other requests are waiting too.
+            # `BRIEFLY` gives a slow disk `SLOW_SECONDS`. `IF_FEW` waits for the full disk timeout,
+            # unless several other requests wait too, which could use up the server's threads.
             wait = Wait.BRIEFLY if has_other_disk else Wait.IF_FEW
             results[key] = folder.run(work, size_bytes=size_bytes, wait=wait)
         except OSError as error:
@@ -68,7 +71,7 @@ def _run_in_threads[Key, T](
     folders = {key: folder for key, (folder, _) in jobs.items()}
     began_at = clock.monotonic()
 
-    # Start the jobs, except those on disks that are stuck.
+    # Start the jobs. A job whose disk is stuck in earlier work counts as timed out at once.
     stuck_keys = _far_behind(folders, may_lose)
     results: dict[Key, T | OSError] = dict.fromkeys(stuck_keys, DiskTimeout())
     jobs_to_start = {key: job for key, job in jobs.items() if key not in stuck_keys}
@@ -122,17 +125,20 @@ def _run_and_report[Key, T](
 def _far_behind[Key](folders: Mapping[Key, Folder], may_lose: int) -> list[Key]:
     """Return the keys of up to `may_lose` jobs that are not worth starting on their stuck disks.
 
-    A disk is stuck if its earlier work is much further overdue than that of the median disk.
+    A disk is stuck if its unfinished earlier work is much further overdue than that of the median
+    disk. For example, if the median disk is 1 s overdue, a disk is stuck beyond 5 s.
     """
+    # For how long each disk's earlier work has run beyond its expected time; 0 if it has not.
     late_seconds = {key: threads_of(folder.id).late_seconds() for key, folder in folders.items()}
     median_seconds = sorted(late_seconds.values())[(len(folders) - 1) // 2]
-    # As for a running job, a disk gets the others' time, `BEHIND_FACTOR` times more, and a grace.
+    # This mirrors the limit for a running job: a grace period, plus the others' time, plus
+    # `BEHIND_FACTOR` times that time.
     limit_seconds = SLOW_SECONDS + (1 + BEHIND_FACTOR) * median_seconds
     return [key for key, seconds in late_seconds.items() if seconds > limit_seconds][:may_lose]
 
 
 def _grace_seconds(late: Collection[Folder], expected_seconds: float) -> float:
-    """Return the fixed extra time that the late disks get before they are abandoned."""
+    """Return the grace period that the late disks get on top of the `BEHIND_FACTOR` wait."""
     are_known_as_slow = all(folder.disk and folder.disk.state == DiskState.SLOW for folder in late)
     return KNOWN_SLOW_SECONDS if are_known_as_slow else SLOW_SECONDS + expected_seconds
 
