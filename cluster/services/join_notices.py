@@ -1,13 +1,15 @@
 """Produces the notice that tells an operator how the joining of a node will affect stored objects.
 
-A region is a cluster of nodes. A new node can change the way in which the region protects its
-objects, for example which erasure code it uses. So the joining node describes its storage in
-*labels*, which are named texts (`own_labels`), and sends them with its join request. The node that
-admits it answers with a notice (`for_request`).
+A new node can change how its region (a cluster of nodes) protects objects, for example which
+erasure code the region uses. The notice comes about in two steps:
 
-The text of the notice is made in a higher layer, which this package may not import. It is reached
-through slots: callbacks that `rs3gw.wiring` connects at the start. Calling a slot calls its
-callback, and `Slot[[arguments], result]` gives the types.
+1. The joining node describes its storage in *labels*, a dictionary of strings (`own_labels`), and
+   sends the labels with its join request.
+2. The node that admits the new node adds the notice to its answer (`for_request`).
+
+The code that measures the disks and words the notice is in packages that this one may not import.
+So that code is called through the three slots below. A `Slot[[arguments], result]` is called like a
+function, and runs the callback that `rs3gw.wiring` has connected to it at startup.
 """
 
 from collections.abc import Mapping
@@ -38,13 +40,14 @@ def own_labels() -> dict[str, str]:
     """Return the labels that describe this node's disks, zone and weight in a join request.
 
     A zone is a group of nodes that can fail together. The weight sets the node's share of the
-    objects. The result is empty if the disks cannot be measured.
+    objects. If the disks cannot be measured, the result is empty, and the join gets no notice.
     """
     try:
         labels = {LABEL_DISKS: disk_labels.to_label(disk_sizes()), "zone": settings.RS3GW_ZONE}
     except OSError:
         return {}
-    # The weight is sent only if the operator has set it to a number. None stands for `auto`.
+    # Send the weight only if the operator has set a number. The setting is 1.0 if the variable is
+    # not set, and None if the variable is `auto`.
     if env.is_set("RS3GW_NODE_WEIGHT") and settings.RS3GW_NODE_WEIGHT is not None:
         labels[LABEL_WEIGHT] = f"{settings.RS3GW_NODE_WEIGHT:g}"
     return labels

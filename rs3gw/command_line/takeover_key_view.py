@@ -1,9 +1,12 @@
 """Formats the output of `rs3gw takeover keys` for a person at a terminal.
 
-When a node takes over the drives of a MinIO server, it imports MinIO's access keys. Nobody may get
-more rights than MinIO gave, so doubtful cases wait for an administrator's decision. A key is "held"
-if it was imported turned off because MinIO may have refused it. A key or a public bucket is "to
-review" if it works here although MinIO may have refused it.
+When a node takes over the drives of a MinIO server, it imports MinIO's access keys and public
+buckets. MinIO may have locked some of them out by means that rs3gw lacks, such as an authorization
+plugin. Nobody may get more rights than MinIO gave, so an administrator has to decide about these
+items. An undecided item is in one of two states:
+
+- "held": An access key that was imported turned off.
+- "to review": An access key or a public bucket that works on this node.
 """
 
 from collections.abc import Iterator, Mapping
@@ -13,11 +16,13 @@ from rs3gw.command_line.for_people import table
 
 
 def lines(review: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the table of these keys and buckets, and the commands for the open decisions.
+    """Yield a table of the doubtful keys and buckets, and the commands for the open decisions.
 
-    `review` is the response of `GET /api/takeover/keys/`. Its field `unknown` says why MinIO's
-    settings could not be checked, if so, and `unknown_accepted_by` names the person who has
-    accepted that.
+    Args:
+        review: The response of `GET /api/takeover/keys/`. `items` has the table's rows, and `held`
+            and `to_review` count the items in those states. `unknown` says why MinIO's settings
+            could not be checked completely, and is "" if they could. `unknown_accepted_by` names
+            the person who has accepted an incomplete check, or is "".
     """
     items = review["items"]
     if items:

@@ -1,10 +1,12 @@
 """Creates the first administrator of the web interface when a node is initialised.
 
-A region is one node or a cluster of nodes, which share their logins. The administrator comes from
-RS3GW_INIT_ADMIN_USER and RS3GW_INIT_ADMIN_PASSWORD, or is `admin` with a random password. A node
-that is configured with the addresses of other nodes (its seeds) cannot know yet whether the region
-has logins. Such a node creates no `admin` at first. The module `awaited_credentials` asks the other
-nodes later, and calls `create_awaited` if the region is new and they choose this node.
+`ensure_admin` creates the user that RS3GW_INIT_ADMIN_USER and RS3GW_INIT_ADMIN_PASSWORD name, or
+else the user `admin` with a random password.
+
+All nodes of a region (a cluster) share their logins, so only one node may generate that password. A
+node whose settings have the addresses of other nodes (its *seeds*) cannot know yet whether the
+region has logins, and creates no `admin` at first. The module `awaited_credentials` asks the other
+nodes later, and calls `create_awaited` if the region is new and this node is the chosen one.
 """
 
 import logging
@@ -34,8 +36,9 @@ ADMIN_USER = "admin"
 def ensure_admin() -> tuple[str, str]:
     """Create the admin that the settings name, unless that user exists.
 
-    If the settings name none, a node that has generated its own secret key and has no users creates
-    `admin` with a random password. A name without a password creates nobody.
+    A name without a password creates nobody. If the settings name no admin, `admin` is created with
+    a random password, but only on a node that has no users and that has generated its `SECRET_KEY`
+    itself. A node generates that key if the operator has configured neither a key nor a database.
 
     Returns:
         The new admin's name and generated password. The password is "" if it came from the
@@ -76,14 +79,16 @@ def _ensure_generated_admin() -> tuple[str, str]:
         # The node has joined an existing region with a token.
         return "", ""
     if cluster_conf.is_enabled() and cluster_conf.cluster_config().other_seeds():
-        # Leave a note on disk for `awaited_credentials`, which decides once the nodes have met.
+        # The node has seeds. Leave a marker file for `awaited_credentials`, which decides once the
+        # nodes have met.
         first_credentials.begin_waiting(Credential.LOGIN)
         logger.info("once the nodes have met, `rs3gw serve` says where the region's login is")
         return "", ""
     if cluster_conf.is_enabled() and last_members.addresses():
         # The node has no seeds, but remembers other nodes from before it lost its database.
         return "", ""
-    # Note that this node prints the password, so that other nodes can refer the operator to it.
+    # Record that this node is the creator, so that other nodes can tell the operator whose output
+    # has the password. The record counts only once the user exists.
     first_credentials.record_creation(Credential.LOGIN)
     password = _create_generated_admin()
     return (ADMIN_USER, password) if password else ("", "")
@@ -109,8 +114,9 @@ def create_awaited() -> str:
 
 
 def _create_generated_admin() -> str:
-    """Create `admin` with a random password and return that; "" if the user exists."""
+    """Create `admin` with a random password, and return the password; "" if the user exists."""
     password = secrets.token_urlsafe(12)
+    # 96 random bits need no slow hash, so `hash_random_password` uses few iterations.
     return password if _create_admin(ADMIN_USER, hash_random_password(password)) else ""
 
 

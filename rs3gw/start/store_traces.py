@@ -1,8 +1,9 @@
 """Searches a folder for the files of an object store, so that no new node is created over them.
 
-When a node (an rs3gw server) starts, it calls `find` for each of its folders that is not marked as
-belonging to a node. A trace is one file or folder whose name is typical of rs3gw, MinIO or another
-store. The search is limited, so that it is quick even in a large folder of unrelated files.
+When a node (an rs3gw server) starts, it calls `find` for each of its configured folders that no
+marker file assigns to a node yet. `find` looks for a *trace*: a file or folder whose name is
+typical of rs3gw, MinIO or another store. The search is limited, so that it is quick even in a large
+folder of unrelated files.
 """
 
 import os
@@ -27,11 +28,12 @@ _STORE_BY_NAME = {
     "vol_dir.uuid": "SeaweedFS",
     "ceph_fsid": "Ceph",
 }
-# A glob pattern for a file whose name begins with a SHA-256, in a folder of two characters.
+# A glob pattern for a path such as `ab/ab12...`: a file whose name begins with the 64 digits of a
+# SHA-256, in a folder whose name has two characters.
 _HASHED_FILE = "??/" + "?" * 64 + "*"
-# Glob patterns, relative to the searched folder, for files that only rs3gw makes: the contents of
-# objects, which are named by their SHA-256, and `location.anchor`, which shows that a direct
-# subfolder is a node's data directory.
+# Glob patterns, relative to the searched folder, for files that only rs3gw makes. `blobs` has whole
+# copies of objects, and `pieces` has their erasure-coded pieces. `location.anchor` shows that a
+# direct subfolder is a node's data directory.
 _OUR_PATTERNS = (
     f"blobs/{_HASHED_FILE}",
     f"pieces/{_HASHED_FILE}",
@@ -44,19 +46,21 @@ _OUR_PATTERNS = (
 # is not entered, but its own name still counts as a trace.
 _SYSTEM_NAMES = frozenset({"lost+found", "System Volume Information"})
 _SYSTEM_PREFIXES = (".", "@", "#", "$")
-# The limits of the search: the subfolders of the searched folder, the folders visited below each of
-# those, and the names read from any folder. The first object of a bucket is found long before these
-# limits, which only end the search among unrelated files.
+# The limits of the search. In a real store, the first object of a bucket is found long before them,
+# so they only end the search among unrelated files.
+# How many direct subfolders of the searched folder are walked.
 TOP_FOLDERS_MAX = 100
+# How many folders each of those walks visits.
 FOLDERS_BELOW_EACH_MAX = 50
+# How many entries are read from any one folder.
 NAMES_IN_FOLDER_MAX = 1000
 
 
 def find(folder: Path, own_folders: Collection[Path]) -> Trace | None:
     """Return a file that shows that a store has data in this folder, or None if none is found.
 
-    The search looks at the folder's own names, then for rs3gw's patterns, and last at the names
-    below each of the folder's direct subfolders.
+    The search has three steps: the entries of `folder` itself are compared with `_STORE_BY_NAME`,
+    then `_OUR_PATTERNS` are tried, and last each direct subfolder is walked for `_STORE_BY_NAME`.
 
     Args:
         own_folders: The node's other folders. They may lie inside `folder`, and are not searched.
@@ -79,7 +83,10 @@ def find(folder: Path, own_folders: Collection[Path]) -> Trace | None:
 
 
 def _walk(top: Path) -> Iterator[tuple[Path, list[str]]]:
-    """Yield each folder with its names, depth first, because objects are at the deepest level."""
+    """Yield `top` and each folder below it, together with the names of the folder's entries.
+
+    The walk is depth first, because a store's object files are at the deepest level.
+    """
     waiting = [top]
     while waiting:
         folder = waiting.pop()
@@ -89,9 +96,10 @@ def _walk(top: Path) -> Iterator[tuple[Path, list[str]]]:
 
 
 def _list(folder: Path) -> tuple[list[str], list[Path]]:
-    """Return the first names in a folder and the subfolders to search; nothing after an error.
+    """Return the names of a folder's first entries, and the subfolders among them to search.
 
-    Symbolic links and the folders of the system are not searched.
+    Symbolic links and system folders are not searched. Both lists are empty if the folder cannot be
+    read.
     """
     with suppress(OSError), os.scandir(folder) as scan:
         entries = list(islice(scan, NAMES_IN_FOLDER_MAX))

@@ -1,12 +1,16 @@
 """Sums, over all nodes of this region, the rates and the backlog of replication to other regions.
 
-Each node sends its own changes, so only that node knows its figures. `read` asks all nodes when a
-page or a command needs the totals; nothing is collected in the background.
+A region is a cluster of nodes, and a replication *rule* copies one bucket to another region. Each
+node sends its own changes, so only that node knows how fast it sends and how much is left. The
+overview of bandwidth limits and the progress display of the rules need the totals. They call
+`read`, which asks all nodes at that moment; nothing is collected in the background.
 
-A rule copies one bucket to another region. A node's queue of changes for one destination is a lane,
-and large objects wait in side queues of the lane, called streams. A `Delivery` row records a change
-that has left the queue without arriving: it waits for a retry, or is parked until an operator
-decides. A run is a period in which a node sends for one rule without a long pause.
+A change that has not arrived yet is in one of two places on its node:
+
+- In a *lane*, which is the node's queue of changes for one destination.
+- In a `Delivery` row, once the change has left that queue. The row waits for a retry, or is
+  *parked* until an operator decides. A row may belong to a *stream*, a side queue of the lane in
+  which large objects wait while they are sent in parts.
 """
 
 from collections import Counter, defaultdict
@@ -61,12 +65,13 @@ class RegionTraffic:
     """The rates and backlogs of replication, summed over the nodes that have answered.
 
     Attributes:
-        rates: Bytes per second, by the name that a bandwidth limit for this traffic has or would
-            have, such as `rule/photos`.
+        rates: Bytes per second, for each kind of traffic that a bandwidth limit can apply to. The
+            keys are the limits' names, such as `rule/photos`, whether a limit is set or not.
         backlog: The changes and bytes that wait to be sent, by the name of their rule.
         parked: The number of changes that need an operator, by the name of their rule.
-        runs: For each rule, one pair for each node: the Unix time since which the node has been
-            sending without a long pause, and the bytes that it has sent since then.
+        runs: For each rule, the latest run of each node. A run is a period of sending without a
+            long pause, given as its start in Unix seconds and the bytes sent since. Runs help to
+            estimate the progress of the job that copies a bucket's existing objects.
         unknown: A sentence for each node that is missing from the sums.
     """
 
@@ -86,6 +91,8 @@ def read(*, backlog_of: str = "") -> RegionTraffic:
             retries, parked changes and runs are always those of all buckets.
     """
     query = TrafficQuery(backlog_of=backlog_of) if backlog_of else TrafficQuery()
+    # The peers are all other nodes, including those that are down. Only the peers that are likely
+    # to answer are asked, and the rest are reported in `unknown`.
     peers = cluster_selectors.registered_peers()
     peers_up = (node for node in peers if node.is_routable and not _is_too_old(node))
     peers_without_recent_failures = link_breakers.usable_members(peers_up)
@@ -179,8 +186,8 @@ def _local_parked() -> dict[str, int]:
 def _rule_name(region: str, bucket: str, stream: str) -> str:
     """Return the name of the rule to which a delivery belongs, or "" if there is no such rule.
 
-    The name of a stream contains its rule. A delivery without a stream is counted for the first
-    rule that copies its bucket to the region.
+    A stream's name ends with the name of its rule. If `stream` names no rule, the delivery is
+    counted for the first rule that copies `bucket` to `region`.
     """
     rules = rule_index.rules_to_region(region).by_bucket.get(bucket, ())
     return rule_name_of_stream(stream) or next((rule.name for rule in rules), "")

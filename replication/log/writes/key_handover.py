@@ -1,9 +1,12 @@
-"""Replicates to the whole region the encryption keys that only this node has.
+"""Shares this node's own encryption keys with the other nodes of its region (its cluster).
 
-A node that once ran without a cluster secret has encrypted data with keys of its own, which the
-other nodes need in order to read that data. `replication.log.handed_keys` explains this and
-prepares the values. This module writes them as registers, which are settings that are replicated to
-all nodes. A background task calls it, and so does the change of a node's secret key.
+Nodes normally encrypt shared data with keys that they derive from the *cluster secret*, which they
+all have. A node that runs without a cluster secret derives the keys from its own secret key. Nodes
+that join later need those keys in order to read what that node has encrypted.
+
+`replication.log.handed_keys` encrypts each such set of keys with the cluster secret. This module
+writes the results as *registers*: named values that are replicated to all nodes. `hand_over` is
+called by a background task, and before stored secrets are re-encrypted for a new secret key.
 """
 
 from replication.log import handed_keys
@@ -14,8 +17,11 @@ from rs3gw.common import identity
 def hand_over() -> None:
     """Write a register for each set of encryption keys that the region does not have yet.
 
+    Nothing is written while this node has no cluster secret.
+
     Raises:
         WriteRefused: This node accepts no changes at the moment.
     """
     if values := handed_keys.missing_registers():
+        # `values` maps register names to values, and `KEYS` is the kind of these registers.
         write_registers(handed_keys.KEYS, values, author=identity.load().node_id)

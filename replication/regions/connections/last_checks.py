@@ -1,11 +1,11 @@
-"""Stores the result of the last connection test of each paired region, on all nodes of this region.
+"""Stores the result of the last connection test to another region, on all nodes of this region.
 
-A region is a cluster of nodes, and a paired region is another one that it replicates with.
+A region is a cluster of nodes. In the web admin, an operator can test the connection to a region
+with which this one replicates. A test consists of several steps, called checks.
 
-An operator can test the connection to another region from the admin. Behind a load balancer, the
-page that shows the result may come from another node than the one that ran the test. So the result
-is written as a register, a small value that is replicated to all nodes, and each node copies it
-into its own `RegionTest` row.
+Behind a load balancer, the node that shows the result may not be the node that ran the test. So
+`save` writes the result as a *register*, a small named value that is replicated to all nodes. Each
+node that receives the value copies it into a `RegionTest` row of its own database (`_apply`).
 """
 
 from collections.abc import Sequence
@@ -27,7 +27,7 @@ class CheckResults(TypedDict):
         endpoints: The addresses that the other region had when it was tested.
         tested_ms: The time of the test, in Unix milliseconds.
         asked_by: The person who started the test.
-        checks: The outcome of each step of the test, as JSON.
+        checks: The outcome of each check, as a JSON object.
     """
 
     endpoints: list[str]
@@ -51,17 +51,19 @@ def save(region: ReplicationRegion, checks: Sequence[dict[str, str]], *, author:
     can_replicate = not cluster.write_refusal_reason() and not cluster.nodes_below(Level.V0_6_0)
     has_other_nodes = bool(cluster.peers())
     if has_other_nodes and can_replicate:
-        # Writing a register normally notes the change for the audit log, but a test changes no
-        # setting. `collect_changes` diverts that note into a list, which is discarded here.
+        # Writing a register normally adds an entry to the audit log, but a test changes no setting.
+        # `collect_changes` diverts the entry into a list, which is discarded here.
         with audit_trail.collect_changes():
             write_register(LAST_CHECKS, region.name, results, author=author)
     return _save_row(region, results)
 
 
 def _apply(region_name: str, results: CheckResults | None) -> None:
-    """Store a replicated result, unless the region is gone or has other addresses by now.
+    """Copy a replicated test result into this node's `RegionTest` row.
 
-    `results` is None if the register was deleted. The row then stays as it is.
+    The result is ignored if the tested region has been removed, or if its addresses have changed,
+    because a test of the old addresses says nothing about the new ones. `results` is None if the
+    register was deleted, which leaves the row as it is.
     """
     region = ReplicationRegion.objects.filter(name=region_name).first()
     if region and results and results["endpoints"] == region.endpoints:

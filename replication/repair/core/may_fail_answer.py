@@ -1,17 +1,18 @@
 """Answers the question "What may fail without a loss of data?", in figures and in sentences.
 
-The admin, the REST API and the command line all show this one answer. `region_answers` collects the
-`FailureFacts`, and this pure module turns them into a `MayFail`.
+The web admin, the REST API and the command line all show this one answer for a region (a cluster of
+nodes). The module `region_answers` collects the `FailureFacts` and calls `answer`, which does no
+I/O. The answer has two halves:
 
-A region is a cluster of nodes, which are also called its members. A zone is a group of nodes that
-can fail together, such as a rack. Objects are stored as files, which are whole copies or pieces of
-an erasure code. A disk is a place where a node stores such files, and a drive is the hardware below
-it, which several nodes may share.
+- Stored objects. An object is stored as *files* on several disks, which are whole copies or pieces
+  of an erasure code. From the counted files follows the `Margin`: how many more disks, and how many
+  more nodes, may fail without the loss of any object.
+- New writes. A write that was just confirmed may not have all its files yet. Its write mode (async,
+  quorum or sync) makes a `Promise`: how many nodes may fail before such a write is lost, and how
+  many before writes are refused.
 
-A `Margin` is the number of further disks, or of nodes, that may fail without the loss of a stored
-object. A `Promise` is what a write mode (async, quorum or sync) guarantees for a write that was
-just confirmed. `Durability` is a subclass of `Promise`: the promise of the region's own write mode,
-together with the number of its nodes and the promises for the buckets that have other modes.
+A *disk* is a place where a node stores files. A *drive* is the hardware below a disk, and several
+nodes may share one. A *zone* is a group of nodes that can fail together, such as a rack.
 """
 
 from collections.abc import Iterator, Sequence
@@ -41,7 +42,7 @@ class MayFail:
         unknown: Sentences on what the answer could not take into account.
         tone: The colour in which the answer is shown.
         disks: How many disks may fail without the loss of a stored object; None if not known yet.
-        nodes: The same for nodes.
+        nodes: How many nodes may fail without the loss of a stored object; None if not known yet.
         nodes_without_losing_writes: Like `nodes`, but also covers writes that were just confirmed.
         nodes_without_refusing_writes: How many nodes may stop while writes go on; None if writes
             have stopped already.
@@ -68,8 +69,11 @@ class FailureFacts:
         tally: The counted copies and pieces of all objects.
         plan: The wanted protection, and the nodes and disks that provide it.
         sharing: Which nodes share machines or drives, and so fail together.
-        durability: What the write modes in use promise, and how many nodes are down.
+        durability: The `Promise` of the region's own write mode (`Durability` is a subclass). It
+            also has the number of nodes (`members`), how many of them are down (`members_down`),
+            and the promises for the buckets that have another mode (`other_modes`).
         has_failures: Whether a disk has failed, or objects have fewer copies than wanted.
+        unreadable_objects: How many objects cannot be read from the working disks.
         is_exact: Whether `unreadable_objects` is an exact count, and not an estimate.
         silent_nodes: The nodes that do not answer.
         with_silent_disks: The nodes with a disk that hangs, or whose files are still being read.
@@ -92,6 +96,7 @@ def answer(facts: FailureFacts) -> MayFail:
     margin = failure_margins.counted(facts.tally, facts.plan, facts.sharing)
     if facts.unreadable_objects:
         margin = Margin(disks=0, nodes=0)
+    # A counted margin never exceeds the wanted one, so any difference is a shortfall.
     is_as_wanted = None if margin is None else margin == failure_margins.wanted(facts.plan)
     region_promise: Promise = facts.durability
     spare_nodes = _spare_nodes(region_promise, facts.durability)
@@ -150,7 +155,13 @@ def _headline(facts: FailureFacts, margin: Margin | None) -> str:
 
 
 def _tone(facts: FailureFacts, margin: Margin | None, *, is_as_wanted: bool | None) -> str:
-    """Return the colour in which the answer is shown: "bad", "warn", "ok" or "info"."""
+    """Return the colour in which the answer is shown. The first rule that applies decides.
+
+    - "bad": Objects are unreadable, or something has failed and nothing more may fail.
+    - "warn": Something has failed, or a protection goal that an operator has set is not met.
+    - "ok": The protection is as wanted, and at least one disk may fail.
+    - "info": Anything else, such as a healthy node with a single disk, or an unknown margin.
+    """
     has_failures = facts.has_failures or bool(facts.silent_nodes)
     is_margin_used_up = has_failures and margin == Margin(disks=0, nodes=0)
     if facts.unreadable_objects or is_margin_used_up:
@@ -166,7 +177,7 @@ def _tone(facts: FailureFacts, margin: Margin | None, *, is_as_wanted: bool | No
 def _remarks(facts: FailureFacts, *, is_as_wanted: bool | None) -> Iterator[str]:
     """Yield sentences on a protection below the wanted one, and on nodes that fail together."""
     if is_as_wanted is False:
-        # The headline has the form "Protection against ...".
+        # `goal_headline` has the form "Protection against ...".
         goal_headline = goal_words.protection(facts.plan)
         yield f"The wanted {goal_headline.lower()} does not hold now."
     yield from drive_sharing.remarks(facts.sharing)
@@ -186,11 +197,14 @@ def _unknowns(facts: FailureFacts) -> Iterator[str]:
         )
     uncounted_nodes = facts.tally.unknown
     possible_losses_by_node = facts.tally.doubtful
+    # `is_counted` is false while the files of `uncounted_nodes` could still change the result.
     if not facts.tally.is_counted:
         yield f"The files of {format_nodes(uncounted_nodes)} are still being counted."
     elif possible_losses_by_node:
         names = format_nodes(frozenset(possible_losses_by_node))
         yield f"Files that may be lost or damaged are still being counted on {names}."
+    # `under_way` has the objects whose files are still arriving. `has_unread` means that changes of
+    # files are waiting to be counted.
     has_uncounted_writes = facts.tally.under_way or facts.tally.has_unread
     if has_uncounted_writes:
         yield "The latest writes are not counted yet."
@@ -224,7 +238,11 @@ def _about_writes(durability: Durability, margin: Margin | None) -> Iterator[str
 
 
 def _promise_text(promise: Promise, durability: Durability, margin: Margin | None) -> str:
-    """Return a clause that says when writes stop in one mode, and when they can be lost."""
+    """Return a clause that says when writes stop in one mode, and when they can be lost.
+
+    An example is "writes go on after the loss of one node, and a confirmed write survives the loss
+    of one node". The second half is left out while the margin is not known.
+    """
     spare, losable = _spare_nodes(promise, durability), _losable_nodes(promise, margin)
     if spare < 0:
         return "writes are refused until more nodes are up"
@@ -241,6 +259,7 @@ def _promise_text(promise: Promise, durability: Durability, margin: Margin | Non
     if losable is None:
         return first_half
     are_new_writes_safe = promise.nodes_without_data_loss != 0
+    # If new writes survive the loss of a node, `losable` can be 0 only because of stored objects.
     if losable == 0 and are_new_writes_safe:
         return f"{first_half}, but objects that lack copies now can be lost with one{more} node"
     if losable == 0:

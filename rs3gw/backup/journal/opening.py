@@ -1,18 +1,19 @@
-"""Turns the journal on and off, and resumes it after a node has started.
+"""Turns the journal of database changes on and off, and resumes it after a node has started.
 
-A node without enough peers keeps a backup of its database on some of its object disks, and on the
-same disks a journal of the rows that have changed since. Each change has a position, a number that
-only grows. Triggers record each change in the database as a note, and the writer turns notes into
-records on the disks. A holder is a disk that currently gets the records.
+A node with too few peers must be able to recover a lost database by itself. So it keeps a backup of
+the database on some of its object disks. Beside each backup it writes the *journal*, a log of the
+rows that have changed since. A change reaches the journal in two steps:
 
-The node's processes share a `JournalState`. Its phase is UNKNOWN after a start, until `resume` has
-compared the database with the disks; then it is ON or OFF.
+1. A database trigger inserts a *note* that names the changed row. The note's ID is the change's
+   *position*, a number that only grows.
+2. The module `writing` turns notes into *records*, and appends those to the journal's files
+   (*segments*) on each *holder*. A holder is a disk that currently gets the journal.
 
-A segment is one file of the journal. A node is "unconfirmed" if it may be a restored or copied
-node. Such a node deletes and sends nothing until an operator confirms it.
-
-`index_copies` stores which disks have a backup: its `copies` maps a disk's ID to that backup, whose
-`position` is where the journal continues it.
+The node's processes share a `JournalState` with the position, the holders and a phase. After a
+start the phase is UNKNOWN, until `writing` calls `resume`; then it is ON or OFF. The backup task
+calls `begin_if_off` before it makes a backup. The journal is turned off when the backups end, when
+the database's schema changes, and when the node is *unconfirmed*. An unconfirmed node may be a
+restored or copied one, and deletes and sends nothing until it is confirmed.
 """
 
 import logging
@@ -36,7 +37,7 @@ from rs3gw.storage.disks import disk_list
 from rs3gw.storage.disks.body_folders import disk_folder
 
 logger = logging.getLogger(__name__)
-# A new journal begins at the Unix time multiplied by this number, or later. A node makes fewer
+# The gap that keeps the positions of a new journal above all earlier ones. A node makes fewer
 # changes than this in a second, and a database is never this many changes ahead of its journal.
 POSITIONS_PER_SECOND = 2**24
 
@@ -44,7 +45,8 @@ POSITIONS_PER_SECOND = 2**24
 def position_after(highest: int) -> int:
     """Return a position far above `highest`, which no earlier database of this node has reached.
 
-    The result also depends on the clock, because a lost disk may have positions above `highest`.
+    `highest` is the highest position that the caller has found, but a missing disk may have higher
+    ones. So the result is also at least the Unix time multiplied by `POSITIONS_PER_SECOND`.
     """
     return max(highest + POSITIONS_PER_SECOND, int(clock.now()) * POSITIONS_PER_SECOND)
 
@@ -62,6 +64,7 @@ def begin_if_off() -> None:
         return
     _set_phase(Phase.OFF)
     try:
+        # `is_serving` says that requests may be writing, so each table is locked for its trigger.
         notes.install_triggers(is_serving=True)
     except OperationalError as error:
         raise BackupError("The database is busy. The backup is made again.") from error
@@ -83,8 +86,10 @@ def end() -> None:
 def give_up_backups() -> None:
     """Forget the backups on the disks, and turn the journal off. No file on the disks is deleted.
 
-    Call this if the database may not be the one that those backups and their journal belong to.
+    Call this if the database may not be the one that those backups and their journal belong to,
+    or if the backups will not be kept current. Unlike `end`, this leaves the triggers in place.
     """
+    # `index_copies` is the node's record of its backups. `copies` has them by the ID of their disk.
     backup_state = index_copies.load()
     if backup_state.copies:
         index_copies.save(replace(backup_state, copies={}))
@@ -110,6 +115,7 @@ def resume(state: JournalState) -> None:
     stays off if there are no backups or triggers, or if the disks are ahead of the database. In the
     last case the node also becomes unconfirmed. The caller must hold the lock of `state`.
     """
+    # The backups by disk ID. A backup's `position` is the position from which the journal goes on.
     backups = index_copies.load().copies
     if not backups or not notes.has_triggers():
         state.reset(Phase.OFF)
@@ -120,21 +126,22 @@ def resume(state: JournalState) -> None:
     if end_on_disks > notes.last_position():
         stop_at_older_database(state)
         return
-    # Continue at the last note up to `end_on_disks`. If the disks with the newest records are away,
-    # all those notes may have been deleted already, and the first call returns 0. The journal then
-    # continues at the database's last position.
+    # Continue at the newest note that the disks have reached. Old notes are deleted once they are
+    # journaled, so there may be no such note if the disks with the newest records are missing. The
+    # first call then returns 0, and the journal continues at the database's newest note.
     position = notes.last_position(highest=end_on_disks) or notes.last_position()
     records = [record for journal in journals.values() for record in journal.records]
     holders = {}
     for disk, journal in journals.items():
         if journal.may_lack_end:
-            # The journal has gone on without this disk, or a file there cannot be read.
+            # The journal has gone on without this disk, or a file there cannot be read. Either way
+            # the disk may lack the newest records, and does not become a holder.
             continue
         backup_position = backups[disk.id].position
         chains = Chains(backup_position, records)
         is_complete = _fill_gaps(disk, journal, chains, position)
         if is_complete:
-            # A new value of `cut` makes each process begin a new segment on the disk.
+            # `cut` is an arbitrary token. When it changes, each process begins a new segment.
             holders[disk.id] = Holder(since=backup_position, cut=f"start {clock.now_ms()}")
     # A position of 0 means that the database has no note at all, so there is nothing to continue.
     state.reset(Phase.ON if position else Phase.OFF, position)
@@ -148,7 +155,9 @@ def _fill_gaps(disk: Disk, journal: OnDisk, chains: Chains, position: int) -> bo
 
     Args:
         journal: What the disk has of the journal.
-        chains: The records of all disks that continue this disk's backup.
+        chains: The records of all disks, linked into gapless sequences that start at this disk's
+            backup. `chains.reaches(position)` says whether such a sequence ends at `position`.
+        position: The position at which the journal will continue.
 
     Returns:
         Whether the disk now has all records from its backup up to `position`.
@@ -161,7 +170,8 @@ def _fill_gaps(disk: Disk, journal: OnDisk, chains: Chains, position: int) -> bo
     if sum(record.size_bytes for record in missing) > SEGMENT_BYTES:
         return False
     if missing:
-        # `run` calls the function, and raises `OSError` if the disk hangs.
+        # `run` calls the function, and raises `OSError` if the disk is slow or hangs. `size_bytes`
+        # tells it how much may be written.
         try:
             disk_folder(disk).run(partial(_copy, missing, disk), size_bytes=SEGMENT_BYTES)
         except OSError:
@@ -178,7 +188,7 @@ def _copy(records: Iterable[Record], disk: Disk) -> None:
 def _read_journals(disks: Iterable[Disk]) -> dict[Disk, OnDisk]:
     """Read the journal from each working disk. A disk that does not answer is left out.
 
-    Only the segments that were written with the journal's current key are read.
+    Only the segments that were written with the journal's current encryption key are read.
     """
     journals = {}
     for disk in disks:
@@ -191,8 +201,8 @@ def _read_journals(disks: Iterable[Disk]) -> dict[Disk, OnDisk]:
 def stop_at_older_database(state: JournalState) -> None:
     """Turn the journal off and mark the node as unconfirmed, because its database is out of date.
 
-    An unconfirmed node deletes and sends nothing until an operator confirms it. The files of the
-    journal stay as they are, for a recovery. The caller must hold the lock of `state`.
+    Call this when the journal on the disks has changes that the database lacks. The journal's files
+    stay as they are, for a recovery. The caller must hold the lock of `state`.
     """
     state.reset(Phase.OFF)
     reason = (
@@ -200,8 +210,8 @@ def stop_at_older_database(state: JournalState) -> None:
         "database back, or run `rs3gw setup --recover`."
     )
     if not node_confirmation.has_unconfirmed_mark():
-        # Treat the old database as a copy. It has the same writer ID, which identifies a database's
-        # changes, as the newer database that wrote the journal.
+        # A database labels its changes with a writer ID (`actor`). This old database has the
+        # same ID as the newer one that wrote the journal, so the node is marked as a copied node.
         writer_id = identity.load().actor
         node_confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=writer_id)
     logger.error("this node deletes and sends nothing until it is confirmed. %s", reason)

@@ -1,15 +1,16 @@
-"""Proves to a paired region that this region has a body, so that the body need not be sent.
+"""Proves to another region that this region has an object's bytes, so that they need not be sent.
 
-A region is a cluster of nodes, and paired regions replicate objects to each other.
+Regions are clusters that replicate objects to each other. The bytes of an object are its *body*,
+and a `Body` names one by the pair of its SHA-256 and its size. The receiving region may already
+store the body of a replicated object. But a sender that merely knows the hash must not get the use
+of that body. So the receiver asks for either the bytes or a proof that the sender has them.
 
-A body is the stored bytes of an object, given here as a pair of its SHA-256 and its size. When this
-region replicates an object, the receiving region may already store the same body. The receiver must
-not let the sender use that body merely because the sender knows its hash. So it asks for either the
-bytes or a proof. `body_offers` calls `prove` for such bodies, and the receiver calls `compute` to
-verify each proof.
+A proof is an HMAC of all the body's bytes, and cannot be derived from the body's hash. The HMAC's
+key is no secret. It contains the name of the sending region, so that the proof is of no use to
+another region.
 
-A proof is an HMAC of all the body's bytes. It cannot be derived from the body's hash. Its key
-contains the name of the sending region, so the proof is of no use to another region.
+On the sender, `body_offers` calls `prove`. The receiver calls `compute` on its own copy of the
+body, and compares the two proofs.
 """
 
 import hashlib
@@ -41,22 +42,26 @@ REQUEST_BYTES_MAX = 256 * 2**20
 # allows, in a few megabytes.
 FAILURES_MAX = 20_000
 # The receiver's address and the body's hash for each proof that has failed, the oldest first. The
-# dictionary serves as an ordered set. `resettable` only registers it, so that it can be emptied.
+# dictionary serves as an ordered set. `resettable` returns the same dictionary, and registers it to
+# be emptied when the state of the process is reset.
 _failures: OrderedDict[tuple[str, str], None] = process_state.resettable(OrderedDict())
 
 
 def prove(client: PeerClient, bodies: Sequence[Body], must_end: Callable[[], bool]) -> set[str]:
     """Send a region the proofs of some bodies, and return the hashes of the bodies that it accepts.
 
-    A sender works in turns of limited length. A proof cannot be resumed, so it may outlast the
-    turn. A proof that has failed is not tried again. Otherwise each turn might be spent on the same
+    The caller sends the bytes of the other bodies. A sender works in *turns* of limited length, but
+    a proof cannot be resumed. So a request is always finished, even if that outlasts the turn.
+
+    A failed proof is remembered and not tried again. Otherwise each turn might be spent on the same
     failing proof, and the body's bytes would never be sent. If the region refuses a request, all
     remaining proofs count as failed.
 
     Args:
-        must_end: Returns whether the sender's turn is over. Calling it also renews the sender's
-            lease (its time-limited right to send). For that purpose alone it is also called after
-            each chunk that is read, where its result is ignored.
+        client: The connection to the receiving region.
+        must_end: Returns whether the turn is over; it is asked between two requests. Each call also
+            renews the sender's lease (its time-limited right to send). To keep the lease during a
+            long read, it is also called after each chunk, where its result is ignored.
 
     Raises:
         PeerError: The region does not answer, or its answer is broken.
@@ -70,7 +75,7 @@ def prove(client: PeerClient, bodies: Sequence[Body], must_end: Callable[[], boo
     while waiting:
         batch = _take_batch(waiting)
         try:
-            # Each call of `must_end` renews the lease, which is all that `_send_proofs` needs.
+            # `_send_proofs` calls `must_end` only to renew the lease.
             accepted.update(_send_proofs(client, batch, keep_lease=must_end))
         except PeerRefused as error:
             logger.info("%s takes no proofs, and gets the bodies: %s", client.name, error)

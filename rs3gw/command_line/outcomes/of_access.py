@@ -1,23 +1,18 @@
 """Declares the messages of the commands that change users, keys, policies, targets and alerts.
 
 After a change, a command tells a person at a terminal what is true now and what to do next. That
-message is an `Outcome`. `OUTCOMES` maps each command to its outcome, or to a function that builds
-the outcome from the "facts": the command's arguments together with the fields of its REST response.
-A `{name}` in the first two texts of an outcome is later replaced by the fact of that name.
-
-Those two texts are the sentence that says what is true now, and the words that follow "Next:". For
-example, the outcome of `groups delete` prints:
+message is an `Outcome(sentence, next_step)`. For example, `rs3gw groups delete editors` prints:
 
     Deleted the group editors.
     Next: see the others with `rs3gw groups`.
 
-An outcome's `details` are further lines below the sentence, and its `warnings` follow those. They
-have no placeholders. The helper `details(facts, names)` makes such lines from the named facts, and
-leaves out the empty ones. `format_cell` formats a single value for the terminal.
+`OUTCOMES` maps each command to its outcome, or to a function that builds the outcome from the
+*facts*: a dictionary of the command's arguments and the fields of its REST response. The sentence
+and the next step are templates: when they are printed, `{user}` becomes `facts["user"]`, and so on.
 
-An "account" owns buckets and has users. A "target" receives the notifications of buckets. An alert
-"rule" watches for one problem, and a "channel" (a webhook or mail addresses) receives its alerts. A
-"region" is a cluster of nodes.
+An outcome may also have `details` and `warnings`, which are printed below the sentence and are not
+templates. The function `details(facts, names)` makes one line for each named fact that is not
+empty. `format_cell` makes a value printable, and escapes control characters.
 """
 
 from collections.abc import Callable
@@ -37,7 +32,7 @@ _FOLLOW_TARGET = "follow the deliveries with `rs3gw targets show {name}`."
 
 def _new_user(user: Facts) -> Outcome:
     """Return the outcome of `users create`, which shows the new user's access key."""
-    # An account is stored as a user whose ID is the account's ID.
+    # An account owns buckets and has users. It is itself stored as a user with the account's ID.
     is_account = user["account_id"] == user["user_id"]
     who = "the account {user_id}" if is_account else "the user {user_id} of {account_id}"
     return Outcome(
@@ -48,7 +43,7 @@ def _new_user(user: Facts) -> Outcome:
 
 
 def _showing_access_key(sentence: str, next_step: str) -> Callable[[Facts], Outcome]:
-    """Return a function that builds the outcome for a new access key, and shows its secret."""
+    """Return a function that builds the outcome for a new access key, which shows the secret."""
 
     def outcome(key: Facts) -> Outcome:
         return Outcome(
@@ -62,7 +57,11 @@ def _showing_access_key(sentence: str, next_step: str) -> Callable[[Facts], Outc
 
 
 def _naming_policy_holder(sentence: str) -> Callable[[Facts], Outcome]:
-    """Return a function whose outcome ends `sentence` with the user or group that was given."""
+    """Return a function that builds the outcome of attaching or detaching a policy.
+
+    `sentence` is only the start of the message. The function completes it with the user or the
+    group that the command has named.
+    """
 
     def outcome(facts: Facts) -> Outcome:
         holder = "the user {user}" if facts["user"] else "the group {group}"
@@ -92,7 +91,10 @@ def _ended_sessions(facts: Facts) -> Outcome:
 
 
 def _saved_target(target: Facts) -> Outcome:
-    """Return the outcome of `targets set`, with the target's secret if the response has one."""
+    """Return the outcome of `targets set`, with the target's secret if the response has one.
+
+    A target is a destination for the event notifications of buckets.
+    """
     state = "" if target["is_enabled"] else ", which is turned off"
     return Outcome(
         "Saved the target {name} as {arn}" + state + ".",
@@ -102,7 +104,10 @@ def _saved_target(target: Facts) -> Outcome:
 
 
 def _muted_rule(rule: Facts) -> Outcome:
-    """Return the outcome of `alerts mute` and `alerts unmute`: whether the rule is muted now."""
+    """Return the outcome of `alerts mute` and `alerts unmute`: whether the rule is muted now.
+
+    An alert rule watches for one problem.
+    """
     if not rule["muted_until"]:
         return Outcome("{name} is not muted.", "see what fires with `rs3gw alerts`.")
     return Outcome(
@@ -111,11 +116,13 @@ def _muted_rule(rule: Facts) -> Outcome:
 
 
 def _new_channel(channel: Facts) -> Outcome:
-    """Return the outcome of `alerts add`.
+    """Return the outcome of `alerts add`, which creates a channel and sends it a test message.
+
+    A channel receives alerts. It is a webhook or a list of mail addresses, and the fact `place` is
+    the webhook's host or those addresses. `answer` is the webhook's reply to the test message.
 
     The signing secret is shown only for a channel in the format `json`. A warning names each region
-    whose alerts may still have no recipient. The fact `place` is the webhook's host or the mail
-    addresses, and `answer` is what a webhook has replied to the test message.
+    (cluster) whose alerts may still have no recipient.
     """
     lines = []
     if channel["secret"] and channel.get("format", "json") == "json":

@@ -1,7 +1,7 @@
 """Builds the links from the messages and alerts in the web console (the admin) to the manual.
 
-A `Condition` is a kind of problem that a node can report. It may have alerts, whose names begin
-with `Rs3gw`. An alert's runbook is the section of the manual that says what to do about it.
+`link_named_pages` turns the pages that a message mentions into links. `runbook_of` finds the
+*runbook* for a problem: the section of the manual that says what to do about the problem.
 """
 
 import re
@@ -15,11 +15,12 @@ from rs3gw.console.manual import manual_files
 RUNBOOKS = "docs/alerts.md"
 ALL_CONDITIONS = "docs/reference/conditions.md#all-conditions"
 
-# Messages also contain text of users, such as an object's key, which may look like the name of a
-# page. So only a name that follows the word "see" counts as a reference to the manual. It may
-# have an anchor. The last group rejects the start of a longer name, such as "alerts.md.bak", but
-# allows the full stop of a sentence.
+# Matches the path in "see docs/guide/disasters.md", with an optional "#anchor". The word "see" is
+# required because messages also contain text from users, such as an object's key, which may look
+# like a page's path. The final lookahead rejects the start of a longer name, such as
+# "alerts.md.bak", but allows the full stop of a sentence.
 _REFERENCE = re.compile(r"(?<=\b[Ss]ee )(docs/[\w/-]+\.md(?:#[\w-]+)?)(?![\w/-]|\.\w)")
+# The name of every alert begins with "Rs3gw".
 _ALERT_NAME = re.compile(r"\bRs3gw[A-Z]\w+")
 
 
@@ -46,15 +47,16 @@ def _link_to(reference: str) -> str:
 
 
 def runbook_of(condition: Condition, rule_name: str = "") -> str:
-    """Return the section of the manual that says what to do about a condition.
+    """Return the path and anchor of the manual's section on what to do about a condition.
 
-    That is the runbook of one of the condition's alerts. A condition without alerts has a sentence,
-    `why_no_alert`, which may name an alert that is raised in its place. If there is no alert at
-    all, the result is the table of all conditions.
+    A condition is a kind of problem that a node can report. Runbooks are written for alerts, so the
+    result is the runbook of one of the condition's alerts. A condition without alerts explains that
+    in the sentence `why_no_alert`, and an alert that this sentence names is used instead. If there
+    is no alert at all, the result points to the table of all conditions.
 
     Args:
-        rule_name: The name of the alert to prefer. If it is "" or belongs to no alert of this
-            condition, the first alert is used.
+        rule_name: The name of the alert (the alerting rule) to prefer. If it is "" or belongs to no
+            alert of this condition, the first alert is used.
     """
     alert_names = [alert.name for alert in condition.alerts]
     alert_names += _ALERT_NAME.findall(condition.why_no_alert)

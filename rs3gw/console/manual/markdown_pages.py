@@ -1,7 +1,7 @@
-"""Turns the Markdown of the manual into HTML for the admin, and into plain text for its search.
+"""Turns the manual's Markdown into HTML for the web admin, and into plain text for searching.
 
-The HTML has no inline style or script, which the admin's content security policy would refuse.
-HTML that is written in a page is shown as text, and HTML comments are left out.
+The admin's content security policy refuses inline styles and scripts, so the output has none. Raw
+HTML in the Markdown is escaped and shown as text, and HTML comments are left out.
 
 The library markdown-it parses a page into a flat list of tokens. A token of the type "inline" has
 the contents of a paragraph, heading or table cell as its `children`. A heading is three tokens: its
@@ -21,7 +21,8 @@ if TYPE_CHECKING:
     from markdown_it import MarkdownIt
     from markdown_it.token import Token
 
-# Returns the address for the target of a link or picture; "" if there is nothing to link to.
+# Takes the target of a link or picture as the Markdown has it, and returns the URL to use in the
+# admin; "" if there is nothing to link to.
 ResolveLink = Callable[[str], str]
 
 _COMMENT = re.compile(r"<!--.*?-->", re.DOTALL)
@@ -44,12 +45,15 @@ def anchor_of(heading: str) -> str:
 
 
 def sections_of(markdown: str) -> list[Section]:
-    """Return the sections of a page in their order; text before the first heading is in none."""
+    """Return the sections of a page in order. Text before the first heading is left out."""
     return [section for _, section in _split_at_headings(_parser().parse(markdown))]
 
 
 def render_page(markdown: str, resolve_link: ResolveLink) -> tuple[SafeString, list[Section]]:
-    """Return the HTML of a page and its sections. The title is left to the admin's template."""
+    """Return the HTML of a page, and the list of its sections.
+
+    The HTML lacks the page's title, because the admin's template shows the title itself.
+    """
     parser = _parser()
     tokens = parser.parse(markdown)
     sections = []
@@ -82,7 +86,10 @@ def _parser() -> MarkdownIt:
 
 
 def _split_at_headings(tokens: Sequence[Token]) -> Iterator[tuple[Token, Section]]:
-    """Yield the opening token of each heading with its section, which has GitHub's anchor."""
+    """Yield the opening token and the `Section` of each heading.
+
+    The anchors are those that GitHub makes, so the manual's links work there and in the admin.
+    """
     starts = [index for index, token in enumerate(tokens) if token.type == "heading_open"]
     uses: Counter[str] = Counter()
     ends = [*starts[1:], len(tokens)]
@@ -131,7 +138,10 @@ def _render(parser: MarkdownIt, tokens: Sequence[Token], resolve: ResolveLink) -
 
 
 def _make_harmless(token: Token) -> None:
-    """Turn raw HTML into text without its comments, and the alignment of a cell into a class."""
+    """Change a token so that it renders neither raw HTML nor an inline style.
+
+    Raw HTML becomes text, without its comments. The alignment of a table cell becomes a CSS class.
+    """
     if token.type in ("html_block", "html_inline"):
         token.type = "text"
         token.content = _COMMENT.sub("", token.content)
@@ -141,10 +151,10 @@ def _make_harmless(token: Token) -> None:
 
 
 def _with_resolved_links(tokens: Sequence[Token], resolve: ResolveLink) -> Iterator[Token]:
-    """Yield the tokens of a paragraph with the addresses that its links have in the admin.
+    """Yield the tokens of a paragraph, with each link's and picture's URL replaced by `resolve`.
 
-    A link for which `resolve` finds no address leaves only its text. A picture that this node does
-    not serve leaves nothing.
+    A link for which `resolve` finds no URL is reduced to its text. A picture that this server does
+    not serve itself is dropped.
     """
     # Whether the link that was opened last has an address. Links cannot be nested.
     has_target = True

@@ -1,21 +1,24 @@
 """Parses `xl.meta`, the file in which a MinIO drive describes all versions of one object key.
 
-MinIO spreads each object over an "erasure set" of drives: it cuts the bytes into blocks, and
-encodes each block into data and parity "shards", one shard for each drive. Every drive of the set
-has a folder `BUCKET/KEY` with its own `xl.meta`. This module reads format 1.3 of that file, which
-is made of MessagePack values:
+The import from MinIO uses this module to read objects straight from the drives of a stopped MinIO.
+`parse_records` splits a file into one undecoded `Record` for each version, and `parse_version`
+decodes a record. Nothing here does any I/O.
 
-- the signature `XL2 ` and four bytes for the format;
-- the "index", a byte string with two format numbers, the number of versions, and then a header
-  and the details of each version;
-- the lower 32 bits of the index's xxHash64, as a checksum;
-- optionally one format byte and a map with the "inline" shards of small objects. The shards of
-  larger objects are in separate files.
+MinIO cuts an object into blocks, and erasure-codes each block into data and parity "shards", one
+for each drive of an "erasure set". Every drive of the set has a folder `BUCKET/KEY` with its own
+`xl.meta`. This module reads format 1.3 of that file, which has these sections:
 
-A MessagePack value starts with a type byte. For a small number, string or map, that byte also holds
-the value or the length. Otherwise they follow it in a few bytes, whose count is called the width.
+1. The signature `XL2 `, and four bytes for the file's format.
+2. The "index", a MessagePack byte string. It contains the format number of the headers, the format
+   number of the details, the number of versions, and then each version's header (its id and time)
+   and details (how it is stored).
+3. The lower 32 bits of the index's xxHash64, as a checksum.
+4. Optionally one format byte, and a MessagePack map with the "inline" shards of small objects. The
+   shards of larger objects are in separate files.
 
-The names in `field(name=...)` are MinIO's own names for the fields. Nothing here does any I/O.
+Some MessagePack is parsed by hand here. A value starts with a *type byte*. For a small number, that
+byte is also the value, and for a small string or map it includes the length. Otherwise the value or
+length follows in the next few bytes, whose count is called the *width*.
 """
 
 from contextlib import suppress
@@ -42,7 +45,7 @@ _OLDER_FORMATS = (b"1   ", b"\1\0\0\0", b"\1\0\1\0", b"\1\0\2\0")
 _INDEX_BYTES_MAX = 64 * 2**20
 # The checksum is a MessagePack number: the type byte 0xCE, and four bytes.
 _CHECKSUM_BYTES = 5
-# The newest known format of the versions' headers and details, which the index names first.
+# The highest known value of the two format numbers with which the index begins.
 _FORMAT_NUMBER_MAX = 3
 # MessagePack: the width of a number, by its type byte.
 _NUMBER_WIDTHS = {0xCC: 1, 0xCD: 2, 0xCE: 4, 0xCF: 8, 0xD0: 1, 0xD1: 2, 0xD2: 4, 0xD3: 8}
@@ -70,16 +73,19 @@ class OlderFormat(BadFormat):
 class StoredObject(Struct, frozen=True):
     """One drive's description of how an object version is stored.
 
+    The names in `field(name=...)` are MinIO's own names for the fields.
+
     Attributes:
         data_dir: The UUID that names the subfolder with the shard files `part.N`.
         data_shards: How many shards of a block are needed to rebuild the block.
         parity_shards: How many further shards each block has.
         block_bytes: The size of the blocks that are encoded one by one.
-        shard_numbers: Which shard each drive of the set has, counted from 1. The record's own
-            `EcIndex` is not read, because a copy onto the same key changes `EcIndex` without moving
-            any shard.
+        shard_numbers: For each drive of the set in order, the number of its shard, counted from 1.
+            MinIO's field `EcIndex` also claims to give this drive's shard. It is not read,
+            because copying an object onto its own key changes `EcIndex` without moving any shard.
         stored_bytes: The size of all parts together, including the overhead of encryption.
-        internal: MinIO's private attributes, such as encrypted keys.
+        part_numbers, part_sizes: Parallel lists for the object's parts; see `parts`.
+        internal: MinIO's private attributes, such as the object's encrypted data key.
         raw_headers: The HTTP headers, which stay undecoded until `headers` is called.
     """
 
@@ -95,10 +101,10 @@ class StoredObject(Struct, frozen=True):
     raw_headers: msgspec.Raw = field(name="MetaUsr", default=msgspec.Raw(_NIL))
 
     def headers(self) -> dict[str, str]:
-        """Return the version's HTTP headers and its entity tag, or raise `BadFormat`.
+        """Return the version's HTTP headers, including its entity tag, or raise `BadFormat`.
 
-        MinIO stores the bytes that a client sent. Text that is not UTF-8 is read as Latin-1, as it
-        is when a client sends it to this node.
+        MinIO stores the bytes that a client sent. Text that is not UTF-8 is read as Latin-1, which
+        is how rs3gw reads such a header in a request.
         """
         with suppress(msgspec.DecodeError, UnicodeDecodeError):
             return _decode_texts(self.raw_headers) or {}
@@ -150,7 +156,7 @@ class Version:
     """A version of a key.
 
     Attributes:
-        stored: None for a delete marker.
+        stored: How the version's bytes are stored; None for a delete marker.
         internal: MinIO's own attributes, by their names in lower case and without the prefix
             `x-minio-internal-`.
     """
@@ -164,9 +170,9 @@ class Version:
     def is_deleted(self) -> bool:
         """Whether the version is deleted and hidden from clients.
 
-        MinIO keeps the record of such a version until the version's replica, or its data in a
-        remote storage tier, is deleted too. It marks the first case with the attribute
-        `purgestatus`, and the second with `free-version`.
+        This is not the same as a delete marker. MinIO keeps the record of a deleted version while
+        the version still has to be deleted elsewhere: at a replica (the attribute `purgestatus`),
+        or in a remote storage tier (the attribute `free-version`).
         """
         return "free-version" in self.internal or bool(self.internal.get("purgestatus"))
 
@@ -180,10 +186,11 @@ _decode_undecoded = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
 
 
 def _items_of_map(packed: bytes) -> list[msgspec.Raw]:
-    """Return the keys and values of a MessagePack map in turn, without decoding them.
+    """Return a MessagePack map as the list `[key, value, key, value, ...]`, all undecoded.
 
-    The map's header is replaced by that of an array with twice as many elements. A small map has
-    its number of pairs in the low four bits of its first byte.
+    To get that list from the decoder, the map's header is replaced by the header of an array with
+    twice as many elements. A small map has its number of pairs in the low four bits of its type
+    byte.
     """
     type_byte = packed[0]
     width = _LENGTH_WIDTHS.get(type_byte, 0)
@@ -310,7 +317,10 @@ def _numbers_each_shard_once(stored: StoredObject) -> bool:
 
 
 def inline_shards(data: bytes) -> dict[str, bytes]:
-    """Return the shards that follow the index of a whole file, by version id; {} if damaged."""
+    """Return the inline shards in a whole `xl.meta`; {} if there are none or they are damaged.
+
+    Each shard is filed under its version's id, or else under the version's `data_dir` as text.
+    """
     try:
         # Skip the format byte that precedes the map.
         return _decode_inline(data[index_end(data) + 1 :])

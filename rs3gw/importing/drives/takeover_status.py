@@ -1,17 +1,18 @@
 """Reports the progress of the takeover of MinIO's drives, and whether its files may be removed.
 
-In a takeover, a node starts on the drives of a stopped MinIO, and one import job for each bucket
-copies the objects into this region ("here"). A check job verifies copies that release 0.5.0 made,
-and finally the operator lets a removal job delete MinIO's files.
+In a takeover, a node starts on the drives of a stopped MinIO, and moves the objects into rs3gw
+("here" in the messages). The steps are:
 
-`current` derives one headline and one piece of advice for the admin, the REST API and the commands.
-It uses the jobs, the record of each version (`taken_versions`), the catalog (the list of all
-versions on the drives), and MinIO's "traces", which are file times that change when MinIO runs.
+1. A scan lists all object versions on the drives in the *catalog* (`minio_catalog`).
+2. One *import* job (a `CopyJob`) for each bucket copies the objects. Its phases are `COUNT`,
+   `COPY`, `READY` (it waits for an operator), `LAST` (a final pass) and `PROTECT` (it waits until
+   the copies have their redundancy). `taken_versions` records each version's `TakenState`, such as
+   verified, missing or wrong.
+3. The *check* job verifies the copies that were made without verification, as by rs3gw 0.5.0.
+4. The operator lets the *removal* job delete MinIO's files.
 
-An import job goes through the phases `COUNT`, `COPY`, `READY` (it waits for an operator), `LAST` (a
-final pass) and `PROTECT` (it waits until the copies have their redundancy). A version is "settled"
-once MinIO's files of it are no longer needed: its copy is verified or repaired, or a client has
-replaced it.
+`current` sums all this up in one headline and one piece of advice, for the web admin, the REST API
+and the commands. Other modules of the takeover also use the queries, such as `jobs`.
 """
 
 from collections.abc import Sequence
@@ -41,7 +42,8 @@ from rs3gw.importing.drives import minio_catalog, open_drives, taken_versions, t
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket, ObjectVersion
 
-# How long MinIO's traces are cached, so that not every request reads the drives.
+# MinIO's "traces" are file times on its drives that change whenever MinIO runs. They are cached for
+# this long, so that not every request reads the drives.
 FRESH_SECONDS = 3.0
 # How many buckets a headline names.
 BUCKETS_NAMED = 5
@@ -75,7 +77,8 @@ class Takeover:
     """The state of a takeover, with a headline and advice for the operator.
 
     Attributes:
-        may_remove: Whether MinIO's files of the settled versions may be removed now.
+        may_remove: Whether the removal may run now. It deletes MinIO's files only for "settled"
+            versions: those whose copy is verified or repaired, or that a client has replaced.
     """
 
     stage: Stage
@@ -86,6 +89,7 @@ class Takeover:
 
 def jobs() -> list[CopyJob]:
     """Return all import jobs from MinIO's drives, open (unfinished) or ended, sorted by bucket."""
+    # An import over S3 names its source in `region`, and an import from drives leaves that empty.
     imports = CopyJob.objects.filter(kind=CopyKind.IMPORT, region="").order_by("bucket")
     return [job for job in imports if job.options.get("is_from_drives")]
 
@@ -101,7 +105,8 @@ def bucket_of(job: CopyJob) -> Bucket | None:
     if job.is_open or job.finished_at is None or bucket.created_at <= job.finished_at:
         return bucket
     # The bucket seems to be newer than the import, but a clock may have been set back. It is still
-    # the import's bucket if it has an imported version.
+    # the import's bucket if it has an imported version. Such a version has its id at the source in
+    # `headers["imported"]["version"]`.
     imported = ObjectVersion.objects.filter(bucket=bucket, headers__imported__has_key="version")
     return bucket if imported.exists() else None
 
@@ -118,7 +123,7 @@ def buckets_without_import(state: minio_catalog.State) -> list[str]:
 
 
 def unchecked_buckets() -> list[str]:
-    """Return the buckets with copies that this node has yet to compare with MinIO's records."""
+    """Return the buckets whose imported objects the check on this node has yet to verify."""
     stages = dict(TakenBucket.objects.values_list("name", "stage"))
     # A `TakenBucket` row records how far the check of a bucket has come. A bucket without such a
     # row counts as unchecked only on the node that has the drives.
@@ -127,15 +132,19 @@ def unchecked_buckets() -> list[str]:
 
 
 def open_job(kind: JobKind) -> HealingJob | None:
-    """Return this node's unfinished job of a kind, such as the check or the removal, or None."""
+    """Return this node's unfinished job of a kind, or None.
+
+    The check (`JobKind.RECHECK`) and the removal (`JobKind.REMOVAL`) are both `HealingJob` rows.
+    """
     return HealingJob.objects.filter(kind=kind, state__in=OPEN_STATES).first()
 
 
 def _read_state() -> tuple[minio_catalog.State | None, list[str]]:
     """Return the catalog's state, and the buckets whose import is missing or outdated.
 
-    The state is None if the catalog is missing or damaged. An import is outdated if MinIO has got
-    further versions since it began, and it could not be started again.
+    The state has the facts about the scan, and is None if the catalog is missing or damaged. An
+    import is outdated if MinIO wrote to the bucket after the import began, and the import could not
+    be restarted.
     """
     state = minio_catalog.state()
     if state is None:
@@ -146,7 +155,7 @@ def _read_state() -> tuple[minio_catalog.State | None, list[str]]:
 def _read_notable() -> dict[TakenState, minio_catalog.Named]:
     """Return, for each notable state, the number of its versions and the names of some of them.
 
-    In an f-string, such a `Named` value prints the names.
+    Each name has the form `bucket/key`. In an f-string, a `Named` value prints its names.
     """
     return {state: taken_versions.named(state) for state in _NOTABLE_STATES}
 
@@ -170,9 +179,10 @@ def current() -> Takeover | None:
     # The traces are empty if MinIO's files are gone, or if no drive can be read.
     present_traces = _traces.get() if settings.RS3GW_MINIO_DRIVES else {}
     state, skipped_buckets = _state()
-    # `state.traces` are the traces from the time when the drives were scanned.
+    # `state.traces` were read when the drives were scanned. A difference shows that MinIO has run.
     if state and traces.have_changed(state.traces, present_traces):
         return _after_minio_has_run()
+    # `RS3GW_MINIO_DRIVES` lists the paths of MinIO's drives. An import cannot go on without them.
     if not settings.RS3GW_MINIO_DRIVES and any(map(is_copying, _jobs())):
         return Takeover(
             Stage.INCOMPLETE,
@@ -184,6 +194,7 @@ def current() -> Takeover | None:
         return _while_checking(has_files=bool(present_traces))
     needs_files = bool(settings.RS3GW_MINIO_DRIVES) and any(job.is_open for job in _jobs())
     if not present_traces and not needs_files:
+        # The takeover is over. Only objects with wrong bytes, if any, remain to be reported.
         return _warn_of_wrong_bytes(has_files=False)
     # The catalog counts as unusable until MinIO's buckets and users have been imported, which sets
     # `state.report`.
@@ -199,7 +210,9 @@ def current() -> Takeover | None:
 def _while_drives_are_readable(
     state: minio_catalog.State, skipped_buckets: Sequence[str], all_jobs: Sequence[CopyJob]
 ) -> Takeover:
-    """Return the state of a checked takeover whose drives are readable; problems come first.
+    """Return the state of a takeover whose drives are readable, and that awaits no check.
+
+    A problem is reported if there is one, and otherwise the progress.
 
     Args:
         skipped_buckets: MinIO's buckets whose import is missing or outdated.
@@ -217,6 +230,7 @@ def _while_drives_are_readable(
         return Takeover(
             trouble.stage, trouble.headline, trouble.advice, may_remove=have_imports_ended
         )
+    # Unlike in `is_copying`, an import that waits for an operator counts as copying here.
     if any(job.is_open and job.phase != Phase.PROTECT for job in all_jobs):
         return _while_copying(state, all_jobs)
     if state.are_files_removed:
@@ -230,7 +244,7 @@ def _while_drives_are_readable(
 
 
 def _after_minio_has_run() -> Takeover:
-    """Return the warning that MinIO may have accepted writes which are not here."""
+    """Return the warning that MinIO has run since the scan, and may have accepted new writes."""
     how = (
         "a node of a cluster cannot copy its changes: import them over S3"
         if settings.RS3GW_CLUSTER_ENABLED
@@ -244,9 +258,13 @@ def _after_minio_has_run() -> Takeover:
 
 
 def _while_checking(*, has_files: bool) -> Takeover:
-    """Return the state of a takeover whose check is running, paused or not yet started."""
+    """Return the state of a takeover whose check is running, paused or not yet started.
+
+    Args:
+        has_files: Whether MinIO's files are still on the drives.
+    """
     why = "The check looks for objects that are wrong or missing here."
-    # The imports of release 0.5.0 lack the option "verifies_all".
+    # "verifies_all" marks an import that verifies all its copies. The imports of 0.5.0 lack it.
     if not all(job.options.get("verifies_all") for job in _jobs()):
         why = "Release 0.5.0 could store wrong bytes and miss objects."
     if has_files:
@@ -287,7 +305,7 @@ def _warn_of_missing_objects(
     # `left` counts what a job has failed to copy, and not what it has yet to do.
     failing_buckets = [job.bucket for job in all_jobs if job.is_open and job.left]
     missing = _notable()[TakenState.MISSING]
-    # Each name begins with the version's bucket and a slash.
+    # The names have the form `bucket/key`, and cover only the first few missing versions.
     buckets_with_gaps = [name.partition("/")[0] for name in missing.names]
     buckets = sorted({*skipped_buckets, *buckets_with_gaps, *cancelled_buckets, *failing_buckets})
     if not buckets:
@@ -320,6 +338,8 @@ def _warn_of_unexplained_versions() -> Takeover | None:
 
 def _warn_of_missing_drives(state: minio_catalog.State) -> Takeover | None:
     """Return a warning if missing drives may hold objects that the scan could not see."""
+    # `hiding_drives` were absent during the scan. The list is empty if too few were absent to hide
+    # an object.
     if not state.hiding_drives:
         return None
     return Takeover(
@@ -341,7 +361,10 @@ def _copied_keys_and_bytes(job: CopyJob) -> tuple[int, int]:
 
 
 def _while_copying(state: minio_catalog.State, all_jobs: Sequence[CopyJob]) -> Takeover:
-    """Return the state of a running copy, with the lower of its progress in keys and in bytes."""
+    """Return the state of a takeover whose imports are still copying.
+
+    The progress is worked out both by keys and by bytes, and the lower percentage is shown.
+    """
     key_counts, byte_counts = zip(*map(_copied_keys_and_bytes, all_jobs), strict=True)
     percent = min(
         percent_done(sum(key_counts), state.total_keys, is_over=False),
@@ -356,8 +379,8 @@ def _while_copying(state: minio_catalog.State, all_jobs: Sequence[CopyJob]) -> T
 
 
 def _when_done(state: minio_catalog.State) -> Takeover:
-    """Return the state of a complete copy, with the advice to remove MinIO's files."""
-    # `state.parity` is the same figure for MinIO: how many of its drives could fail.
+    """Return the state after all imports have ended, with the advice to remove MinIO's files."""
+    # How many disks may fail here without a loss. `state.parity` says how many could under MinIO.
     tolerated_failures = region_answers.expected_margin().disks
     advice = _describe_verification()
     if HealingJob.objects.filter(kind=JobKind.REMOVAL).exists():

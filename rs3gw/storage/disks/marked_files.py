@@ -1,12 +1,13 @@
 """Adds the missing database rows for files that a killed process or a failed write has left.
 
 Each copy or erasure-coded piece of an object is a file on a disk, with a row in the node's table of
-files. While a file may exist without its row, it has a *mark*: an empty file in the node's data
-directory, which names the disk and the file. A background task calls `record_abandoned` to deal
-with marks that nobody has removed. A `Folder` gives access to the files of one disk.
+files (`body_locations`). The garbage collector finds files only by their rows, so a file without a
+row would waste its space. A writer therefore sets a *mark* while its file may lack a row: an empty
+file in the node's data directory, whose name gives the disk and the file.
 
-Once such a file has its row, it counts as a copy or a piece while an object needs it, and is
-deleted as garbage afterwards. If another disk has the same file, one of the two is deleted.
+A mark that nobody removes is *abandoned*. A background task calls `record_abandoned`, which adds
+the rows for the files of such marks. From then on such a file is like any other: it is kept while
+an object needs it, and collected as garbage afterwards.
 """
 
 from collections import defaultdict
@@ -21,13 +22,13 @@ from rs3gw.storage.disks import blind_periods, body_locations, disk_comparison, 
 from rs3gw.storage.disks.body_folders import Folder, Wait
 from rs3gw.storage.disks.file_marks import Mark
 
-# The age in seconds at which a mark counts as left behind. A healthy write removes its marks within
+# The age in seconds at which a mark counts as abandoned. A healthy write removes its marks within
 # a second, and a slower write takes no harm if its file gets a row early.
 ABANDONED_SECONDS = 10.0
 
 
 def record_abandoned() -> bool:
-    """Record one batch of files with old marks on each disk, and remove those marks.
+    """Add the rows for one batch of abandoned marks on each disk, and remove those marks.
 
     The marks for a disk that the node no longer has are simply removed.
 
@@ -39,6 +40,7 @@ def record_abandoned() -> bool:
         marks_by_disk[mark.disk_id].append(mark)
     has_more = False
     for disk_id, marks in marks_by_disk.items():
+        # A `Folder` gives access to the files of one disk, and has that disk's ID.
         folder = body_locations.folder_of(disk_id)
         if folder is None:
             _remove(marks)
@@ -56,12 +58,13 @@ def record_abandoned() -> bool:
 def _is_ready(folder: Folder) -> bool:
     """Return whether the marks for a working disk can be dealt with now.
 
-    They cannot while the disk is slow, because the disk may still complete a rename that the writer
-    has stopped waiting for.
+    The marks must stay in two cases:
 
-    Nor can they while the disk has an open "blind period", which means that it awaits a search for
-    files of lost objects (`unknown_files`). That search needs the marks, to tell the remains of
-    unfinished writes from the files that it looks for.
+    - The disk is slow. It may still complete a rename that the writer has stopped waiting for, so
+      a marked file that is absent now may yet appear.
+    - The disk has an open "blind period": a time in which files may have been written that the
+      database does not know, as after a restore. The module `unknown_files` has yet to search the
+      disk for those files, and needs the marks to tell them from the remains of unfinished writes.
     """
     # `disk` is None for a folder that is not in the node's list of disks, like the data directory.
     is_slow = folder.disk is not None and folder.disk.state == DiskState.SLOW
@@ -79,6 +82,7 @@ def _is_abandoned(mark: Mark) -> bool:
 
 def _record(folder: Folder, marks: Sequence[Mark]) -> None:
     """Add a row for each marked file that is on the disk but not in the table; remove the marks."""
+    # A mark whose name is not valid for a copy or a piece is only removed.
     names = [mark.name for mark in marks if pieces.is_file_name(mark.name)]
     recorded_disk_by_name = body_locations.disks_of(names)
     unrecorded = []
@@ -86,7 +90,7 @@ def _record(folder: Folder, marks: Sequence[Mark]) -> None:
         if recorded_disk_by_name.get(name) == folder.id:
             continue
         path = folder.file_name(name)
-        # The status is None if the file does not exist. A slow disk is not waited for long.
+        # The status is None if the file does not exist. A slow disk soon raises an `OSError`.
         status = folder.stat(path, Wait.BRIEFLY)
         if status is not None:
             unrecorded.append((name, status.st_size))

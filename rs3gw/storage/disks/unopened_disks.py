@@ -1,10 +1,10 @@
 """Measures the storage folders that the settings name, before the node has set them up.
 
-A new node sends these sizes when it asks to join a region (a cluster), so that the region can tell
-what the join would change. Nothing is written to the folders.
+A new node sends the sizes when it asks to join a region (a cluster), so that the region can tell
+how the join would change the protection of its objects. Nothing is written to the folders.
 
-A `Disk` describes one storage folder. A *drive* is the hardware below it. Several folders may lie
-on the same drive, and then count as one.
+In this project a `Disk` is one storage folder, and a *drive* is the hardware below it. Folders on
+the same drive fail together, so `separate_sizes` gives one size for all of them.
 """
 
 import shutil
@@ -26,6 +26,7 @@ def sizes() -> list[int]:
     """
     if settings.RS3GW_BODY_STORE == "s3":
         return []
+    # `RS3GW_BODY_DIRS` names the folders for the objects' bytes, by default the data directory.
     folders = settings.RS3GW_BODY_DIRS or [str(settings.RS3GW_DATA_DIR)]
     disks = [_measure(Path(folder)) for folder in folders]
     return separate_sizes(disks)
@@ -39,7 +40,8 @@ def _measure(folder: Path) -> Disk:
     """
     existing_path = next(path for path in (folder, *folder.parents) if path.exists())
     usage = shutil.disk_usage(existing_path)
-    # This identifies what the folder is stored on, and so shows which folders share a drive.
+    # `storage` identifies the folder's file system (`device`), its ZFS `dataset` if there is one,
+    # and the `drives` below. These show which folders share space or a drive.
     storage = shared_space.space_at(existing_path)
     return Disk(
         id=str(folder),

@@ -1,9 +1,9 @@
 """Chooses the node that creates the first admin login, or the first access key, of a new region.
 
-When several empty nodes start together, exactly one of them should generate and print each of these
-credentials. A region is a cluster of nodes. It has no leader, so every node collects the same
-reports (in the module `first_credentials`) and applies the same rule. The nodes find each other
-through their seeds, the addresses of other nodes in their settings.
+When several empty nodes start together as a region (a cluster), exactly one of them should generate
+and print each of these credentials. A region has no leader. So each node asks the others for a
+`Report` (in the module `first_credentials`), and calls `choose`, which gives all of them the same
+result. A node finds the others through its *seeds*, the addresses of other nodes in its settings.
 
 An empty node cannot tell a new region from a region whose other nodes are down. So nothing is
 created until every node that it knows of has answered that it has no such credential either.
@@ -22,7 +22,7 @@ class Credential(StrEnum):
 
 
 class Holding(StrEnum):
-    """The state of one kind of credential on one node."""
+    """Whether a node holds one kind of credential, and whether it offers to create the first."""
 
     # The node has no such credential, and is not set up to create the first one.
     NONE = "none"
@@ -41,6 +41,8 @@ class Report:
     Attributes:
         address: The address that the node advertises to other nodes.
         seeds: The addresses of the other nodes in its settings.
+        login: Whether the node has a login for the web admin.
+        key: Whether the node has an S3 access key.
     """
 
     node_id: str
@@ -78,8 +80,9 @@ class Choice:
 def choose(credential: Credential, own: Report, answers: Mapping[str, Report | None]) -> Choice:
     """Decide whether a credential must be created, and by which node.
 
-    Among the eligible nodes (see `_eligible_nodes`) that await the credential, the one whose
-    address sorts first is chosen. So all waiting nodes come to the same choice.
+    The candidates are the eligible nodes (see `_eligible_nodes`) that offer to create the
+    credential (`Holding.AWAITED`). The candidate whose address sorts first is chosen, so that all
+    nodes come to the same choice.
 
     Args:
         own: This node's report.
@@ -108,11 +111,11 @@ def choose(credential: Credential, own: Report, answers: Mapping[str, Report | N
 
 
 def _eligible_nodes(own: Report, answers: Mapping[str, Report | None]) -> list[Report]:
-    """Return the nodes that are eligible to be chosen, because they all know each other.
+    """Return the nodes that may be chosen: those that are known to every node that they know.
 
-    A node knows the nodes that it reaches by following seeds, directly or through other nodes. A
-    node is eligible if every node that it knows also knows it. A node that is nobody's seed is thus
-    left out, because the others would choose without it.
+    A node knows the nodes that it reaches by following seeds, directly or through other nodes. For
+    example, let A and B be each other's seeds, and let C have the seed A. Then C knows A and B, but
+    they do not know C, and would choose without C. So only A and B are eligible, also when C asks.
     """
 
     def known_to(start: Report) -> dict[str, Report]:
