@@ -1,10 +1,13 @@
 """Defines the messages in which an HTTP request and its response travel between two nodes.
 
-A request to the admin or the REST API for data that belongs to one node, such as its disks, may
-reach any node of the region (the cluster). That node, the relaying node, checks the login and sends
-the request to the owning node as a `RequestEnvelope`, through the endpoint `RELAY`. The owning node
-runs the Django view and returns a `ResponseEnvelope`. The two sides are `cluster.relay.sending` and
-`cluster.relay.answering`.
+Some requests to the web admin or the REST API are about one particular node, the *owning node*: for
+example, a request for that node's disks. Such a request may arrive at any other node of the
+cluster, which then acts as the *relaying node*:
+
+1. The relaying node checks the login, and sends the request as a `RequestEnvelope` to the owning
+   node's endpoint `RELAY` (see `cluster.relay.sending`).
+2. The owning node builds a `RelayedRequest` from the envelope, runs the Django view, and returns a
+   `ResponseEnvelope` (see `cluster.relay.answering`).
 """
 
 from dataclasses import dataclass, field
@@ -47,7 +50,7 @@ class RequestEnvelope:
     """A relayed HTTP request. The relaying node has checked the login and the CSRF token.
 
     Attributes:
-        node_id: The only node that may answer.
+        node_id: The owning node. Any other node that receives the envelope refuses it.
         login: Who has sent the request: a person, or an `rs3gw` command that was run on a node.
             The view runs with the rights of this sender.
         host: The host name that the client has used, for links in the response.
@@ -94,7 +97,8 @@ class RelayedRequest(WSGIRequest):
 
     Attributes:
         envelope: The message from which this request was built.
-        relayed_token: The API token that limits the request, if the client has used a token.
+        relayed_token: The API token with which the client has logged in, and which limits what the
+            request may do; None if the client has used no token.
     """
 
     # This flag makes Django skip its CSRF check, which the relaying node has already done.
@@ -119,5 +123,6 @@ RELAY = Endpoint(
     # Both messages travel as JSON objects. `converted` takes a decoder and an encoder for them.
     request=JSON_OBJECT.converted(partial(json_codec.decode, RequestEnvelope), json_codec.encode),
     answer=JSON_OBJECT.converted(partial(json_codec.decode, ResponseEnvelope), json_codec.encode),
+    # A request that may have been carried out must not be sent again after a lost connection.
     is_idempotent=False,
 )

@@ -1,12 +1,15 @@
 """Shares among a node's processes how far the journal is written, and to which disks.
 
-The journal is a log of changed database rows, which a node writes to several of its object disks so
-that it can recover a lost database. Each change has a position, a number that only grows. Each
-process appends its changes, as records, to files of its own, called segments. A disk that gets the
-journal is called a holder.
+A node can keep a backup of its database on some of the disks that store its objects. The *journal*
+is a log, on the same disks, of the database rows that have changed since the backup. Together they
+let the node recover a lost database. A disk that gets the journal is called a *holder*.
 
-The shared state is a small file that all processes map into memory. It is never synced, because a
-node that starts rebuilds the state from the journal on its disks.
+Each process appends changes, as *records*, to journal files of its own. Each change has a
+*position*, a number that only grows. So the processes must agree on the last position and on the
+holders. They do so through a small file that they all map into memory, and which `shared` returns
+as a `JournalState`.
+
+The file is never synced, because a node that starts rebuilds the state from the journal itself.
 """
 
 import fcntl
@@ -26,6 +29,7 @@ from django.conf import settings
 from rs3gw.common import data_location, process_state
 
 FILE_NAME = "journal.state"
+# The fixed size of the file.
 FILE_BYTES = 8192
 # The file starts with four 64-bit numbers, which take this many bytes. After the numbers comes a
 # JSON object with a `Holder` for each disk that gets the journal.
@@ -35,7 +39,11 @@ _PHASE, _POSITION, _WRITTEN_BYTES, _HOLDERS_BYTES = range(4)
 
 
 class Phase(IntEnum):
-    """Whether the journal is written; `UNKNOWN` until database and disks have been compared."""
+    """Whether the node is writing a journal.
+
+    After a start the phase is `UNKNOWN`, until the node has compared its database with the journal
+    on its disks.
+    """
 
     UNKNOWN = 0
     OFF = 1
@@ -48,9 +56,10 @@ class Holder:
 
     Attributes:
         since: The disk has all records after this position.
-        cut: A token that changes when a backup begins on the disk. Each process then begins a new
-            segment, so that the older segments can be deleted after the backup.
-        cut_bytes: The value of `JournalState.written_bytes` when `cut` last changed.
+        cut: A random text that changes when a backup begins on the disk. Each process then begins a
+            new journal file there, so that the older files can be deleted after the backup.
+        cut_bytes: The value of `JournalState.written_bytes` when `cut` last changed. The difference
+            from the present value is how much the journal has grown since that backup began.
         problem: Why the disk gets no more records; "" while it does get them.
     """
 
@@ -61,7 +70,7 @@ class Holder:
 
 
 class JournalState:
-    """The mapped state file. Anybody may read it, but it may only be changed while `locked`."""
+    """The mapped state file. Reading needs no lock, but every change must be made in `locked`."""
 
     def __init__(self, path: Path) -> None:
         self._lock = threading.Lock()
@@ -89,7 +98,7 @@ class JournalState:
 
     @property
     def phase(self) -> int:
-        """The value of the current `Phase`."""
+        """The current `Phase`, as a plain integer."""
         return self._numbers[_PHASE]
 
     @property
@@ -109,7 +118,7 @@ class JournalState:
         self.set_holders({})
 
     def advance(self, position: int, size_bytes: int) -> None:
-        """Record that a record of this size, which ends at `position`, was written."""
+        """Count a newly written record of this size, whose last change has `position`."""
         self._numbers[_POSITION] = position
         self._numbers[_WRITTEN_BYTES] += size_bytes
 
@@ -134,7 +143,7 @@ class JournalState:
 
 
 # The state that this process has opened, by data directory. `resettable` returns the same dict, and
-# registers it to be cleared when the process's state is reset.
+# only registers it so that tests can clear it.
 _by_directory: dict[Path, JournalState] = process_state.resettable({})
 # A forked child opens the file again, because it would otherwise share its parent's `flock`.
 os.register_at_fork(after_in_child=_by_directory.clear)
@@ -150,8 +159,8 @@ def shared() -> JournalState:
     if state is None:
         state = JournalState(directory / FILE_NAME)
         if state.phase != Phase.UNKNOWN and not data_location.may_be_in_use():
-            # No other process runs, so the state is from an earlier run. The power may have failed
-            # since, or the database may have been replaced.
+            # No process is serving this data directory, so the state is from an earlier run. It
+            # cannot be trusted: the power may have failed, or the database may have been replaced.
             with state.locked():
                 state.reset(Phase.UNKNOWN)
         # If another thread has opened the file meanwhile, use that thread's object.

@@ -1,19 +1,18 @@
-"""Replicates the users who log in by single sign-on (OpenID Connect) to all nodes of a region.
+"""Replicates the users who log in by single sign-on (OpenID Connect) to all nodes of a cluster.
 
-A node creates or updates such a user when the identity provider sends the person to that node. The
-node then publishes the user in a register, a small value that is replicated to all nodes, and each
-node keeps its own `User` row in step with the register. So the person's login and API tokens also
-work on nodes that the provider has never sent them to.
+The identity provider sends a person to one node, and only that node creates or updates the user.
+But the person's login and API tokens must work on every node. So that node calls `publish`, which
+writes the user to a *register*, a small value that is replicated to all nodes. Each node then runs
+`_apply`, which updates its own three rows for the person: Django's `User`, this project's `Person`,
+and allauth's `SocialAccount`.
 
-A register is named by the person's sign-on ID, a hash of the provider's address and its ID for the
-person. These registers stay in the region, which is one cluster of nodes. A person has three rows
-on a node: Django's `User`, this project's `Person`, and allauth's `SocialAccount`.
+A register is named by the person's *sign-on ID*, a hash of the provider's address and of the
+provider's ID for the person. These registers never leave the cluster.
 
-Each login also writes a "confirmation" (see `sign_on_registers`), which has the person's groups at
-that time and a counter that tells which confirmation is the later one. The counter's field is named
-`revoked`, because confirmations are stored among the revocations of sessions. Confirmations do
-reach other regions. They can only take rights away, so another region can never give a person any
-rights here.
+A login is also recorded in a *confirmation* (see `sign_on_registers`), which has the groups that
+the provider has named, and a counter that is higher in a later confirmation. Confirmations do reach
+other clusters (regions), so that a person who has lost a group loses its rights everywhere. A
+confirmation can only take rights away, so another region can never give a person any rights here.
 """
 
 from collections.abc import Callable, Iterator
@@ -50,8 +49,8 @@ class SignOnPerson(TypedDict):
             the same text, because logins end when it changes.
         role: The person's role, or "" for none.
         groups: The person's groups at the provider.
-        confirmation: The counter of the latest confirmation that the publishing node knew. If a
-            node knows a later one, it lowers `role` to what that confirmation's groups allow.
+        confirmation: The counter of the latest confirmation that the publishing node knew. A node
+            that knows a later confirmation lowers the role to what the groups in it allow.
     """
 
     subject: str
@@ -66,7 +65,9 @@ class SignOnPerson(TypedDict):
 def publish(user: User) -> None:
     """Write a user's register, if the user logs in by single sign-on and has changed.
 
-    Nothing is written while registers cannot be replicated. `pending_changes` catches up later.
+    A user who has a password of their own is not published here. Nothing is written either while
+    `can_share` is false: on a node that is not in a cluster or takes no writes, or while another
+    node runs a release before 0.6.0. `pending_changes` catches up later.
     """
     account = SocialAccount.objects.filter(user=user).select_related("user__person").first()
     if account is None or account.user.has_usable_password():
@@ -83,6 +84,7 @@ def publish(user: User) -> None:
         no_password=user.password,
         role=services.role_of(user) or "",
         groups=sso_roles.groups_of(sso_roles.claims_of(account)),
+        # The counter is named `revoked`, as confirmations are stored like revocations of sessions.
         confirmation=sign_on_registers.last_confirmation(sign_on_id)["revoked"],
     )
     if value != SIGN_ON_PEOPLE.read(sign_on_id):
@@ -90,10 +92,11 @@ def publish(user: User) -> None:
 
 
 def pending_changes() -> Iterator[Callable[[], None]]:
-    """Yield a function for each user whose register is missing or gives too high a role.
+    """Yield a function for each user who still has to be published; calling it publishes the user.
 
-    Calling the function publishes the user. This catches up on what could not be published earlier,
-    for example before the other nodes were upgraded.
+    These are the users who have no register, or whose register has a higher role than the user has
+    on this node. This catches up on what could not be published earlier, for example before the
+    other nodes were upgraded.
     """
     has_provider = bool(settings.RS3GW_OIDC_ISSUER)
     if not has_provider or not login_registers.can_share():
@@ -118,8 +121,8 @@ def publish_removal(sign_on_id: str) -> None:
 
 def _write(sign_on_id: str, value: SignOnPerson | None) -> None:
     """Write a person's register, and after the commit wait briefly for the other nodes."""
-    # Collecting the change and discarding it keeps this write out of the audit log. That log names
-    # the person already, and the sign-on ID would mean nothing to its reader.
+    # Keep this write out of the audit log: `collect_changes` catches the log's entry, and nothing
+    # uses the result. The log names the person already, and the sign-on ID would tell nothing more.
     with audit_trail.collect_changes():
         event = write_register(SIGN_ON_PEOPLE, sign_on_id, value)
     transaction.on_commit(partial(write_modes.wait_for_members, event))
@@ -137,8 +140,8 @@ def _apply(sign_on_id: str, value: SignOnPerson | None) -> None:
         if user is not None:
             user.delete()
         return
-    # The sign-on ID also depends on the provider. A node with another provider, or with none,
-    # ignores the register.
+    # A node that has no provider ignores the register. So does a node with another provider,
+    # which computes another sign-on ID for the same subject.
     if not settings.RS3GW_OIDC_ISSUER or sso_roles.id_of(value["subject"]) != sign_on_id:
         return
     user = _save_user(user, sign_on_id, value)
@@ -157,6 +160,7 @@ def _save_user(user: User | None, sign_on_id: str, value: SignOnPerson) -> User:
     """
     account = SocialAccount.objects.filter(provider=PROVIDER, uid=value["subject"]).first()
     if user is None:
+        # A person may have been blocked before this node had a user for them.
         user = account.user if account else User(is_active=not sources.is_blocked(sign_on_id))
     user.username = _free_name(value["username"], user)
     user.password = value["no_password"]
@@ -165,6 +169,7 @@ def _save_user(user: User | None, sign_on_id: str, value: SignOnPerson) -> User:
     user.save()
     user.person, _ = Person.objects.update_or_create(user=user, defaults={"sign_on_id": sign_on_id})
     role = Role(value["role"]) if value["role"] else None
+    # `member_id` is used only for the role `MEMBER`. The sign-on ID is the same on every node.
     services.store_role(user, role, member_id=sign_on_id)
     account = account or SocialAccount(user=user, provider=PROVIDER, uid=value["subject"])
     stored_groups = sso_roles.groups_of(sso_roles.claims_of(account))
@@ -184,6 +189,6 @@ def _free_name(wanted: str, user: User) -> str:
     return next(name for name in names if not others.filter(username=name).exists())
 
 
-# The registers of this module. Each node calls `_apply` when a value changes. The admin does not
-# list them among the settings.
+# The registers of this module. Each node calls `_apply` when a value changes. `is_listed=False`
+# keeps the registers out of the web admin's list of settings.
 SIGN_ON_PEOPLE = registers.Kind("sign_on_person", SignOnPerson, apply=_apply, is_listed=False)

@@ -1,8 +1,9 @@
 """Keeps the lock files of a running node on exactly those disks that the node uses.
 
 The node's main process holds a lock on each disk, so that no second node can start there (see
-`folder_locks`). But a lock keeps its file system busy. So a disk that has failed, or was drained of
-its data, is unlocked and can then be unmounted. A disk that is added or returns is locked.
+`folder_locks`). But a file system with an open lock file cannot be unmounted. So a disk is unlocked
+when it has failed or was drained (emptied) of its data, and a disk is locked when it is added or
+works again.
 """
 
 from contextlib import suppress
@@ -16,18 +17,17 @@ from rs3gw.storage.disks import disk_list
 
 
 class OwnedDisks:
-    """Remembers which disk was in use at each path, as the main process was last told."""
+    """Notices changes in the node's list of disks, and has the main process update its locks."""
 
     def __init__(self) -> None:
-        # The result of `_ids_in_use` at the last change of the locks.
+        # The disk's ID by its path, as of the last change of the locks; "" for a disk not in use.
         self._ids: dict[str, str] = {}
 
     def follow_list(self) -> None:
         """Have the main process lock the disks that came into use, and unlock those that left.
 
-        A web process, which serves requests, calls this periodically to follow the node's list of
-        disks. If another disk has appeared at the same path, the old lock is released and a new
-        lock is taken.
+        A web process of the node calls this periodically. If another disk has appeared at the
+        same path, the old lock is released and a new lock is taken.
         """
         # If the list of disks cannot be read, other code reports that, and the next call tries
         # again.
@@ -42,7 +42,8 @@ class OwnedDisks:
 
     def _paths_to_release(self, current_ids: dict[str, str]) -> list[str]:
         """Return each path whose disk is gone, is out of use, or is another disk than before."""
-        # The remembered ID wins. A path that is seen for the first time thus counts as unchanged.
+        # The ID that each path had before. A path that is seen for the first time gets its current
+        # ID, so that the path is released only if its disk is not in use.
         former_ids = current_ids | self._ids
         released = []
         for path, former_id in former_ids.items():

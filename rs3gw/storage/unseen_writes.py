@@ -1,17 +1,17 @@
-"""Recognises writes of this node that its database has forgotten by going back to an older state.
-
-The node's log of changes has several shards, and each shard writes under an ID of its own, its
-`actor`. Each write has that ID, a sequence number, and a timestamp of the hybrid logical clock
-(`hlc`), which is an integer that grows with the time.
+"""Recognises writes that this node has forgotten because its database was replaced by an old copy.
 
 Regions (clusters that replicate to each other) compare their objects. Suppose that another region
-has a write whose number this node has already issued, but this node lacks the object. Normally the
-object was deleted here. But if the database was replaced by an older copy, the write may just be
-forgotten, because such a database issues the same numbers again.
+has an object that this node once wrote, but this node lacks the object. Either the object was
+deleted here, or the database has forgotten the write. The comparison asks `includes` to find out.
 
-The timestamps tell the two cases apart. At each start the node records a *gap*: the time from the
-newest change in its database to the start. A forgotten write has a timestamp within such a gap.
-After an ordinary restart, no write falls into the gap.
+Each write has the ID of its writer (`actor`), that writer's sequence number, and a timestamp
+(`hlc`, an integer from a hybrid logical clock). A node has several writers, each with a
+`ClockShard` row. Normally a sequence number that the writer has already issued proves that the
+database has seen the write. But an old copy of the database issues the same numbers again.
+
+So the timestamp decides. At each start the node records a *gap* for each writer: the time from the
+writer's newest write in the database to the start. After an ordinary restart, no write falls into
+the gap. But if Monday's database is put back on Wednesday, Tuesday's writes do.
 
 The gaps are kept in a file, so that they outlast a database that is replaced again.
 """
@@ -43,13 +43,13 @@ class _Gap(NamedTuple):
 
 
 def record_gap() -> None:
-    """Record the gap from the database's newest change until now.
+    """Record for each writer the gap from its newest write in the database until now.
 
     Call this when the node starts, before anything is written.
     """
     # `pack` converts Unix milliseconds to a timestamp of the hybrid logical clock.
     now_hlc = hlc.pack(clock.now_ms())
-    # A shard's `hlc` is its newest timestamp. If that is not in the past, the shard has no gap.
+    # A row's `hlc` is the writer's newest timestamp. If that is not in the past, there is no gap.
     gap_starts = set(ClockShard.objects.filter(hlc__lt=now_hlc).values_list("actor", "hlc"))
     try:
         with locked_directory(_path().parent):
@@ -92,7 +92,7 @@ def _read() -> tuple[_Gap, ...]:
 def _parse(stored: bytes) -> tuple[_Gap, ...]:
     """Parse the contents of the file. The last result is cached.
 
-    `resettable` only registers the cache, so that it is cleared with the process's other state.
+    `resettable` only registers the cache, so that tests can clear it.
     """
     return tuple(_Gap(*row) for row in json.loads(stored))
 

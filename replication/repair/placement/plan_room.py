@@ -1,23 +1,21 @@
-"""Measures whether the region's data fits under a placement plan, and explains what is lacking.
+"""Checks whether a cluster's data would still fit on its disks after a planned change.
 
-Before the region (a cluster of nodes) changes its protection or admits a node, and before a disk is
-drained, `lack_of_room` checks that the change can be completed. This module collects the stored
-sizes and the free space of the nodes, and `core.change_room` does the arithmetic.
+Such a change is more protection against failures, a new node, or the draining (emptying) of a disk.
+A change must not begin unless it can finish, so its callers first ask `lack_of_room`. This module
+collects the stored sizes and the nodes' free space, and `core.change_room` does the arithmetic.
 
-- A *body* is the stored bytes of an object. A *large* body is big enough for erasure coding.
-- A *plan* says in which *form* bodies are kept: as whole copies (`k` = 1), or as the pieces of an
-  erasure code of which any `k` restore the body.
-- `PlanInputs` has all that a plan is computed from: the nodes, the protection goal, and the stored
-  maps that assign bodies to nodes.
-  Its `piece_plan()` has the nodes and the form, and its `plan()` also has the map.
-- A *disk* is a folder in which a node stores bodies. Disks on the same *drive* (the hardware) fail
-  together, so a plan counts them as one. To *drain* a disk is to move all its bodies elsewhere.
-- A `Machine` is a node in a plan. Its `disks` are one number of bytes for each of its disks.
-- A *group* is all bodies whose files lie on the same nodes in the same form. A *load* is a number
-  of bodies with their total size.
-- A `Room` is the free and the total bytes of a node or a disk. Background work must leave some
-  space for the writes of clients. So it may use only `Room.rebuild_bytes` for whole copies, and
-  `Room.coding_bytes` for pieces.
+A *body* is the stored bytes of an object. Its *form* is either whole copies (`k` = 1), or the
+pieces of an erasure code of which any `k` restore the body. Only *large* bodies are erasure-coded.
+
+A *plan* says how bodies are to be stored. It is computed from `PlanInputs`, which has the nodes and
+the wanted protection. `inputs.piece_plan()` tells the nodes and the form, and `inputs.plan()` also
+tells which bodies belong on which nodes.
+
+Two types describe the space of a node:
+
+- A `Room` is the free and the total bytes of a node, or of one disk.
+- A `Machine` is a node with a number of bytes for each of its disks. Depending on the function,
+  these numbers are capacities or free bytes.
 """
 
 from collections import Counter
@@ -40,15 +38,19 @@ from rs3gw.storage.core.disk_states import DiskUse, by_drive, sum_by_file_system
 from rs3gw.storage.disks import body_locations, disk_list
 from rs3gw.storage.disks.disk_reserve import RESERVE_FRACTION
 
-# The fraction of a new disk that rebuilt data can use at least. The rest is the disk's reserve, and
-# the space that rebuilds leave for the writes of clients.
+# The fraction of a new disk that background work, such as a rebuild of lost files, can surely fill.
+# The rest is left for the writes of clients, or is the reserve that every disk keeps free.
 USABLE_SHARE = 1 - CLIENT_SHARE - RESERVE_FRACTION
 # The space of nodes that have not joined yet, by their names; None if there are no such nodes.
 NewRooms = Mapping[str, Room] | None
 
 
 def stored() -> Stored:
-    """Return the load of each group, separately for the small bodies and for the large bodies."""
+    """Return how many bodies are stored and where, separately for small and for large bodies.
+
+    Both parts map a *group* to its *load*. A group is all bodies whose files lie on the same nodes
+    in the same form, and its load is the number and the total size of those bodies.
+    """
     large = copy_counts.large_groups()
     small = copy_tally.minus(copy_counts.groups(), large)
     return Stored(small=small, large=large)
@@ -61,10 +63,11 @@ def lack_of_room(
 
     Args:
         after: The inputs with the change.
-        before: The inputs without the change. If they are given, and bodies must be rewritten, the
-            change must also leave room for new objects.
+        before: The inputs without the change. If they are given, and the change needs new copies or
+            pieces, the disks must also keep room for new objects. With None, it is enough that the
+            stored bodies fit.
         rooms: The space of nodes that are about to join.
-        disk_id: A disk of this node that is to be drained, and so does not count.
+        disk_id: A disk of this node that is to be drained, and so does not count; "" for none.
     """
     plan, bodies = after.piece_plan(), stored()
     # The fraction of all bytes that are in large bodies.
@@ -72,13 +75,14 @@ def lack_of_room(
     needed_bytes = stored_bytes = move_previews.total_load().size_bytes
     if not stored_bytes:
         return ""
-    # First, there must be enough disks and nodes to keep the files of a body apart.
+    # First, there must be enough disks and nodes to keep the files of a body apart. The needs of
+    # the erasure code count only if there are large bodies.
     missing_disks, missing_nodes = piece_room.lack(plan, is_coded=bool(large_share))
     if too_few_message := plan_texts.lack(plan, missing_disks, missing_nodes):
         return too_few_message
     # Second, all bodies must fit once the change is complete.
     if before and bodies.to_write(plan).bodies > 0:
-        # The change writes new files, so add room for growth to the stored bytes.
+        # The new plan needs files that do not exist yet, so also require room for growth.
         needed_bytes = change_room.needed_bytes(stored_bytes, _room_bytes(before, rooms))
     space = _space(after, rooms, disk_id)
     room_bytes = change_room.room_bytes(plan, space, large_share)
@@ -99,7 +103,10 @@ def lack_of_room(
 
 
 def _what_to_add(space: Space, needed_bytes: int) -> str:
-    """Return the advice on how much disk space to add, and to which nodes."""
+    """Return the advice on how much disk space to add, and to which nodes.
+
+    If every node has enough in total for its share of `needed_bytes`, the advice names no node.
+    """
     missing = change_room.missing_by_node(space, needed_bytes)
     parts = [
         f"at least {format_bytes(int(size / USABLE_SHARE))} to {name}"
@@ -147,11 +154,14 @@ def _space(inputs: PlanInputs, rooms: NewRooms = None, disk_id: str = "") -> Spa
     node_rooms = _rooms(plan, rooms)
 
     def free_for_new_form(room: Room) -> int:
+        # Both figures are the free bytes minus a margin for the writes of clients. The margin is
+        # smaller for erasure coding, because coding frees space in the end.
         return room.rebuild_bytes if k == 1 else room.coding_bytes
 
     free_by_node = {
         name: replace(room, free_bytes=free_for_new_form(room)) for name, room in node_rooms.items()
     }
+    # Disks on the same drive (the hardware) fail together, so a plan counts them as one disk.
     own_drive_rooms = member_room.own_devices().values()
     free_on_own_drives = [free_for_new_form(room) for room in own_drive_rooms]
     machines = usable(plan, down=(), disk_id=disk_id, new=rooms)
@@ -167,26 +177,30 @@ def _machines_with(
 ) -> list[Machine]:
     """Return the nodes of a plan with a number of free bytes for each of their disks.
 
+    Nodes report only their total space, so the free bytes of each disk are an estimate.
+
     Args:
-        rooms: The space of each whole node, from which the figures of its disks are estimated.
-        own_disks: The measured figures of this node's disks, which replace the estimate unless they
-            are empty.
+        rooms: The total space of each node. A node that is missing here is left out of the result.
+        own_disks: The measured bytes of each of this node's disks, which replace the estimate. If
+            the collection is empty, this node is estimated like the others.
     """
     estimated = piece_room.with_rooms(plan, rooms)
     return piece_room.with_disks(estimated, identity.load().node_id, own_disks)
 
 
 def _without_leftovers(machine: Machine, k: int) -> Machine:
-    """Return a node with its disks reduced by the files that an abandoned change has left there.
+    """Return a node with its capacity reduced by the files that an abandoned change has left there.
 
-    This applies only to a node that waits to be admitted. It may have files of another code than
-    the planned code `k`, and those take space until the new change is complete. All its disks are
-    reduced by the same fraction.
+    This applies only to a *waiting* node: a new node that gets no bodies until the cluster has
+    found room for the change that includes the node. Such a node may have files of another form
+    than the planned form `k`, and those take space until the new change is complete. All disks of
+    the node are reduced by the same fraction.
     """
     name = machine.node_id
     if name not in body_holders.current_inputs().waiting_nodes:
         return machine
-    # A file of the code `other_k` has 1/`other_k` of its body's size.
+    # `counts_in` tells for each form how many files of one body each node has. A file of the form
+    # `other_k` has 1/`other_k` of its body's size.
     leftover_bytes = sum(
         load.size_bytes * files_by_node.get(name, 0) // other_k
         for group, load in copy_counts.large_groups().items()
@@ -198,7 +212,7 @@ def _without_leftovers(machine: Machine, k: int) -> Machine:
 
 
 def _rooms(plan: PiecePlan, new: NewRooms) -> dict[str, Room]:
-    """Return the space of each node of a plan.
+    """Return the space of each node of a plan: from `new` if listed there, or else as reported.
 
     A node that has announced its disks, but has not reported its free space yet, counts as full.
     """
@@ -222,7 +236,7 @@ def usable(
     may use. This node's disks are measured one by one. For another node only the total is known.
 
     Args:
-        down: The nodes whose space does not count.
+        down: The nodes to leave out of the result.
         disk_id: A disk of this node that does not count; "" for none.
         new: The space of nodes that are about to join.
     """
@@ -232,7 +246,8 @@ def usable(
     # `working_disks` has the number of working disks by the node's name.
     for name in plan.working_disks.keys() - down:
         capacity_bytes = reported[name].rebuild_bytes + copy_tally.bytes_on(groups, name)
-        # Describe the node as empty, so that its whole capacity is divided among its disks.
+        # `_machines_with` divides a node's free bytes among its disks. Describe the node as empty,
+        # so that its whole capacity is divided.
         rooms[name] = Room(free_bytes=capacity_bytes, total_bytes=capacity_bytes)
     own_drives = _own_drive_capacities(disk_id)
     # A node that stores its bodies at an S3 endpoint has unlimited space, whatever its drives.
@@ -243,8 +258,9 @@ def usable(
 def _own_drive_capacities(excluded_disk_id: str) -> list[int]:
     """Return the capacity for bodies of each of this node's drives, leaving one disk out.
 
-    A disk is a folder. Several disks may share a file system (`device`), whose free space must
-    count only once, and several file systems may share a drive.
+    A disk is a folder in which the node stores bodies. Several disks may share a file system, which
+    `disk.device` identifies, and whose free space must count only once. Several file systems may in
+    turn share a drive (the hardware).
     """
     in_use = (d for d in disk_list.all_disks() if d.is_working and d.use == DiskUse.IN_USE)
     staying = [disk for disk in in_use if disk.id != excluded_disk_id]

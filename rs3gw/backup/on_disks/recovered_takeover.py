@@ -1,16 +1,19 @@
-"""Lets the takeover of MinIO's drives continue after a node was recovered without its settings.
+"""Lets a node go on importing from MinIO's drives after the node has lost its own settings.
 
-In a takeover, a node runs on the drives of a former MinIO server, keeps its own files in a hidden
-folder on each drive, and copies MinIO's objects in the background. Until that is done, it needs the
-settings that name MinIO's drives. So the backup of the database on the node's disks carries those
-settings in its manifest, and a recovery restores them.
+In a *takeover*, a node runs on the drives of a former MinIO server, and copies MinIO's objects in
+the background. A *drive* is one of MinIO's top folders. On each drive, the node stores its own data
+in a hidden folder, which is called a *disk*.
 
-MinIO's own variables are not kept on the disks, because they contain MinIO's keys.
+Until all objects are copied, the node needs the settings of the takeover, above all the paths of
+the drives. These settings survive the loss of the node's data directory as follows:
 
-A "drive" here is one of MinIO's top folders, and a "disk" is a folder in which the node stores
-objects. In a takeover, each disk is the hidden folder on a drive. The "restored settings" are a
-file in the data directory whose values serve as defaults at each start. `minio_drives.SETTING` is
-the name RS3GW_MINIO_DRIVES, whose value is the paths of the drives, separated by commas.
+1. The node backs up its database to its disks. `for_manifest` adds the settings to the manifest,
+   the description of that backup.
+2. After a recovery from the backup, `adopt` saves the settings as *restored settings*: a file in
+   the data directory whose values serve as defaults at each start.
+3. `notes` tells the operator what is left to do.
+
+MinIO's own environment variables are not backed up, because they contain MinIO's secret keys.
 """
 
 import os
@@ -28,15 +31,18 @@ from rs3gw.storage.disks import disk_list
 # The name of the manifest's field with the settings.
 FIELD = "takeover_settings"
 # These settings are read before the data directory is known, so the file of restored settings in
-# that directory cannot set them. The operator is told to set them again.
+# that directory cannot set them. They are saved there all the same: `rs3gw setup` takes them from
+# the file, and `notes` shows the operator the values to set again.
 _READ_EARLY = ("RS3GW_CORS_ORIGINS", "RS3GW_ACCEPT_ANY_REGION", "RS3GW_ENCRYPT_NEW_OBJECTS")
+# All settings of a takeover. `minio_drives.SETTING` is the name RS3GW_MINIO_DRIVES, whose value is
+# the paths of the drives, separated by commas.
 _SETTINGS = (minio_drives.SETTING, "RS3GW_MINIO_IS_SILO", "RS3GW_MINIO_RANDOM_ETAGS", *_READ_EARLY)
 
 
 def for_manifest() -> dict[str, dict[str, str]]:
     """Return the field of a backup's manifest with the settings of this node's takeover.
 
-    Without a takeover the field is empty. Only manifests from before 0.6.0 lack it.
+    Without a takeover the field is empty. Only manifests from before release 0.6.0 lack the field.
     """
     raw_values = {name: env.raw_value(name) for name in _SETTINGS}
     values = {name: value for name, value in raw_values.items() if value}
@@ -46,8 +52,8 @@ def for_manifest() -> dict[str, dict[str, str]]:
 def adopt(manifest: Mapping[str, Any]) -> None:
     """Save the takeover's settings from a manifest as the defaults of the next start.
 
-    The drives are saved with their present paths. While an import job has not ended, a setting that
-    keeps clustering off is saved too.
+    The drives are saved with the paths at which they are mounted now. If the import of any bucket
+    has not ended, a setting that keeps clustering off is saved too.
 
     Nothing is saved if the environment names MinIO's drives already, or if there was no takeover.
     """
@@ -74,7 +80,8 @@ def _settings_of_older_backup(manifest: Mapping[str, Any]) -> dict[str, str]:
     """
     drives_of_disks = map(_drive_of, manifest["disk_paths"].values())
     drives = [drive for drive in drives_of_disks if drive]
-    # Disks on MinIO's drives count only if an import job is this node's, or no node's yet.
+    # Disks on MinIO's drives do not prove a takeover. There must also be an import job that belongs
+    # to this node, or to no node yet ("").
     has_jobs = any(job.node in ("", identity.load().node_id) for job in takeover_status.jobs())
     return {minio_drives.SETTING: ",".join(drives)} if drives and has_jobs else {}
 
@@ -82,9 +89,11 @@ def _settings_of_older_backup(manifest: Mapping[str, Any]) -> dict[str, str]:
 def _at_present_paths(drives: Sequence[str], former_paths: Mapping[str, str]) -> list[str]:
     """Return MinIO's drives with the paths at which they are mounted now.
 
-    The result has as many entries as `drives`: a dead drive keeps a place in the list.
+    A drive is recognised by the ID of the disk on it. The result has as many entries as `drives`,
+    because a drive that has failed keeps a place in the list.
 
     Args:
+        drives: The paths of the drives when the backup was made.
         former_paths: The path of each of the node's disks, by its ID, when the backup was made.
     """
     # The present path of each working drive, by its former path.
@@ -94,20 +103,25 @@ def _at_present_paths(drives: Sequence[str], former_paths: Mapping[str, str]) ->
         if disk.is_working
     }
     updated = [present_path_of.get(drive.strip()) or drive.strip() for drive in drives]
-    # If a drive has moved to a dead drive's path, that path occurs twice in `updated`. Drop the
-    # duplicate, and append former paths that are now unused to keep the number of drives.
+    # If a drive has moved to a failed drive's path, that path occurs twice in `updated`. Drop the
+    # duplicate, and append former paths that are now unused to keep the number of drives. For
+    # example, if /a has failed and /b is now mounted at /a, then [/a, /a] becomes [/a, /b].
     distinct_paths = list(dict.fromkeys([*updated, *drives]))
     return distinct_paths[: len(drives)]
 
 
 def _drive_of(disk_path: str) -> str:
-    """Return the path of MinIO's drive on which a disk is the hidden folder, or else "" if none."""
+    """Return the path of the drive that contains a disk; "" if the disk is no takeover's folder."""
     path = Path(disk_path)
     return str(path.parent) if path.name == minio_drives.OWN_FOLDER else ""
 
 
 def is_unfinished() -> bool:
-    """Return whether some of MinIO's objects are still only in MinIO's files."""
+    """Return whether some of MinIO's objects are still only in MinIO's files.
+
+    Unlike the check in `adopt`, this ignores an open import job that has stopped copying and only
+    waits, for example for the operator.
+    """
     return any(map(takeover_status.is_copying, takeover_status.jobs()))
 
 
@@ -117,6 +131,7 @@ def notes() -> Iterator[str]:
     drives = restored.get(minio_drives.SETTING) or ",".join(settings.RS3GW_MINIO_DRIVES)
     if is_unfinished():
         yield "The takeover of MinIO's drives is not finished, so keep MinIO's files."
+        # MinIO keeps `SYSTEM_FOLDER` on each drive, so that folder shows that a drive is mounted.
         folders = (Path(drive, minio_drives.SYSTEM_FOLDER) for drive in drives.split(",") if drive)
         is_any_drive_mounted = any(os.access(folder, os.F_OK) for folder in folders)
         if is_any_drive_mounted:

@@ -1,16 +1,17 @@
-"""Chooses which node gets which copy or piece of a body, and compares such sets of files.
+"""Chooses which node gets which copy or piece of a body, and compares such plans with what exists.
 
-A body is the stored bytes of an object. Its files are whole copies, or pieces of an erasure code of
-which any `k` restore the body. `Piece(k, number)` names a file; whole copies have k = 1, and
-`WHOLE`, which is `Piece(1, 0)`, is a node's first copy. Further copies on the same node have higher
-numbers. A zone is a group of nodes that can fail together. Two types occur throughout:
+A *body* is the stored bytes of an object. Its *files* are either whole copies, or pieces of an
+erasure code of which any `k` restore the body. New writes and the background repair both plan with
+these pure functions, so the repair finds nothing to correct after a healthy write.
 
+The functions work on one body at a time, with these types:
+
+- `Piece(k, number)` names a file, even a whole copy, for which k is 1. A node's first whole copy is
+  `WHOLE`, which is `Piece(1, 0)`. Further copies on the same node have higher numbers.
 - `Files` is a plan: the files that each node should have.
-- `Holdings` is the present state: the files that each node has, grouped by disk. One node's part
-  is a `Holding`: a tuple with an entry for each disk, which is the tuple of that disk's files.
-
-A new write and the repair queue both plan with these pure functions, so the queue finds nothing to
-correct after a healthy write.
+- `Holdings` is the present state: a `Holding` for each node. A `Holding` has a tuple of files for
+  each disk that has any. So `((a,), (b, c))` means that `a` is on one disk, and `b` and `c` share
+  another disk.
 """
 
 from collections import Counter, defaultdict
@@ -46,7 +47,8 @@ def missing_from(files: Files, held: Holdings) -> dict[str, list[Piece]]:
 def spread_over_zones(nodes: Sequence[str], zones: Mapping[str, str], how_many: int) -> list[str]:
     """Choose up to `how_many` nodes, spread evenly over the zones.
 
-    Each choice takes the first remaining node among those whose zone was chosen least often.
+    A zone is a group of nodes that can fail together, and `zones` has the zone of each node. Each
+    choice takes the first remaining node among those whose zone was chosen least often.
     """
     remaining = list(nodes)
     chosen: list[str] = []
@@ -60,14 +62,15 @@ def spread_over_zones(nodes: Sequence[str], zones: Mapping[str, str], how_many: 
 def copies_on(
     nodes: Sequence[str], copies: int, disks_of: Callable[[str], int], held: Holdings
 ) -> Files:
-    """Plan whole copies: one on each of the nodes, and more if that gives fewer than `copies`.
+    """Plan whole copies: one on each node, and further ones until there are `copies` in all.
 
-    The nodes take the further copies in turn, as long as each copy gets a disk of its own. With too
-    few disks, the plan has fewer than `copies` copies.
+    The nodes take the further copies in turn, as long as each copy gets a disk of its own. For
+    example, three copies on the nodes A and B are two on A and one on B. With too few disks, the
+    plan has fewer than `copies` copies.
 
     Args:
         disks_of: Returns how many disks of a node can take a copy.
-        held: The files that exist already. Their numbers are reused.
+        held: The files that exist already. The plan prefers these copies to new copies.
     """
     if copies <= len(nodes):
         return {node: [WHOLE] for node in nodes}
@@ -92,15 +95,15 @@ def whole_copies(holding: Holding, further: int) -> list[Piece]:
 
 
 def pieces_on(slots: Sequence[str], k: int, held: Holdings) -> Files:
-    """Plan the pieces of an erasure code: one piece for each slot.
+    """Plan which pieces of an erasure code each node gets: one piece for each of its slots.
 
-    Which piece numbers a node gets does not matter, because a write may have to choose them before
-    it knows its body's hash. So a node keeps the pieces that it already has. Where there is a
-    choice, slot number n gets piece number n.
+    Normally slot number n gets piece number n. But a write may have to hand out the pieces before
+    it knows the body's hash, on which the slots depend. So any assignment of the numbers is valid,
+    and a node keeps the pieces that it already has.
 
     Args:
-        slots: The node that the placement map names for each piece. A node may occur several
-            times.
+        slots: A node's name for each piece of the code. For example, with ["A", "B", "A"], node A
+            gets two pieces and node B gets one.
         held: The files that exist already.
     """
     present = {node: pieces_in(held.get(node, ())) for node in set(slots)}
@@ -134,15 +137,15 @@ def domains_to_lose(files: Files, domain_of: Callable[[str], str] = str) -> int:
     """Return the smallest number of failure domains whose loss makes the body unreadable.
 
     Args:
-        domain_of: Returns the failure domain of a node, such as its zone. By default each node is
-            a domain of its own.
+        domain_of: Returns the failure domain of a node, such as its zone. The default returns the
+            node's name unchanged, so that each node is a domain of its own.
     """
     files_by_domain = Counter(domain_of(node) for node, pieces in files.items() for _ in pieces)
     k = min((piece.k for pieces in files.values() for piece in pieces), default=1)
-    # At worst the domains with the most files fail first, and the smallest are left. So the running
-    # totals, from the smallest domain up, are the files that are left just before each failure.
-    # Every failure that still finds the body readable is needed to lose it. With k = 2 and domains
-    # of 1, 1 and 2 files, the totals are 1, 2 and 4, so two domains must fail.
+    # In the worst case the domains fail from the largest to the smallest. Count the failures before
+    # which at least `k` files are left. With k = 2 and domains of 2, 1 and 1 files, 4 files are
+    # left before the first failure, 2 before the second, and 1 before the third: the result is 2.
+    # The running totals from the smallest domain up are these same numbers, in reverse order.
     files_left_before_failure = accumulate(sorted(files_by_domain.values()))
     return sum(files_left >= k for files_left in files_left_before_failure)
 
@@ -151,13 +154,15 @@ def domains_to_lose(files: Files, domain_of: Callable[[str], str] = str) -> int:
 class StandIns:
     """Reassigns pieces from a node that cannot keep them to other nodes, which *stand in* for it.
 
-    A piece is reassigned only if the body then still survives the required number of failed nodes
-    and zones, or at least as many as before.
+    Callers use `present` first, to keep the stand-ins that have their pieces already, and then
+    `planned`, to find new stand-ins. A piece is reassigned only if the body then still survives the
+    required number of failed nodes and zones, or at least as many as before.
 
     Attributes:
         candidates: The nodes that may stand in, the best first.
         zones: The zone of each node.
-        node_copies: One more than the number of nodes that may fail. It applies to zones too.
+        node_copies: The required protection. The body must survive the failure of `node_copies - 1`
+            nodes, and likewise of `node_copies - 1` zones.
     """
 
     candidates: Sequence[str]
@@ -191,7 +196,8 @@ class StandIns:
         Return None if any such piece finds no stand-in.
 
         Args:
-            fitting: Returns how many pieces a node can keep in all.
+            fitting: Returns how many of this body's pieces a node can keep, including those that
+                the node has already.
         """
         for node, missing in missing_from(files, held).items():
             # Only missing pieces are reassigned, those with the highest numbers.
@@ -224,7 +230,7 @@ class StandIns:
     def _is_as_safe(self, after: Files, before: Files) -> bool:
         """Return whether a changed plan survives enough failed nodes, and enough failed zones.
 
-        Enough is what the region requires, or what the former plan survived if that is less.
+        Enough is what `node_copies` requires, or what the former plan survived if that is less.
         """
 
         def node_itself(node: str) -> str:

@@ -1,13 +1,17 @@
-"""Builds the answer of `rs3gw sync`: whether each destination has the changes of all nodes.
+"""Gathers the data for the command `rs3gw sync`, which shows whether replication has caught up.
 
-Each node of a region (a cluster) sends its own changes to each destination, which is another node
-of the region (the kind `member`) or a remote region. A "link" is one node's report about one
-destination, from `GET /api/cluster/sync`. This module collects the links of all nodes, and merges
-them into one link for each destination.
+Each node of a region (a cluster) sends its own changes to each *destination*, which is another node
+of the region (of the kind "member") or a remote region. A node's report about one destination is a
+*link*, and `GET /api/cluster/sync` returns the links of one node. A destination is in sync only if
+it has the changes of all nodes. So `read` collects the links of all nodes, and merges them into one
+link for each destination.
 
-An `Answer` has one node's response in `answer`, or else a sentence in `unknown` that says why the
-node gave none. The *answering* node is the one that the command has reached. It relays (forwards)
-the requests for the other nodes.
+The command talks only to one node, the *answering node*, which forwards requests to the other
+nodes. Each node's result arrives as an `Answer`. Its `answer` is the node's response. If the node
+gave none, its `unknown` is a sentence that says why, and otherwise `unknown` is "".
+
+Nodes of release 0.5.0, here called *older* nodes, may still run during a rolling upgrade. They
+cannot forward requests.
 """
 
 from collections import defaultdict
@@ -24,8 +28,12 @@ from rs3gw.common.releases import Level, fallback_for
 PATH = "/api/cluster/sync"
 # The timeout of the second request to a node that did not answer the request for all nodes in time.
 SLOW_NODE_SECONDS = 10
-# A link has `kind`, `destination`, `is_in_sync`, the sentences in `reasons` (why it is not in sync)
-# and `notes`, the ids of its problems in `conditions`, and the measurements in `evidence`, or None.
+# A link has these fields:
+# - `kind` and `destination`, which together identify the destination;
+# - `is_in_sync`, and in `reasons` the sentences that say why the destination is not in sync;
+# - `notes`, further sentences for the reader;
+# - `conditions`, the IDs of the link's problems;
+# - `evidence`, the measurements behind the verdict, or None.
 Link = Mapping[str, Any]
 
 
@@ -37,9 +45,8 @@ def read() -> Any:
     """
     region = node_choice.region()
     is_one_node = node_choice.given_node() not in ("", node_choice.ALL)
-    # `region.older` has the nodes of releases before 0.6.0, which cannot forward requests.
-    # `has_relay` says that the answering node can. Behind a load balancer (`is_balanced`), the
-    # command can reach a newer node even if the one that has answered is old.
+    # `has_relay` says that the answering node can forward requests. If that node is an older node,
+    # the command may still reach a newer node through a load balancer (`is_balanced`).
     has_newer_node = len(region.older) < len(region.nodes)
     can_forward = region.has_relay or (has_newer_node and region.is_balanced)
     if is_one_node:
@@ -49,27 +56,29 @@ def read() -> Any:
     can_ask_other_nodes = can_forward and region.has_peers
     if not can_ask_other_nodes:
         return invocation.api().send("GET", PATH)
+    # `node_answers.ask` sends a single request for all nodes.
     answers = [_ask_again(reply, region.older) for reply in node_answers.ask(PATH)]
     links = judge(answers, first=region.answering)
     if invocation.reader() is not Reader.PERSON:
-        # Scripts expect no link to the node that answers, so they get that link only if it is not
-        # in sync.
+        # The output goes to a script. Scripts expect one node's report, which has no link to that
+        # node itself. So they get the link to the answering node only if it is not in sync.
         links = [link for link in links if not _is_in_sync_link_to(region.answering, link)]
     return {"links": links}
 
 
 def _is_in_sync_link_to(node: str, link: Link) -> bool:
-    """Return whether a link leads to this node of the region, and is in sync."""
+    """Return whether a link has the region's node `node` as its destination, and is in sync."""
     return bool(link["kind"] == "member" and link["destination"] == node and link["is_in_sync"])
 
 
 def _ask_again(reply: Answer, older: Sequence[str]) -> Answer:
     """Repeat the request for a node that gave no answer, with a longer timeout.
 
-    A node waits some seconds for its newest changes to arrive before it answers, which can exceed
-    the timeout of the request for all nodes. `reply` is returned unchanged if the node has
-    answered, if the retry fails too, or if the region has `older` nodes (of releases before
-    0.6.0), which would ignore `?node=`.
+    Before a node answers, it waits some seconds for its newest changes to reach their destinations.
+    That wait can exceed the timeout of the request for all nodes.
+
+    `reply` is returned unchanged if the node has answered, or if the retry fails too. There is no
+    retry if the region has `older` nodes: they ignore `?node=`, and would answer for themselves.
     """
     has_answered = not reply.unknown
     if has_answered or older:
@@ -86,8 +95,8 @@ def judge(answers: Sequence[Answer], *, first: str) -> list[Link]:
     """Merge the links of all nodes into one link for each destination.
 
     A destination is in sync only if every node says so. A node that gave no answer is itself listed
-    as a destination that is not in sync. The exception is a node of release 0.5.0, whose links are
-    taken from its last report to the other nodes.
+    as a destination that is not in sync. The exception is an older node, whose links are taken from
+    its last report to the other nodes.
 
     Args:
         answers: Each node's response to `GET /api/cluster/sync`.
@@ -112,9 +121,10 @@ def judge(answers: Sequence[Answer], *, first: str) -> list[Link]:
     return [_joined(by_node) for _, by_node in sorted(by_destination.items())]
 
 
+# The decorator changes nothing. It marks code that is needed only beside nodes of release 0.5.0.
 @fallback_for(Level.V0_5_0)
 def _links_of_older_nodes(answers: Sequence[Answer]) -> dict[str, Sequence[Link]]:
-    """Return the links of each node of release 0.5.0 by name, as upgraded nodes report them."""
+    """Return each older node's links by that node's name, as the newer nodes have reported them."""
     responses = (reply.answer for reply in answers if not reply.unknown)
     return {old["node"]: old["links"] for response in responses for old in response["older_nodes"]}
 
@@ -131,7 +141,8 @@ def _placeholder_link(node: str, *, reasons: Sequence[str] = (), notes: Sequence
 def _joined(by_node: Mapping[str, Link]) -> Link:
     """Merge several nodes' links to the same destination into one link.
 
-    The fields that are not merged come from the first link that has evidence.
+    `by_node` has each link under the name of the node that reports it. The fields that are not
+    merged, such as `evidence`, come from the first link that has evidence.
     """
     links = sorted(by_node.values(), key=lambda link: link["evidence"] is None)
     preferred_link = links[0]
@@ -147,12 +158,13 @@ def _joined(by_node: Mapping[str, Link]) -> Link:
 
 
 def _texts(by_node: Mapping[str, Link], field: str) -> Iterator[str]:
-    """Yield each distinct sentence in the links' `field` once.
+    """Yield each distinct sentence in the links' `field` once, with the nodes that reported it.
 
-    A sentence gets the prefix "From NODE, NODE:" with the nodes that reported it. The prefix is
-    left out if there are several senders and all of them reported the sentence, or if the sentence
-    comes from the destination's `_placeholder_link`.
+    These nodes are named in a prefix, as in "From node-1, node-2: ...". The prefix is left out if
+    several nodes send to the destination and all of them reported the sentence, or if the sentence
+    comes from a `_placeholder_link`.
     """
+    # Only a placeholder link is filed under the name of its own destination.
     senders = {node for node, link in by_node.items() if node != link["destination"]}
     nodes_by_text: dict[str, list[str]] = defaultdict(list)
     for node, link in by_node.items():

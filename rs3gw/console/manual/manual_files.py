@@ -18,11 +18,12 @@ from rs3gw.common.web.node_urls import ADMIN
 from rs3gw.console.manual import manual_index
 
 FOLDER = "docs/"
+# The manual's front page and table of contents.
 INDEX = "docs/README.md"
 INDEX_URL = ADMIN + FOLDER
-# The files below `HOME`, which is the installed package or else the checkout: the pages, their
-# pictures, and the files that the pages tell a reader to open or copy. `pyproject.toml` puts them
-# into the wheel. Source code is left out.
+# The manual's files: the pages, their pictures, and the files that the pages tell a reader to open
+# or copy. Source code is left out. The patterns are relative to `HOME`, which is the root of a
+# checkout, or else the installed package, into which `pyproject.toml` puts these files.
 _PATTERNS = (
     "docs/**/*.md",
     "docs/**/*.png",
@@ -34,7 +35,8 @@ _PATTERNS = (
     "docker/prometheus/alerts.yml",
     "docker/proxies/*",
 )
-# The files below `PACKAGES_FOLDER`, which contains `rs3gw`, `cluster` and `replication`.
+# Further pages, which lie among the source code. These patterns are relative to `PACKAGES_FOLDER`,
+# the folder that contains the packages `rs3gw`, `cluster` and `replication`.
 _PATTERNS_IN_PACKAGES = ("cluster/**/README.md", "replication/**/README.md")
 
 
@@ -57,7 +59,7 @@ def read(name: str) -> str:
 
 @cache
 def index_entries() -> Sequence[manual_index.Entry]:
-    """Return the pages that the manual's index lists and this installation has, in their order."""
+    """Return the pages that `INDEX` lists and this installation has, in the order of that list."""
     return [entry for entry in manual_index.entries(read(INDEX)) if entry.path in files()]
 
 
@@ -83,7 +85,8 @@ def url_of(reference: str) -> str:
 def url_of_link(link: str, *, on_page: str) -> str:
     """Return where a link in the Markdown of a page leads in the admin; "" if it leads nowhere.
 
-    A web or mail link is returned unchanged, and any other link to the outside gives "".
+    An http, https or mailto link is returned unchanged. Any other link with a scheme or a host
+    gives "", and so does a link to a file that is not part of the manual.
 
     Args:
         link: The link's target as the Markdown has it.

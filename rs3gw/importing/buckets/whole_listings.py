@@ -1,15 +1,19 @@
 """Answers S3 listings of a bucket that is still being imported from MinIO's drives.
 
-The listings show the bucket as it will be after the import. They merge two sources in key order:
-the entries (stored versions) in this region's database, called "here", and the catalog, which lists
-all versions on MinIO's drives and does not change. Each key is decided once from both sources, so a
-key that is copied meanwhile is neither missed nor listed twice.
+Clients use such a bucket while its objects are copied, so a listing must also show the objects that
+have not arrived yet. The S3 list operations then call `list_keys` and `list_versions` of this
+module, in place of those of `storage.listing`. Both functions merge two lists in key order:
 
-No key contains a NUL character, so a key with a NUL appended is the first position after a key.
+- The *catalog* lists all versions on MinIO's drives, each as a `ListedVersion`, and does not
+  change. A `DriveSource` reads it.
+- This cluster's database, called *here*, has an `Entry` for each version that was already copied or
+  that a client has written. It also has *tombstones*: entries that record a deleted version, and
+  are never shown.
 
-A `ListedVersion` is a version in the catalog, which the *source* reads. The entries here include
-*tombstones*, which record deleted versions and are never shown. A *group* is a common prefix of an
-S3 listing. A page's `add_entry` and `add_group` return False if the page is full.
+The versions of each key are merged once from both lists, so a key that is copied during a listing
+is neither missed nor listed twice.
+
+A *group* is a common prefix of an S3 listing, such as "photos/".
 """
 
 from collections import defaultdict
@@ -30,8 +34,9 @@ from rs3gw.storage.models import Bucket, ObjectVersion
 if TYPE_CHECKING:
     from rs3gw.importing.drives.drive_source import DriveSource
 
-# How many keys a walk reads first. The batch is small because the walk jumps past each common
-# prefix, and discards the rest of the batch. Each further batch without a jump is twice as large.
+# A listing reads keys in batches, and this is the size of the first batch. It is small because the
+# listing jumps past all keys of a group as soon as it meets the first, and then discards the rest
+# of the batch. Each further batch without a jump is twice as large.
 FIRST_BATCH_KEYS = 2
 
 
@@ -44,7 +49,7 @@ def list_keys(
     max_keys: int,
     is_visible: Visible | None,
 ) -> Page[Entry]:
-    """Return a page of current objects like `listing.list_keys`, with those not yet copied."""
+    """Return a page of current objects (ListObjects), including those not yet copied."""
     page: Page[Entry] = Page(keys_max=max_keys)
     if max_keys:
         walk = _Walk(bucket, _source_of(bucket), prefix, is_visible, has_versions=False)
@@ -62,7 +67,7 @@ def list_versions(  # noqa: PLR0913  (the parameters of a listing)
     max_keys: int,
     is_visible: Visible | None,
 ) -> VersionPage:
-    """Return a page of versions like `listing.list_versions`, with those not yet copied."""
+    """Return a page of versions (ListObjectVersions), including those not yet copied."""
     page = VersionPage(keys_max=max_keys)
     if not max_keys:
         return page
@@ -80,7 +85,7 @@ def _add_entries(page: Page[Entry], key: str, entries: Sequence[Entry]) -> bool:
 
 
 def _source_of(bucket: Bucket) -> DriveSource | None:
-    """Return the source of the bucket's open import, or None if the import has ended."""
+    """Return the reader of the catalog for the bucket's import; None if the import has ended."""
     job = fetch_on_read.open_import(bucket)
     return import_jobs.open_drives(Options.from_json(job.options)) if job else None
 
@@ -89,8 +94,11 @@ def _source_of(bucket: Bucket) -> DriveSource | None:
 class _Walk:
     """Walks through the merged keys of one listing request.
 
+    The walk goes on from a *position*: a text that stands for all keys that are equal or greater.
+    No key contains a NUL character, so the position just after a key is that key plus a NUL.
+
     Attributes:
-        is_visible: An optional filter for the entries.
+        is_visible: Returns whether the client may see an entry; None if all entries may be shown.
         has_versions: Whether all versions are listed, or only the current objects.
     """
 
@@ -119,6 +127,7 @@ class _Walk:
                 continue
             group = common_prefix(key, self.prefix, delimiter)
             if group is not None:
+                # `add_group` returns False if the page is full.
                 return successor(group) if page.add_group(group) else None
             if not _add_entries(page, key, entries):
                 return None
@@ -127,8 +136,8 @@ class _Walk:
     def older_than(self, key: str, version_id: str) -> list[Entry]:
         """Return the versions of a key that a listing shows after the marker `version_id`.
 
-        This also works if a client has just deleted that version, provided that the catalog lists
-        it.
+        These are the older versions, the newest first. They are also found if a client has deleted
+        the marker's version since the last page, provided that the catalog lists that version.
         """
         if not key.startswith(self.prefix):
             return []
@@ -143,8 +152,9 @@ class _Walk:
             # The marker's version was deleted here. The catalog has the oldest version first.
             older_ids = set(catalog_ids[: catalog_ids.index(version_id)])
             return [entry for entry in shown if entry.version_id in older_ids]
-        # The marker's place is unknown. The database may still have the version as a tombstone, or
-        # as an entry that `is_visible` rejects. Then show all versions rather than miss one.
+        # The marker's place is unknown. If the database has that version as a tombstone, or as an
+        # entry that `is_visible` rejects, show all versions rather than miss one. If the version is
+        # not known at all, show none, so that the listing goes on with the next key.
         return shown if any(entry.version_id == version_id for entry in here) else []
 
     def _keys_from(self, first: str) -> Iterator[tuple[str, list[Entry]]]:
@@ -165,7 +175,7 @@ class _Walk:
             first, count = keys[-1] + "\0", min(2 * count, selectors.KEYS_PER_BATCH)
 
     def _keys_here(self, first: str, count: int) -> list[str]:
-        """Return up to `count` keys in this region's database, from the position `first` on."""
+        """Return up to `count` keys in this cluster's database, from the position `first` on."""
         # PostgreSQL accepts no NUL in a text, so "from KEY + NUL on" is asked as "after KEY".
         bound = {"key__gt": first[:-1]} if first.endswith("\0") else {"key__gte": first}
         versions = ObjectVersion.objects.filter(bucket=self.bucket, **bound).order_by("key")
@@ -186,8 +196,8 @@ class _Walk:
         marker. Entries that `is_visible` rejects are left out too.
         """
         readable = [version for version in in_catalog if version.version_id]
-        # In the merge, a client's tombstone hides the catalog's version with the same id. A version
-        # that was already copied is shown even if the catalog does not have it.
+        # The merge leaves out a version of the catalog if a client has deleted it here. With
+        # `keeps_unlisted_copies`, a copied version is shown even if the catalog does not have it.
         oldest_first = merged_versions(readable, here, keeps_unlisted_copies=True)
         newest_first = oldest_first[::-1]
         entries = [

@@ -1,14 +1,19 @@
-"""Stores the objects that an import fetches, as if the bucket's owner had written them here.
+"""Fetches one object version for an import, verifies its bytes, and stores it in this cluster.
 
 An import copies a bucket from a `Source`, which is another S3 server or the drives of a stopped
-MinIO. `import_version` fetches one version, whole or in parts, verifies the bytes, and stores them.
-It never replaces what a client has written in this region, the cluster of nodes that imports
-("here"). An *exact* import keeps version ids and dates.
+MinIO. The import calls `import_version` for each version, and there are two ways to store it:
 
-A `ListedVersion` is a version as the source lists it; its `tag` is the entity tag (ETag), or "" if
-it has none. A `SourceObject` is a listed version together with its headers. An `Entry` is the
-metadata of a version that is stored here, and its *body* is the bytes. An imported copy has a
-*mark* in `headers.imported`, which names its version at the source.
+- Normally the version is stored by an ordinary write, as if the bucket's owner had uploaded it.
+  That write never replaces what a client has written *here*, that is, in this cluster.
+- An *exact* import keeps the version's id and date. Its caller passes an `ExactCopy`, whose `save`
+  takes the place of the ordinary write.
+
+A version is described by three types in turn. A `ListedVersion` is what the source's listing tells;
+its `tag` is the entity tag (ETag), or "" if there is none. A `SourceObject` adds the headers. An
+`Entry` is the metadata that is stored here, whereas the *body* is the bytes.
+
+An imported version is recognised by its *mark*, which is kept in `headers.imported`, and has the
+ETag and the version id at the source.
 """
 
 import math
@@ -60,8 +65,8 @@ class NoRoomForImport(Rs3gwError):
     )
 
 
-# Applies the S3 settings of a bucket to the headers of a new object. A `Slot` is a function that
-# another layer provides, so that this module need not import that layer.
+# Applies the S3 settings of a bucket to the headers of a new object. A `Slot` is a function whose
+# implementation `rs3gw.wiring` connects at the start, so that this module need not import it.
 apply_s3_defaults: Slot[[Bucket, ObjectHeaders], ObjectHeaders] = Slot()
 
 
@@ -92,8 +97,9 @@ class ExactCopy:
 def headers_of(bucket: Bucket, source_object: SourceObject, *, is_exact: bool) -> ObjectHeaders:
     """Return the headers with which to store a fetched object, with the bucket's defaults.
 
-    An object that the source has encrypted with a named key (SSE-KMS) stays encrypted. One with the
-    server's own key (SSE-S3) stays encrypted in an exact import; otherwise the bucket decides.
+    An object that the source has encrypted with a named encryption key (SSE-KMS) stays encrypted.
+    An object with SSE-S3 stays encrypted in an exact import. In all other cases, the bucket's
+    default encryption decides.
     """
     encryption = {"alg": "AES256"} if is_exact and source_object.is_encrypted else {}
     if source_object.key_name is not None:
@@ -127,7 +133,8 @@ class Transfer(RateLimiter):
     """
 
     def __init__(self, bytes_per_second: int = 0) -> None:
-        # `RateLimiter` takes a function that returns the rate, and provides `_lock` and `paced`.
+        # `RateLimiter` takes a function that returns the rate. It provides `_lock`, and `paced`,
+        # which passes chunks on no faster than that rate.
         super().__init__(lambda: bytes_per_second)
         self.halted = threading.Event()
         self.room_bytes = math.inf
@@ -172,8 +179,9 @@ def import_version(
 ) -> int:
     """Fetch a version and store it, unless its key was written here; return its size.
 
-    A version whose bytes nothing at the source can verify is stored with the mark `UNVERIFIED`. If
-    the listed version says that its key is deleted, the key is deleted here, and the result is 0.
+    If the source has no checksum that can verify the bytes, the version is stored all the same, and
+    flagged as `UNVERIFIED`. If the listed version says that its key is deleted, the key is deleted
+    here, and the result is 0.
 
     Args:
         exact: How to store the version in an exact import; None for an ordinary write.
@@ -214,6 +222,7 @@ def _import_whole(
         transfer.read(chunks),
         bucket,
         expected_bytes=size_bytes,
+        # The encryption key for the bytes; None if the object is not encrypted.
         key=stored_data_key(headers.encryption),
     )
     try:
@@ -226,7 +235,7 @@ def _import_whole(
         # that clients find the object unchanged.
         body.md5_hex = etag or body.md5_hex
         if exact:
-            # Store the bytes here, because `exact.save` replaces the ordinary write.
+            # Unlike an ordinary write, `exact.save` does not put the body's files in place.
             body.install()
             entry = Entry(bucket_id=bucket.pk, key=key, headers=headers, etag=body.md5_hex)
             entry.sha256, entry.size_bytes = body.sha256_hex, body.size_bytes
@@ -245,9 +254,10 @@ def _import_whole(
 def _is_verified(
     source: Source, source_object: SourceObject, digests: Sequence[PartDigest], transfer: Transfer
 ) -> bool:
-    """Return True if the bytes match the ETag, or something else that the source has recorded.
+    """Return True if the bytes match the ETag, or another checksum that the source has recorded.
 
-    False means that nothing can verify the bytes. Wrong bytes raise `BytesMismatch`.
+    Not every ETag is made from MD5s, so the source is asked to verify bytes that do not match the
+    ETag. False means that nothing can verify the bytes. Wrong bytes raise `BytesMismatch`.
     """
     md5s = [part.md5 for part in digests]
     matches_etag = gives_etag(md5s, source_object.listed.tag)
@@ -263,7 +273,7 @@ def _unchanged_condition(bucket: Bucket, key: str) -> Callable[[Entry | None], N
 
     def check(_: Entry | None) -> None:
         local = local_key_state(selectors.newest_entries(bucket, [key]).get(key))
-        # `has_values` also finds a key of which only a delete is left.
+        # A key without an entry may still have the record of a delete, which `has_values` finds.
         exists = local is not None or key_heads.has_values(bucket.pk, key)
         is_imported_copy = local is not None and bool(local.mark)
         if exists and not is_imported_copy:
@@ -311,7 +321,7 @@ def _import_in_parts(
         entry = _entry_of(upload, etags)
         if not _is_verified(source, source_object, _digests_of(entry, listed, transfer), transfer):
             entry.headers = _marked_as_unverified(entry.headers)
-            # `complete_upload` makes its own entry, with the headers of this `upload` object.
+            # `complete_upload` below ignores `entry`, and takes the headers from `upload`.
             upload.headers = entry.headers.to_json()
         if exact:
             exact.save(source_object, entry, None)
@@ -319,11 +329,11 @@ def _import_in_parts(
         else:
             multipart_uploads.complete_upload(upload=upload, completion=completion)
     except (KeyChangedLocally, InvalidPart, BytesMismatch) as error:
-        # After a part was lost or is wrong, the next attempt must fetch the parts again.
+        # The parts are of no more use: a client's change has won, or a part is lost or wrong.
         multipart_uploads.abort_upload(upload=upload)
         if isinstance(error, BytesMismatch) and has_reused_parts:
-            # The wrong part may be one that an earlier attempt has left. The upload is gone now, so
-            # this call fetches all parts, and does not repeat itself again.
+            # The wrong part may be left from an earlier attempt, so try once more. The upload is
+            # gone now, so the second call reuses no parts, and cannot get here again.
             return _import_in_parts(source, bucket, listed, part_sizes, transfer, exact=exact)
         raise
     return listed.size_bytes
@@ -338,7 +348,7 @@ def _fetch_missing_parts(
     *,
     upload: MultipartUpload,
 ) -> int:
-    """Fetch, in parallel, the parts that an upload lacks in full length; return their count."""
+    """Fetch in parallel the parts that are missing or have a wrong size; return their count."""
     data_key = stored_data_key(upload_headers(upload).encryption)
     # These three mappings are by part number, which counts from 1.
     stored_sizes = dict(
@@ -376,14 +386,15 @@ def _digests_of(entry: Entry, listed: ListedVersion, transfer: Transfer) -> list
     stored parts are then read back to compute that MD5.
     """
     if listed.tag and not part_count_of(listed.tag):
-        # `stored_md5s` goes by the form of the entry's ETag: the source's makes it return one MD5.
+        # For an entry with a multipart ETag, `stored_md5s` would return one MD5 for each part. With
+        # the source's plain ETag in the entry, the function returns the MD5 of the whole object.
         [md5] = body_reads.stored_md5s(replace(entry, etag=listed.tag), pace=transfer.read_stored)
         return [PartDigest(entry.size_bytes, md5)]
     return [PartDigest(part.size_bytes, part.etag) for part in entry.parts]
 
 
 def _find_open_upload(bucket: Bucket, listed: ListedVersion) -> MultipartUpload | None:
-    """Return the open upload of this version, if there is one."""
+    """Return the multipart upload that an earlier attempt has begun for this version, if any."""
     candidates = selectors.open_uploads().filter(bucket=bucket, key=listed.key)
     for upload in candidates:
         if upload_headers(upload).imported == listed.mark:

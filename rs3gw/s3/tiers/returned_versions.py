@@ -1,18 +1,19 @@
-"""Remembers up to which sequence number a mirror has given back versions that were lost here.
+"""Remembers which object versions a region has got back from its mirror after a loss of data.
 
-Every object version is identified by its *writer* (in the code `actor`, a number for the node that
-wrote it) and by that writer's sequence number (`seq`). A *region* is a cluster of nodes, and its
-*index* is its database of versions. A region that has lost its data gets its versions back from its
-*mirror*, a second region with a copy of everything. A *lost writer* is a writer of this region
-whose versions were lost in that way.
+A storage class keeps the bytes of object versions at an external S3 endpoint. Bytes there may be
+deleted once their version is deleted. But a region (a cluster of nodes) must keep the bytes of a
+version that it has never seen, so `class_reports` must tell "deleted" from "never seen".
 
-A region normally knows which versions it has had from the replicated changes (*events*) that it has
-applied. But returned versions are copied without events. Once such a version is deleted, nothing
-else would show that this region ever had it.
+A version is identified by its *writer* (`actor`, a number for the node that wrote it) and by that
+writer's sequence number (`seq`). Normally a version counts as seen if the region has applied the
+writer's replicated changes up to that number. That fails for a region that has lost its data, and
+gets the versions back from its *mirror*, a second region with a copy of everything. Those versions
+are copied without the replicated changes. Once such a version is deleted, nothing would show that
+the region ever had it.
 
-So the highest returned number of each lost writer is kept in a register, a small value that is
-replicated to all nodes. The job that moves objects to storage classes calls `record`, and
-`class_reports` uses `highest` together with the numbers of the applied events.
+So `record` saves, for each writer whose versions were lost, the highest sequence number that has
+come back. The job that moves objects to storage classes calls `record`, and `class_reports` reads
+the numbers with `highest`.
 """
 
 from collections.abc import Iterator
@@ -32,17 +33,18 @@ class Highest(TypedDict):
     seq: int
 
 
-# Each register is named by the number of its writer.
+# A register is a small value that is replicated to all nodes. There is one register for each
+# writer, named by the writer's number.
 RETURNED = registers.Kind("returned_versions", Highest)
 
 
 def highest() -> dict[int, int]:
-    """Return the highest sequence number that has come back, for each lost writer."""
+    """Return the highest sequence number that has come back, by the number of its writer."""
     return {int(actor): value["seq"] for actor, value in RETURNED.read_all().items()}
 
 
 def record() -> None:
-    """Raise each lost writer's register to the newest version of that writer in the index.
+    """Raise each writer's register to its newest version in the database, if that has come back.
 
     This does nothing in a region that has never lost its data. Writers of other regions are
     skipped.
@@ -59,14 +61,14 @@ def record() -> None:
     for newest in _newest_version_of_each_writer():
         if newest.actor in remote_writers:
             continue
-        # A version that the region had lost, and that is in the index now, must have come back.
+        # A version that the region had lost, and that is in the database now, must have come back.
         has_come_back = this_region.has_lost(newest)
         if has_come_back and newest.seq > recorded_seqs.get(newest.actor, 0):
             write_register(RETURNED, str(newest.actor), Highest(seq=newest.seq))
 
 
 def _newest_version_of_each_writer() -> Iterator[Stamp]:
-    """Yield the identity and the timestamp of each writer's newest version in the index.
+    """Yield the identity and the timestamp of each writer's newest version in the database.
 
     Each writer costs one lookup by `actor` and `seq`, so the table is never scanned.
     """

@@ -1,19 +1,21 @@
 """Detects whether a disk is newer or older than the node's index (its database of objects).
 
-That happens when somebody puts back an old copy of the database or of a disk. A node with an old
-index would take the files of newer objects for garbage, and delete them.
+The two differ when somebody puts back an old copy of the database or of a disk. A node with an
+old index would take the files of newer objects for garbage, and delete them.
 
-Each disk therefore has a *stamp*: a small file with a generation number. After a disk has changed,
-it gets a higher generation, in three durable steps:
+Each disk therefore has a *stamp*: a small file with a generation number. After the files on a disk
+have changed, the disk gets a higher generation, in three durable steps:
 
 1. The index records the new generation as `issued`.
 2. The disk gets the stamp.
 3. The index records the generation as `written`.
 
 Even if the power fails between two steps, the disk's generation is at least `written` and at most
-`issued`. Any other generation proves that the disk or the database was replaced. A new generation
-is the present time in Unix seconds. If the clock is not past the last generation, a higher number
-is used, so that generations always grow.
+`issued`. A lower generation shows that the disk is an old copy, and a higher generation shows that
+the index is an old copy.
+
+Generations always grow: a new generation is the present time in Unix seconds, or the highest known
+generation plus one if that is more.
 
 This module has the pure comparison. `disks.disk_stamps` reads and writes the stamps.
 """
@@ -29,7 +31,7 @@ class Stamp:
 
     Attributes:
         is_alone: Whether the node was the only node of its region (cluster) when it wrote the
-            stamp. No other node then has a copy of its index.
+            stamp. If so, no other node can supply the objects that an old index lacks.
     """
 
     generation: int = 0

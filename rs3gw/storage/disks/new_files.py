@@ -1,19 +1,22 @@
 """Moves the finished temporary files of a body into place, and records them in the database.
 
-A body is the stored bytes of an object, named by their SHA-256. Its files on this node are whole
-copies (`k` = 1, the first of which is `WHOLE`), or pieces of an erasure code. Each file should be
-on a separate *device*, which is a group of disks that fail together. Each has a row in the table of
-files, which names its disk. `segment_writes` has written and synced the temporary files before.
+This is the last step of storing a *body*, the bytes of an object, on one node. `segment_writes` has
+written and synced the temporary files before. `NewFiles` then renames the files, and gives each
+file a *row* in the node's table of files, which says on which disk the file lies.
 
-The node may already have files of the same body, or receive them at the same moment, on other
-disks. The new files then replace the old files under a lock, and all rows of the body change in one
-transaction. So the body's files never end up on fewer devices than before.
+A body is named by its SHA-256. Its files are whole copies, or pieces of an erasure code of which
+any `k` restore the body. `Piece(k, number)` names a file of either kind. Whole copies have k = 1,
+and the node's first copy is `WHOLE`. A `Folder` is the place for such files on one disk.
 
-A `Piece` names one file of a body, and a `Folder` is the place for such files on one disk. The
-`Terms` say how the sender wants the files stored, and whether for a client's write or for a repair.
-A *mark* (`file_marks`) is an empty file that exists while a file may be on a disk without its row,
-so that the file is found after a crash. A *lone node* is the only node of its region (cluster).
-`commit.run` calls a function in a write transaction.
+Two things can go wrong in this step:
+
+- The node may already have files of the same body on other disks, or receive them at the same
+  moment. The new files then replace the older files under a lock, and all rows of the body change
+  in one transaction. So the files never end up on fewer *devices* (groups of disks that fail
+  together) than before.
+- The process may die between renaming a file and committing its row. So the file first gets a
+  *mark* (see `file_marks`): an empty file by which it is found after a crash. The mark is removed
+  once the row is committed.
 """
 
 from collections.abc import Collection, Iterator, Mapping
@@ -49,8 +52,9 @@ _Arrivals = Mapping[Piece, tuple[Folder, Path]]
 class NewFiles:
     """The new files of one body on this node, which all have the same size.
 
-    Call `install`, and then `record`. A caller that has a transaction of its own between the two
-    may call `record_in_transaction` in it, so that `record` needs no further commit.
+    Call `install` to move the files into place, and then `record` to commit their rows. A caller
+    that stores the object in a transaction between the two may call `record_in_transaction` in that
+    transaction, so that `record` needs no further commit.
 
     Attributes:
         folders: The folder of each file that is in place. A whole copy may have got another number
@@ -62,14 +66,21 @@ class NewFiles:
     def __init__(
         self, sha256: str, file_bytes: int, terms: Terms, *, is_lone_node: bool = False
     ) -> None:
+        """Prepare to install the files; nothing is moved yet.
+
+        Args:
+            file_bytes: The size of each file.
+            terms: The options of this write, such as whether it is for a client or for a repair.
+            is_lone_node: Whether this node is the only node of its cluster.
+        """
         self.sha256, self._file_bytes, self._terms = sha256, file_bytes, terms
         self.folders: dict[Piece, Folder] = {}
         self.has_older_files = False
         # Whether files are in place whose rows are not committed yet.
         self._lacks_rows = False
         self.error: OSError | None = None
-        # A lone node commits the rows of a client's write together with the object, so no object
-        # can exist for files that have not got their rows.
+        # A client's write on a lone node needs no marks. Its rows are committed together with the
+        # object, so no object can exist for files that have not got their rows.
         self._needs_marks = not is_lone_node or terms.purpose is Purpose.REPAIR
         self._marks: dict[Piece, file_marks.Mark] = {}
 
@@ -80,11 +91,13 @@ class NewFiles:
 
         Raises:
             OSError: Another process is busy with this body.
-            BodyStoreDown: The node stores bodies at an S3 endpoint, which has not confirmed it.
+            BodyStoreDown: The node stores bodies at an S3 endpoint, and the upload was not
+                confirmed.
         """
         try:
             self._install(self._on_working_disks(files))
         finally:
+            # In all other cases every file was renamed, so no temporary file is left.
             if self.has_older_files or len(self.folders) < len(files):
                 segment_writes.discard(files.values())
 
@@ -93,13 +106,15 @@ class NewFiles:
         rows = self._rows() if self._lacks_rows else []
         # `record_first` adds a row unless the file has one, and returns whether it did.
         were_added = [body_locations.record_first(disk, name, size) for name, disk, size in rows]
+        # If any file had a row already, `_lacks_rows` stays set, and `record` replaces the rows.
         if were_added and all(were_added):
             database.thread_connection().on_commit(self._mark_recorded)
 
     def record(self) -> None:
         """Commit the files' rows, unless a transaction of the caller has already added them."""
         if self._lacks_rows:
-            # If this adds all rows, its commit clears `_lacks_rows`, through `_mark_recorded`.
+            # `commit.run` calls the function in a write transaction. If that adds all rows, the
+            # commit clears `_lacks_rows`, through `_mark_recorded`.
             commit.run(self.record_without_object)
         if self._lacks_rows:
             # A row existed already, because another request has stored the same body at the same
@@ -110,10 +125,11 @@ class NewFiles:
             self._lacks_rows = False
 
     def record_without_object(self) -> None:
-        """Add the files' rows to a transaction that stores no object, and record the change's time.
+        """Do `record_in_transaction` in a transaction that stores no object, and save the time.
 
-        The database normally learns from a new object when a disk last changed. Without an object,
-        that time must be recorded separately.
+        At a start, the node must know the time of its database's newest change, because files from
+        after that time may be unknown to the database. A new object records that time by itself.
+        Without an object, `note_change` records it.
         """
         if self._lacks_rows:
             self.record_in_transaction()
@@ -129,7 +145,7 @@ class NewFiles:
         return True
 
     def _mark_recorded(self) -> None:
-        """Remove the `file_marks` of the installed files, now that the database has their rows.
+        """Note that the rows are committed, and remove the marks of the installed files.
 
         A file that could not be installed keeps its mark, because it may still appear on its disk.
         """
@@ -161,9 +177,14 @@ class NewFiles:
         return arrivals
 
     def _install(self, arrivals: _Arrivals) -> None:
-        """Move files into place. If the body has older files, also replace its rows, under lock."""
+        """Move files into place.
+
+        If the node has older files of the body, the rows are replaced at once, under the same lock.
+        Otherwise no lock is taken, and the rows are left to `record`.
+        """
         if settings.RS3GW_BODY_ENDPOINT is not None and list(arrivals) == [WHOLE]:
-            # This node keeps its bodies at an S3 endpoint. `blobs` handles such a body's one copy.
+            # This node keeps its bodies at an S3 endpoint, where each body has a single copy.
+            # `blobs.install_file` stores and records that copy, so `record` has nothing to do.
             folder, path = arrivals[WHOLE]
             blobs.install_file(folder, path, self.sha256)
             self.folders = {WHOLE: folder}
@@ -186,9 +207,15 @@ class NewFiles:
     def _beside_older(self, arrivals: _Arrivals, older: Mapping[Piece, str]) -> _Arrivals:
         """Return the files to install, given the body's older files on this node.
 
-        Whole copies are renumbered so that they replace older copies. A piece is left out if it
-        would replace an older piece on another disk while other older pieces stay. A repair has
-        chosen its disks with the older files in mind, so all its files are installed.
+        A new file replaces the older file with the same `Piece`. There are three cases:
+
+        - A repair has chosen its disks with the older files in mind, so all its files are kept.
+        - Whole copies are renumbered so that they replace older copies.
+        - Coded pieces are all kept if they replace all older pieces. Otherwise a piece is left out
+          if it would replace an older piece on another disk.
+
+        Args:
+            older: The ID of the disk of each file that the node has already.
         """
         # All arriving files have the same `k`, so any of them tells it.
         k = min(arrivals, default=WHOLE).k
@@ -198,7 +225,8 @@ class NewFiles:
         if self._terms.purpose is Purpose.REPAIR:
             return arrivals
         if k == 1:
-            # The table may list a first copy whose file is lost.
+            # The table may list a first copy whose file is lost. Forget such a copy, so that a new
+            # copy becomes `WHOLE`.
             if WHOLE in older and not blobs.is_on_disk(self.sha256):
                 del older[WHOLE]
             return _number_copies(list(arrivals.values()), older, staying=self._terms.apart_from)
@@ -244,10 +272,12 @@ class NewFiles:
     def _exclusively(self, folders: Mapping[Piece, Folder]) -> Iterator[None]:
         """Hold the locks of the body and of these files; at the end, delete replaced files.
 
-        A file is replaced if the table had it on another disk. Such a file is marked beforehand.
+        `folders` has the folder of each new file. An older file is replaced if it has the same name
+        as a new file, but lies on another disk. The older file gets a mark before the `with` block
+        runs, and is deleted after the block if the new file is in place.
         """
         lock = NamedLock(body_locations.LOCK_NAME, f"files {self.sha256}")
-        # Do not hold a connection of the pool while waiting for the locks.
+        # Do not hold a pooled database connection while waiting for the locks.
         database.release_connections()
         with ExitStack() as locks:
             if not lock.acquire(body_locations.LOCK_SECONDS_MAX):
@@ -274,7 +304,7 @@ class NewFiles:
 
 def record_together(bodies: Collection[NewFiles]) -> None:
     """Commit the rows of the new files of several bodies, in one transaction where possible."""
-    # In one order, so that two requests cannot deadlock.
+    # All requests add their rows in the same order, so that two requests cannot deadlock.
     ordered = sorted(bodies, key=lambda files: files.sha256)
 
     def record_all() -> None:
@@ -283,6 +313,7 @@ def record_together(bodies: Collection[NewFiles]) -> None:
 
     if len(ordered) > 1:
         commit.run(record_all)
+    # `record` does what is left: the commit for a single body, or replacing rows that existed.
     for files in ordered:
         files.record()
 
@@ -294,8 +325,10 @@ def _number_copies(
 ) -> _Arrivals:
     """Give each arriving whole copy its number, and so decide which older copy it replaces.
 
-    A new copy replaces the older copy on its own device. Any other new copy gets the lowest free
-    number, and so replaces an older copy elsewhere before it adds a further copy.
+    A new copy replaces the older copy whose number it gets. If an older copy is on the same device,
+    the new copy gets that copy's number. Any other new copy gets the lowest number that no new copy
+    and no `staying` copy has. So it replaces an older copy on another device if that copy has this
+    number, and otherwise adds a copy.
 
     Args:
         older: The disk of each copy that the node has already.
