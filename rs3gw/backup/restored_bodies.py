@@ -1,13 +1,13 @@
-"""Writes the object contents from a backup file to the disks, during the restore of a node.
+"""Writes the object contents from a backup to the disks, while a node is being restored.
 
-A body is the content of an object, named by its SHA-256. A small body is stored in the database. A
-large body is stored as whole files or as erasure-coded pieces, of which any `k` give the body. The
-region's protection goal determines a `Plan`, which says which files each body should have. A
-`Piece` names one such file, and `WHOLE` is the `Piece` that stands for a whole copy.
+A *body* is the contents of an object, named by its SHA-256. A small body is stored in the database.
+Any other body is stored in files: as whole copies, or as erasure-coded pieces of which any `k`
+restore it. The restore (`backup.services`) passes each body to `RestoredBodies.store`.
 
-A running node has other code for this, the placer, which cannot be used while the database is being
-replaced. This module plans and writes the files in the same way, but does not record their
-locations: the backup's tables are not migrated yet, and the restore scans the disks at its end.
+A running node stores bodies with `bodies.placing`, which cannot be used while the database is being
+replaced. This module plans and writes the files in the same way, but does not record in the
+database which disk has each file. The restored tables still have the schema of the backup's
+release, and the restore scans the disks at its end anyway.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -53,7 +53,7 @@ class RestoredBodies:
         return self._surviving.can_read(sha256)
 
     def store(self, sha256: str, chunks: Iterable[bytes]) -> None:
-        """Store one body from its chunks. If iterating over `chunks` raises, nothing of it stays.
+        """Store one body from its chunks. If `chunks` raises an error, no partial file is left.
 
         Raises:
             StorageFull: The disks cannot take the body.
@@ -75,24 +75,30 @@ class RestoredBodies:
 
     @cached_property
     def _plan(self) -> Plan | None:
-        """The plan for the files of each body; None if each body is to get one whole copy.
+        """The plan that says which copies or pieces a body gets; None for a single whole copy.
 
-        With None, background repair adds the protection later. That is the case on a member of a
-        cluster, which cannot reach its peers before it has started. It is also the case if the
-        protected files would not fit, because having all objects is better than protecting some.
+        The plan follows from the protection goal: how many disks or nodes may fail. It is None if:
+
+        - no goal is set, or the node keeps its bodies at an S3 endpoint;
+        - the node has peers, which it cannot reach before it has started;
+        - the redundant files would not fit, as having all objects is better than protecting some.
+
+        Where a goal is set, background repair adds the missing redundancy later.
         """
         goal = protection_goal.read_uncached()
         if goal is None or settings.RS3GW_BODY_STORE == "s3" or cluster.has_other_members():
             return None
-        # The stored placement map for pieces, from the restored database.
+        # The restored placement map, which says where the pieces of each body belong.
         piece_map = map_versions.MAPS.read(map_versions.PIECES)
         plan = body_holders.plan_if_alone(self._node_id, goal, piece_map)
+        # `plan.pieces` has the erasure code and the number of copies that the goal asks for.
         piece_plan = plan.pieces
         return plan if piece_plan and _has_room_for_all(piece_plan) else None
 
 
 def _has_room_for_all(plan: PiecePlan) -> bool:
-    """Return whether this node's disks can take all restored objects, coded by this plan."""
+    """Return whether this node's disks can take all restored objects, with their redundancy."""
+    # Only large bodies are erasure-coded. The other bodies in files are kept as whole copies.
     is_large = Q(size_bytes__gte=CODED_BYTES_MIN)
     is_in_file = Q(size_bytes__gt=settings.RS3GW_INLINE_BODY_MAX_BYTES)
     # `all` defaults to 1 to avoid a division by zero below. `_base_manager` filters out no rows.
@@ -100,8 +106,8 @@ def _has_room_for_all(plan: PiecePlan) -> bool:
         all=Sum("size_bytes", filter=is_in_file, default=1),
         large=Sum("size_bytes", filter=is_large & is_in_file, default=0),
     )
-    # The plan's only machine is this node. Its disks are taken to be as large as the free space of
-    # its file systems ("devices").
+    # `storable_bytes` gives the capacity of empty disks. So describe this node, the plan's only
+    # machine, as having one disk for each file system ("device"), as large as the free space there.
     own_node_id = plan.machines[0].node_id
     free_bytes = [room.free_bytes for room in member_room.own_devices().values()]
     machines = piece_room.with_disks(plan.machines, own_node_id, disks=free_bytes)
@@ -120,19 +126,22 @@ def _is_in_s3_body_store(sha256: str) -> bool:
 class _Files:
     """Writes the copies or pieces of one body as temporary files, and then moves them into place.
 
-    The incoming chunks are gathered into segments, and each segment is cut into one part for each
-    file.
+    A `Gatherer` collects the incoming chunks into *segments* of about 2 MiB. A `Cutter` turns each
+    segment into the bytes that are appended to each file. A `Piece` identifies one of the body's
+    files, which may also be a whole copy (`WHOLE`).
 
     Args:
-        damaged: The ID of the disk on which each damaged file of the body lies. The new file is
-            written to the same disk, and so replaces the damaged file.
+        plan: See `RestoredBodies._plan`.
+        damaged: The files of this body that the disks still have, each with the ID of its disk.
+            They are damaged or too few, or the body would not be stored. A new file is written to
+            the same disk as the old one, and so replaces it.
     """
 
     def __init__(
         self, plan: Plan | None, node_id: str, sha256: str, damaged: Mapping[Piece, str]
     ) -> None:
         self._plan, self._node_id, self._damaged = plan, node_id, damaged
-        # The parameters for writing the files. A size of 0 means that the size is not known.
+        # `Terms` are the options for writing the files. A size of 0 means that it is not known.
         self._terms = Terms(name=sha256, file_bytes=0)
         self._gatherer = Gatherer()
         self._cutter: Cutter | None = None
@@ -182,16 +191,17 @@ class _Files:
     def _wanted(self) -> Sequence[Piece]:
         """Return the copies or pieces to write for this body.
 
-        This is called with the first segment, which shows whether the body is large enough to be
-        coded.
+        Only the first segment has arrived when this is called, so the body's size may be unknown.
+        The size so far is enough: a full segment is above the minimum size for erasure coding.
         """
         if self._plan is None:
             return [WHOLE]
         size_bytes = self._gatherer.size_bytes
         # A `k` of 1 means whole copies, which is all that a node without erasure coding can write.
         k = write_plans.code_for(self._plan, size_bytes) if erasure_code.works() else 1
-        # Plan for this node alone: one node gets the files (`factor`), one node is enough (`rule`),
-        # and none is down or full. With `is_accepted`, the body is not refused for lack of room.
+        # Use the planner of ordinary writes, for this node alone: one node gets the files
+        # (`factor`), one node is enough (`rule`), and no node is down or full (`obstacles`). With
+        # `is_accepted`, the planner does not refuse the body for lack of room.
         planner = WritePlanner(
             plan=self._plan,
             own=self._node_id,

@@ -1,4 +1,8 @@
-"""Validates a name in a field of a model, a form or a serializer."""
+"""A regex validator for names, whose error message points out invisible characters.
+
+A pasted name with a zero-width or non-breaking space looks valid, so Django's usual message would
+not tell the user what is wrong. Fields of models and serializers use this validator instead.
+"""
 
 from typing import Any
 
@@ -9,10 +13,14 @@ from django.utils.deconstruct import deconstructible
 from rs3gw.common.pasted_text import name_invisible
 
 
-# It accepts the same names as Django's validator, so migrations need not know the difference.
+# Migrations record this class as Django's `RegexValidator`, which accepts the same names. So using
+# this class on a model's field needs no new migration.
 @deconstructible(path="django.core.validators.RegexValidator")
 class NameValidator(RegexValidator):
-    """Refuses a name that does not match a pattern, and names an invisible character in it."""
+    """A `RegexValidator` that adds a refused name's first invisible character to the message.
+
+    An example of the addition is "Character 4 is the invisible U+200B ZERO WIDTH SPACE."
+    """
 
     def __call__(self, value: Any) -> None:
         try:

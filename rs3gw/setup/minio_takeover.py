@@ -1,13 +1,12 @@
 """Adapts `rs3gw setup` to disks that are the drives of a stopped MinIO server.
 
-In a takeover, the node keeps its own files in a hidden folder on each drive, serves MinIO's objects
-from MinIO's files, and copies them in the background. `Choices` are what the operator has given to
-`rs3gw setup`. This module redirects their disks to the hidden folders, and adds the settings and
-MinIO's variables that a takeover needs.
+A new node on such drives begins a *takeover*: it serves the objects from MinIO's files at once, and
+copies them into its own format in the background. The node keeps its own files in the hidden folder
+`.rs3gw` on each drive, because MinIO takes any visible folder for a bucket and could erase it.
 
-A "disk" is a folder in which the node is to store objects. A "drive" is such a folder as the
-operator has named it, which may be the top folder of one of MinIO's drives. `minio_drives.SETTING`
-is the name `RS3GW_MINIO_DRIVES`: that setting lists the drives, and only a takeover has it.
+`rs3gw setup` passes the operator's options and answers (`Choices`) through `adapt`. In this module,
+a *drive* is a path as the operator has given it, such as /mnt/d1. A *disk* is the folder that the
+node will use, such as /mnt/d1/.rs3gw. Without MinIO the two are the same.
 """
 
 import os
@@ -22,7 +21,7 @@ from rs3gw.start import drive_layout
 
 # The default settings of a node that begins with a takeover.
 _TAKEOVER_DEFAULTS = {
-    # Other nodes could not read the objects that are still to be copied.
+    # No other node may join, because it could not read the objects that are still to be copied.
     "RS3GW_CLUSTER_ENABLED": "false",
     # MinIO allows all origins and regions by default, and its clients rely on that.
     "RS3GW_CORS_ORIGINS": "*",
@@ -31,10 +30,14 @@ _TAKEOVER_DEFAULTS = {
 
 
 def adapt(choices: Choices, survived_disks: int | None, *, is_new: bool) -> Choices:
-    """Return the choices, adapted to MinIO's drives if the disks are such drives.
+    """Return the choices, adapted to MinIO if `choices.disks` names MinIO's drives.
+
+    On MinIO's drives, each path is replaced by the drive's hidden folder. If a takeover begins, the
+    settings for it are added too. Any other choices are returned unchanged.
 
     Args:
-        survived_disks: How many disks may fail, if the operator has said so.
+        survived_disks: How many disks may fail without loss of data; None if the operator has not
+            said so.
         is_new: Whether a new node is being created. Only then does a takeover begin.
 
     Raises:
@@ -47,6 +50,8 @@ def adapt(choices: Choices, survived_disks: int | None, *, is_new: bool) -> Choi
             f"{silent_drives.describe(hanging)} Nothing was changed. Bring that drive back or "
             "unmount it, and run this again."
         )
+    # `is_beside_minio` is true if the drives have MinIO's files, or already have the hidden
+    # folders, and no node uses their top folders.
     are_minio_drives = bool(drives) and drive_layout.survey(drives).is_beside_minio
     # Ordinary disks stay as they were chosen. But a new node must not use a folder that MinIO could
     # erase.
@@ -64,6 +69,7 @@ def adapt(choices: Choices, survived_disks: int | None, *, is_new: bool) -> Choi
     begins_takeover = is_new and has_minio_data
     if not begins_takeover:
         return choices
+    # A token makes the node join an existing cluster ("region"), or become its mirror.
     if choices.token:
         raise SetupError(
             "These disks have MinIO's objects, which only a new region can take over. Leave out "
@@ -81,7 +87,8 @@ def _takeover_settings(
         SetupError: Neither MinIO's root user nor its password is given.
     """
     from_minio = _variables_of_minio()
-    # Only the start of a name is compared, so that `MINIO_ROOT_USER_FILE` counts too.
+    # `ROOT_KEY_VARIABLES` are MINIO_ROOT_USER and MINIO_ROOT_PASSWORD. Only the start of a name is
+    # compared, so that MINIO_ROOT_USER_FILE counts too.
     given_names = {*from_minio, *choices.settings}
     if not any(name.startswith(minio_drives.ROOT_KEY_VARIABLES) for name in given_names):
         raise SetupError(
@@ -90,6 +97,7 @@ def _takeover_settings(
             f"leave MinIO alone, give --disks {','.join(choices.disks)}."
         )
     settings = {**from_minio, **_TAKEOVER_DEFAULTS}
+    # This is RS3GW_MINIO_DRIVES. Only a node with a takeover has this setting.
     settings[minio_drives.SETTING] = ",".join(map(str, drives))
     if origins := from_minio.get("MINIO_API_CORS_ALLOW_ORIGIN"):
         settings["RS3GW_CORS_ORIGINS"] = origins
@@ -102,13 +110,14 @@ def _takeover_settings(
 
 
 def after_recovery(data_dir: Path, given: Mapping[str, str]) -> dict[str, str]:
-    """Return the settings with which a recovered node goes on with its takeover, if it has one.
+    """Return the settings with which a node resumes its takeover after a recovery from its disks.
 
-    The result is empty for a node without a takeover. The settings that the recovery has restored
-    into `data_dir` override MinIO's variables.
+    The result is empty for a node without a takeover. Otherwise it merges three sources, of which
+    the later wins: MinIO's variables in the environment, the restored settings, and `given`.
 
     Args:
-        given: The settings from the command line, which override both.
+        data_dir: The node's data directory, into which the recovery has restored the settings.
+        given: The settings from the command line.
     """
     restored = restored_settings.load(data_dir)
     if minio_drives.SETTING not in restored:

@@ -1,20 +1,17 @@
-"""Carries out the verdict of a start: creates, migrates, recovers or opens the node.
+"""Does the work of starting a node: creates, migrates, recovers or opens its data.
 
-This is the last of a start's three steps. `gathering` has collected the evidence about the node's
-folders and database, `core.verdict` has decided what to do, and `starting` has locked the folders.
-This module decides nothing about whether the data is old or foreign.
+A start has three steps, which `starting` runs in order:
 
-The index is the metadata of all objects in the database. A node without peers can keep a backup of
-the index on its drives, with a journal of the later changes. An unconfirmed node is a restored or
-copied node, which deletes and sends nothing until an operator confirms it. A writer ID (in code
-also "actor") identifies the changes that one database has made, so no two running nodes may share
-one.
+1. `gathering` examines the node's folders and database, and returns the `Evidence`.
+2. `core.verdict` decides from the evidence what to do, and returns a `Verdict` with an `Action`.
+3. `carry_out`, in this module, does what the verdict says. The folders are locked by then.
 
-The verdict has an `Action`, and may have a `Doubt`: a reason to believe that the node was copied or
-restored. The evidence has a `Way`, which is the command that asked for the start. `way.serves`
-means that the command opens the ports, and `way.initialises` that it creates what is missing. A
-takeover is the first start on the drives of a stopped MinIO. `evidence.is_new` means that the data
-directory has no node's identity yet. "Drives" and "disks" both mean the folders that store objects.
+The verdict may also have a `Doubt`: a reason to believe that the node's data is a copy, or was
+restored from a backup. The original node might then still be running. So the node is marked as
+*unconfirmed*, and deletes and sends nothing until an operator confirms it.
+
+The *index* is the metadata of all objects, in the database. A node without peers can keep backups
+of the index on its object disks (also called drives), with a *journal* of the later changes.
 """
 
 import logging
@@ -77,11 +74,15 @@ class Started:
 
 
 def carry_out(evidence: Evidence, verdict: Verdict, say: Say) -> Started | Next:
-    """Do what the verdict says, as far as the command that asked for the start (`way`) requires.
+    """Do what the verdict says, as far as the command that starts the node needs it.
 
-    A restore, a join, `migrate` and plain commands only need the data directory, and do their own
-    work afterwards. The other commands also get migrated tables and an opened node. Those that
-    initialise a node also get the first admin and the first access key.
+    `evidence.way` is that `rs3gw` command, and decides how much is done:
+
+    - `backup restore` needs nothing from here.
+    - A join, `migrate` and other offline commands (`Way.COMMAND`) only get a data directory.
+    - All other commands also get migrated tables and a node that is ready for work.
+    - Commands that create what is missing (`way.initialises`), such as `serve --init`, also get the
+      first admin and the first access key.
 
     Returns:
         `Started` if the start is finished, or else what the caller must do next.
@@ -93,12 +94,14 @@ def carry_out(evidence: Evidence, verdict: Verdict, say: Say) -> Started | Next:
         is_recovered = _recover_index(say)
         return Next.RESTART if is_recovered else Next.ASK_AGAIN
     if settings.RS3GW_MINIO_DRIVES and way.initialises:
-        # Load MinIO's file of variables into the environment, as MinIO does when it starts.
+        # The node takes over the drives of a stopped MinIO server. Load MinIO's file of variables
+        # into the environment, as MinIO does when it starts.
         minio_variables.resolve()
-    # `minio_key` is MinIO's root user and password if they become the first access key. Read them
-    # now, so that unusable values fail the start before it creates the admin. The admin's generated
-    # password is shown only by the start that creates it, and a later failure would lose it.
+    # `minio_key` is MinIO's root user and password if they become the first access key, and else
+    # two empty strings. Read them now, so that invalid values fail the start before the admin is
+    # created. After that, a failure would lose the admin's generated password, which is shown once.
     minio_key = first_key.from_minio() if way.initialises else ("", "")
+    # `is_new` means that the data directory has no identity file of a node yet.
     if evidence.is_new and not _prepare_data_directory(evidence, action, say):
         # Another process has stored a different secret key first, which this process must read.
         return Next.RESTART
@@ -109,14 +112,15 @@ def carry_out(evidence: Evidence, verdict: Verdict, say: Say) -> Started | Next:
         return Started(action=action)
     if evidence.database.tables is Tables.OLDER:
         migrating.run()
-    # The migration was the whole action. The upgraded database needs a verdict of its own.
+    # `UPGRADE` asks only for the migration. The migrated database then needs a new verdict.
     if action is Action.UPGRADE:
         return Next.ASK_AGAIN
     _open_node(evidence, verdict)
     if not way.initialises:
         return Started(action=action)
     admin_user, admin_password = first_login.ensure_admin()
-    # A start that goes on to serve may put off the key until it has asked the other nodes.
+    # A command that runs the server (`way.serves`) may create the key later, after it has asked the
+    # other nodes whether the cluster has one.
     key = first_key.ensure(minio_key, may_defer=way.serves)
     return Started(action=action, admin_user=admin_user, admin_password=admin_password, key=key)
 
@@ -160,7 +164,8 @@ def _prepare_data_directory(evidence: Evidence, action: Action, say: Say) -> boo
         # Both calls raise an error if objects would be left out, or if their copy does not fit.
         survey = volume_import.look_first(say)
         volume_survey.parity_that_fits(survey)
-    # Without a configured or stored secret key, this process runs on a random key. Store that key.
+    # `RS3GW_LACKS_KEY` means that no secret key was configured or stored, so this process has made
+    # up a random key. Store that key. `store` returns the key that is in the file afterwards.
     if not settings.RS3GW_LACKS_KEY:
         return True
     stored_key = generated_key.store(data_dir, settings.SECRET_KEY)
@@ -168,7 +173,10 @@ def _prepare_data_directory(evidence: Evidence, action: Action, say: Say) -> boo
 
 
 def _recover_index(say: Say) -> bool:
-    """Recover a lost or old index if the drives provably have all of it; return whether it did."""
+    """Restore a lost or outdated index from the disks, and return whether that has succeeded.
+
+    The index is restored only if the disks provably have every acknowledged write.
+    """
     from rs3gw.backup.on_disks import own_recovery
 
     try:
@@ -182,9 +190,13 @@ def _recover_index(say: Say) -> bool:
 
 
 def _mark_unconfirmed(doubt: Doubt) -> None:
-    """Mark the node as unconfirmed, and record where its data directory is now."""
+    """Mark the node as unconfirmed, and record where its data directory is now.
+
+    A later start compares the recorded location with the actual one to detect a copied directory.
+    """
     if doubt.is_copy:
-        # A copy still has the writer ID of its original.
+        # The writer ID (`actor`) labels the changes that a node replicates, so two running nodes
+        # must not share one. Record that the copy still has the writer ID of its original.
         writer_id = identity.load().actor
         node_confirmation.mark_unconfirmed(Cause.COPIED, doubt.reason, shared_actor=writer_id)
     else:
@@ -199,9 +211,11 @@ def _open_node(evidence: Evidence, verdict: Verdict) -> None:
     search for files that the index does not know.
     """
     identity.ensure()
+    # `FORMER` means that an earlier database of this data directory has been put back.
     if evidence.database.contents is Contents.FORMER:
         logger.warning("this node has run with another database since it last used this one")
         writer_ids.renew_writer_id()
+    # Create the rows of the logical clock that orders changes, or check that they are this node's.
     clock_shards.init_clock()
     if verdict.doubt and evidence.is_new:
         _mark_unconfirmed(verdict.doubt)
@@ -210,8 +224,9 @@ def _open_node(evidence: Evidence, verdict: Verdict) -> None:
         for warning in report.warnings(evidence):
             logger.warning("%s", warning)
         disk_probes.check_all()
-    # Call this now for its side effect: it opens the journal's state, which the node's processes
-    # share. Only a process that does not serve yet can tell that an earlier run left that state.
+    # The result is not needed. The call opens the file with the journal's state, which the node's
+    # processes share. That must happen before the node serves, because only then can a process tell
+    # that the state is left over from an earlier run.
     with suppress(OperationalError):
         index_copies.may_have_journal()
     unseen_writes.record_gap()
@@ -224,10 +239,12 @@ def _open_node(evidence: Evidence, verdict: Verdict) -> None:
 def _hold_unconfirmed_node() -> None:
     """Keep an unconfirmed node from acting as its original, and warn the operator.
 
-    This runs before the ports open, and does nothing on a confirmed node. The node stops relying on
-    the backups on its drives. If its database is a private copy, the node also ends the journal
-    and, if it has no peers, takes a new writer ID. A rehearsal, which only tries out a restore,
-    just gets a warning.
+    This runs before the ports open, and does nothing on a confirmed node. An unconfirmed node stops
+    relying on the backups on its disks, which may belong to another database. If the node does not
+    share its database with the original, it also turns the journal off. A copy without peers then
+    takes a new writer ID too.
+
+    A rehearsal is a node that was restored only to test a backup. It just gets a warning.
     """
     if node_confirmation.is_rehearsal():
         logger.warning("this node is a rehearsal. %s", rehearsal_mark.EFFECT)
@@ -240,13 +257,14 @@ def _hold_unconfirmed_node() -> None:
     # Save the address of the original node, from which this node was copied or restored. The node's
     # row in the table of members still has that address, but is about to get the new one.
     address = mark.original_address or ("" if member_row is None else str(member_row.address))
-    # Clear `obstacle`, the last reason why a confirmation failed, so that the other nodes are asked
-    # again. `is_update` keeps this from undoing a confirmation that was made meanwhile.
+    # `obstacle` is the reason why the last attempt to confirm the node failed. Clear it, so that
+    # the other nodes are asked again. With `is_update`, nothing is saved if the node has been
+    # confirmed meanwhile.
     node_confirmation.save(replace(mark, obstacle="", original_address=address), is_update=True)
     opening.give_up_backups()
     if _has_own_database():
-        # If changes went on being recorded for the journal, an old database would soon look as new
-        # as the journal on the disks.
+        # Stop numbering changes for the journal. Otherwise an outdated database would soon reach
+        # the journal's last number on the disks, and no longer be recognised as outdated.
         opening.end()
         confirming.renew_shared_writer_id()
     logger.warning(
@@ -258,6 +276,6 @@ def _hold_unconfirmed_node() -> None:
 
 
 def _has_own_database() -> bool:
-    """Return whether the database was copied with the data directory, and so is not shared."""
+    """Return whether the database is a file in the data directory, and so is not the original's."""
     name = str(connection.settings_dict["NAME"])
     return connection.vendor == "sqlite" and name.startswith(f"{settings.RS3GW_DATA_DIR}/")

@@ -2,9 +2,9 @@
 
 This lets clients keep their credentials when rs3gw replaces MinIO. The values come from
 MINIO_ROOT_USER and MINIO_ROOT_PASSWORD. Either value may instead be in a file, whose path is in
-MINIO_ROOT_USER_FILE or MINIO_ROOT_PASSWORD_FILE.
+MINIO_ROOT_USER_FILE or MINIO_ROOT_PASSWORD_FILE. The imported helper `variable` handles both cases.
 
-`variable` returns a variable's value, from its file if it has one.
+`first_key` calls `read` when the node starts, and creates the access key.
 """
 
 import os
@@ -13,9 +13,9 @@ from contextlib import suppress
 from rs3gw.common.environment.minio_drives import MASTER_KEY_VARIABLE, ROOT_KEY_VARIABLES, variable
 from rs3gw.common.errors import SettingError
 
-# The name of a file in the data directory of a node that `rs3gw server` has created without a root
-# user. While the file exists, a later start may still take the root user as an access key. Other
-# modules write and read the file.
+# The name of an empty marker file in the data directory. Normally only a node's first start takes
+# MinIO's root user as an access key. If `rs3gw server` creates a node without a root user, it
+# leaves this file, so that a later start may still do so. `first_key` then deletes the file.
 AWAITED_MARK = ".awaits-root-user"
 
 
@@ -25,8 +25,8 @@ def read() -> tuple[str, str]:
     Raises:
         SettingError: One of the two cannot be read, or is not valid for an access key.
     """
-    # Imported late, because every command imports this module, and few need the code for policies
-    # that `checks` loads.
+    # Imported here, because `checks` loads the code for S3 policies. Every command imports this
+    # module, but few commands need that code.
     from rs3gw.s3.accounts.core import checks
 
     user_variable, password_variable = ROOT_KEY_VARIABLES
@@ -42,11 +42,13 @@ def read() -> tuple[str, str]:
 
 
 def move_files_to_variables() -> None:
-    """Replace MinIO's `NAME_FILE` variables by `NAME` variables with the contents of the files.
+    """Read MinIO's secret files into the environment, before the process drops root's privileges.
 
-    This covers the root user, its password and the master key. Call this before the process drops
-    the privileges that it needs to read those files. A file that cannot be read is skipped here,
-    and is reported when its value is needed.
+    Afterwards the process may be unable to read the files. For example, MINIO_ROOT_USER gets the
+    contents of the file that MINIO_ROOT_USER_FILE names, and the latter variable is removed. The
+    same happens for the password, and for the master key with which MinIO encrypts objects.
+
+    A file that cannot be read is skipped here, and is reported when its value is needed.
     """
     for name in (*ROOT_KEY_VARIABLES, MASTER_KEY_VARIABLE):
         with suppress(SettingError):

@@ -1,18 +1,20 @@
-"""Records which rows of the database have changed, and reads those rows for the journal.
+"""Tracks which rows of the database have changed, and reads those rows for the journal.
 
-The journal is a log of changed rows that a node writes to its object disks, so that it can recover
-a lost database. Triggers insert a note, with the table's name and the row's primary key, into the
-table `storage_journalnote` for each insert, update and delete. The journal's writer calls
-`read_after` to get the current values of the noted rows, and appends them as one *record*.
+A node can recover a lost database from its object disks. For that it keeps a backup there, and the
+*journal*: a log of the rows that have changed since the backup. This module supplies those rows:
 
-A table is named by the label of its model, such as "storage.inlinebody". A *body* is the contents
-of an object. The *reader* is a separate database connection, which only this module uses.
+1. For each insert, update and delete, a database trigger adds a *note* to `storage_journalnote`.
+   A note only names the row, by its primary key and its model's label ("storage.inlinebody").
+2. The journal's writer (`writing`) calls `read_after` to get the current values of the noted rows,
+   and appends these values to the journal as one *record*.
+3. `trim` later deletes the notes that the journal has passed.
 
-The ID of a note is its position in the journal. The note at the journal's current position is
-always kept: if it is missing, the database was replaced by another.
+The ID of a note is its *position*, and the journal remembers the last position that it has written.
+The note at that position is never trimmed. If it is missing, the database has been replaced.
 
-In SQLite, IDs are in the order of the commits. In PostgreSQL they would not be, so its triggers
-assign negative IDs, and the reader gives positive IDs to the notes that it finds committed.
+Positions must grow in the order of the commits, or `read_after` would skip a note that is committed
+late. SQLite's IDs do so, but PostgreSQL's do not. So in PostgreSQL the triggers assign negative
+IDs, and `read_after` gives the next positions to the notes that it finds committed.
 """
 
 import os
@@ -33,7 +35,8 @@ from rs3gw.storage import commit
 from rs3gw.storage.disks import body_references
 from rs3gw.storage.models import JournalNote
 
-# The table with the contents of small objects, which are stored in the database itself.
+# The table of small bodies. A body is the contents of an object, and a small body is stored in the
+# database itself.
 SMALL_BODIES = "storage.inlinebody"
 # The most notes whose rows go into one record of the journal.
 NOTES_PER_RECORD = 900
@@ -58,8 +61,8 @@ _DELETE_SOME = (
     "DELETE FROM storage_journalnote WHERE id IN "
     "(SELECT id FROM storage_journalnote WHERE id > 0 AND id < %s ORDER BY id LIMIT %s)"
 )
-# The reader's own connection, by the name of the database. The calling thread's connection cannot
-# be used, because it may be inside a transaction.
+# The *reader* is the separate connection on which `read_after` runs, kept here by database name.
+# The calling thread's connection cannot be used, because it may be inside a transaction.
 _readers: dict[str, BaseDatabaseWrapper] = {}
 os.register_at_fork(after_in_child=_readers.clear)
 
@@ -69,6 +72,7 @@ class Batch(NamedTuple):
 
     Attributes:
         last: The position of the last note that the batch covers.
+        changes: For each table, the keys of the changed rows and the rows that still exist.
         is_all: False if more notes were waiting than fit into the batch.
     """
 
@@ -90,7 +94,7 @@ def install_triggers(*, is_serving: bool) -> None:
     # Use one transaction for SQLite, because each commit that changes the schema makes every
     # connection read the schema again.
     with transaction.atomic() if connection.vendor == "sqlite" else nullcontext():
-        # Nothing else has to be done when a missing trigger is created.
+        # `on_missing` is called for each trigger that gets created. The journal needs no such hook.
         triggers.install(_triggers(), on_missing=lambda: None, is_serving=is_serving)
 
 
@@ -129,7 +133,8 @@ def _triggers() -> Iterator[triggers.Trigger]:
 def set_positions(*positions: int) -> None:
     """Delete all notes, and insert a placeholder (a note that names no row) at each position.
 
-    The next change gets a position above the highest placeholder. A position of 0 is skipped.
+    This is for a new journal and for a recovered database. `read_after` can start at a placeholder,
+    and the next change gets a position above the highest placeholder. A position of 0 is skipped.
     """
 
     def write() -> None:
@@ -141,6 +146,7 @@ def set_positions(*positions: int) -> None:
             JournalNote(pk=position) for position in positions if position
         )
 
+    # This calls `write` in a transaction: the caller's if there is one, or else a new one.
     commit.run(write)
 
 
@@ -158,9 +164,9 @@ def has_backlog(position: int) -> bool:
 
 
 def trim(position: int) -> None:
-    """Delete the notes before a position, which the journal has already.
+    """Delete the notes before `position`, up to which the journal has been written.
 
-    Nothing is deleted while there are at most `NOTES_PER_RECORD` such notes, so that an idle node
+    The deleting stops once at most `NOTES_PER_RECORD` such notes are left, so that an idle node
     does not write to its disk.
     """
     older = JournalNote.objects.filter(pk__gt=0, pk__lt=position).order_by("pk")
@@ -172,7 +178,7 @@ def read_after(position: int) -> Batch | None:
     """Return the rows that have changed after a position, with their current values.
 
     Only one thread of the whole node may call this at a time. The returned rows are durable in the
-    database, so the journal never gets ahead of the database.
+    database, so after a power cut the journal has no change that the database has lost.
 
     Returns:
         The next batch, whose `last` is `position` if nothing has changed. None if the database has
@@ -200,7 +206,8 @@ def _read_after(reader: Any, position: int) -> Batch | None:
         notes = waiting[:NOTES_PER_RECORD]
         last_id = max((note_id for note_id, _, _ in notes), default=position)
         batch = Batch(last_id, _changes(reader, notes), is_all=len(notes) == len(waiting))
-    # Make SQLite's commits durable before the journal gets their rows.
+    # A commit of SQLite can be read before it is on disk. Sync the write-ahead log, so that the
+    # journal gets only durable rows.
     if batch.last > position and reader.vendor == "sqlite":
         reader.wal_sync.sync_all()
     return batch
@@ -240,8 +247,9 @@ def _changes(reader: Any, notes: Sequence[database.Row]) -> Changes:
         changes[table] = TableChanges(keys=list(row_keys), rows=rows)
         can_refer_to_bodies = table in body_references.TABLES
         if can_refer_to_bodies:
-            # Add the body of each changed row even if the body has not changed. The journal is
-            # replayed on top of a backup, which lacks the bodies that no row referred to then.
+            # Add the small body of each changed row, even if that body has no note. The journal is
+            # replayed on top of a backup, and a backup omits the bodies that were unused when it
+            # was made. A row may have begun to refer to such a body since.
             hash_column = _query_of(table).columns.index("sha256")
             body_hashes.update(row[hash_column] for row in rows if row[hash_column])
     if body_hashes:
@@ -280,7 +288,7 @@ def _rows(reader: Any, table: str, keys: Collection[Any]) -> list[database.Row]:
 
 
 def _fetch(reader: Any, query: str, parameters: Sequence[Any]) -> list[database.Row]:
-    """Run a query on the driver's connection below `reader`, and return all rows."""
+    """Run a query directly on the driver's connection that `reader` wraps; return all rows."""
     raw = reader.connection
     if reader.vendor != "sqlite":
         return list(raw.execute(query, parameters).fetchall())
@@ -289,7 +297,7 @@ def _fetch(reader: Any, query: str, parameters: Sequence[Any]) -> list[database.
         return list(raw.execute(query, parameters).fetchall())
     except sqlite3.OperationalError:
         # Retry with lenient decoding, because a row with invalid UTF-8 must not stop the journal.
-        # The row's checksum still shows the damage.
+        # The row's stored checksum still reveals the damage when the row is read later.
         raw.text_factory = partial(bytes.decode, errors="replace")
         return list(raw.execute(query, parameters).fetchall())
 
@@ -301,8 +309,8 @@ def _reader() -> BaseDatabaseWrapper:
     reader = _readers.get(database_name)
     if reader is None:
         reader = thread_connection.copy()
-        # Bypass the pool, because the requests that wait for the journal may hold all of its
-        # connections.
+        # Bypass the connection pool, because the requests that wait for the journal may hold all
+        # pooled connections.
         reader.settings_dict["OPTIONS"].pop("pool", None)
         reader.inc_thread_sharing()
         reader.ensure_connection()
@@ -314,6 +322,7 @@ def _reader() -> BaseDatabaseWrapper:
     return reader
 
 
+# The decorator lets tests close the connection when they reset the state of the process.
 @process_state.on_reset
 def close_reader() -> None:
     """Close the reader's connection. The next read opens a new one."""

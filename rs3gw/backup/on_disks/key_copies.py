@@ -1,15 +1,16 @@
-"""Keeps a copy of the node's secret key on each disk that has a backup of the node's database.
+"""Copies the node's secret key to its disks, so that the backups there stay readable after a loss.
 
-A *disk* is a folder in which the node stores objects. The *data directory* is the folder with the
-node's database, and with its secret key if the node has generated that key itself.
+A node can keep backups of its database on its *disks*, the folders in which it stores objects.
+These backups are encrypted with a key that is derived from the node's secret key.
 
-The backups are encrypted with a key derived from the secret key. If a generated key is in a data
-directory that is also one of the disks, the failure of that disk would take the key together with
-the database, and no backup could be read. Only a node in that situation copies its key to the other
-disks.
+A node that has generated its secret key stores it in the *data directory*, next to the database. If
+the data directory is itself one of the disks, one disk failure would destroy both the database and
+the key to its backups. Only such a node copies its secret key to each disk that gets a backup. The
+key file has the same name as in a data directory, because a recovery may make that disk the new
+data directory.
 
-The copy has the same file name as in a data directory, because a recovery may make that disk the
-new data directory.
+`copy_upkeep` calls `renew` before it writes a backup to a disk, and `remove` for each disk that is
+not to keep a backup.
 """
 
 from collections.abc import Callable
@@ -28,9 +29,9 @@ from rs3gw.storage.disks.body_folders import disk_folder
 
 
 def renew(disk: Disk) -> None:
-    """Write the current key to a disk, if this node is one that copies its key to its disks.
+    """Bring the key file on a disk up to date: write the secret key, or remove a needless copy.
 
-    Any other node removes its key from the disk.
+    The key is written only if the node has generated it and its data directory is one of its disks.
     """
 
     def write(folder: Path) -> None:
@@ -45,9 +46,9 @@ def renew(disk: Disk) -> None:
 
 
 def remove(disk: Disk) -> None:
-    """Delete this node's key from a disk, unless the disk is or was a data directory.
+    """Delete the key file from a disk, if the file has a current or former key of this node.
 
-    A former key of this node is deleted too, but the key of another node stays.
+    The file stays if the disk is or was a data directory, because there it may be the original.
     """
 
     def delete(folder: Path) -> None:

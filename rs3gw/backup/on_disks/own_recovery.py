@@ -1,12 +1,12 @@
-"""Recovers the database of a node that still has its settings and its secret key.
+"""Recovers a lost or outdated database, on a node that still has its settings and its secret key.
 
-A node without enough peers (other nodes of its cluster) keeps a backup of its index (the database
-with the metadata of all objects) on its object disks. This module finds those disks by the node's
-settings, moves the old database aside, and lets `Recovery` restore the backup. It serves
-`rs3gw backup restore --from-disks` without further arguments, and the automatic recovery of
-`rs3gw server`.
+The database holds the *index*, the metadata of all objects. A node whose cluster has too few other
+nodes to protect the index keeps a backup of it on its object disks, with a journal of the later
+changes. This module finds those disks by the node's settings, moves the old database aside, and
+lets `Recovery` restore the backup and the journal.
 
-Each disk has a *marker*, a file with the disk's ID and the name of the node that owns the disk.
+`recover` is called by `rs3gw backup restore --from-disks` without further arguments, and by the
+automatic recovery at the start of `rs3gw server`.
 """
 
 from collections.abc import Callable, Mapping
@@ -39,13 +39,14 @@ def recover(
     """Replace the database by the newer index on the disks, and return a summary of the restore.
 
     Args:
-        key: The key of the backups; None to try the node's own secret keys.
+        key: The encryption key of the backups; None to try the node's own secret keys.
         say: Shows one line to the operator.
         allows_damage: Whether to restore a damaged backup as far as possible.
         must_be_whole: Whether to raise `MayBeBehind` if the disks may lack acknowledged writes.
+            Otherwise the node is recovered anyway, and then waits for an operator's confirmation.
 
     Raises:
-        BackupError: The node runs, or the disks have no usable index that is newer.
+        BackupError: The node is running, or the disks have no usable index that is newer.
     """
     services.require_stopped()
     database = newer_index.database_state()
@@ -53,15 +54,16 @@ def recover(
     newer_backups = newer_index.find()
     # `OWN` means that the database belongs to this data directory.
     is_up_to_date = database is Database.OWN and not newer_backups
+    # An interrupted recovery may be repeated, even if its database already looks up to date.
     if is_up_to_date and not node_confirmation.was_recovery_interrupted():
         raise BackupError(
             "The disks have no newer index than the database, so nothing was changed. Start the "
             "node. If its database is damaged, move it away or empty it, and run this again."
         )
     if database in {Database.FOREIGN, Database.FORMER}:
-        # The database is another node's, or one that this data directory has used before. Refuse to
-        # overwrite a PostgreSQL database that has a node's data, which may be newer than the
-        # backup. SQLite's files are moved aside below instead.
+        # The database is another node's, or one that this data directory has used before. Its data
+        # may be newer than the backup. So this call raises an error for a PostgreSQL database that
+        # has a node's data. SQLite's files pass, because they are moved aside below.
         first_node.require_unused_database()
     present_paths = _present_disks()
     if not present_paths:
@@ -71,7 +73,8 @@ def recover(
     else:
         keys = [BackupKey(secret, is_passphrase=False) for secret in secretbox.node_secrets()]
     disks_with_newer = {backup.path for backup in newer_backups}
-    # This only reads the disks. Nothing is changed before `_complete_disk_list`.
+    # This only reads the disks. Nothing is changed before `_complete_disk_list`. The newer backups
+    # are preferred, because the outdated database may have made the backups on the other disks.
     recovery = Recovery(list(present_paths.values()), *keys, preferred=disks_with_newer)
     say(recovery.describe()["description"])
     if must_be_whole:
@@ -90,10 +93,12 @@ def recover(
 
 
 def _present_disks() -> dict[str, str]:
-    """Return the paths of this node's readable disks, by their IDs.
+    """Return the paths of this node's readable disks, by disk ID.
 
-    The mount point of an unmounted disk may show the files of another node. Therefore disks whose
-    marker names another node are left out, unless no disk names this node.
+    Each disk has a *marker*, a file with the disk's ID and the name of the node that owns the disk.
+    The mount point of an unmounted disk may show the files of another node, so only the disks whose
+    marker names this node are returned. If there is no such disk, as when the node's name was lost
+    with its data directory, all readable disks with a marker are returned.
     """
     probes = {path: disk_probes.probe_path(path) for path in newer_index.own_paths()}
     markers = {
@@ -111,9 +116,10 @@ def _present_disks() -> dict[str, str]:
 
 
 def _complete_disk_list(backup_paths: Mapping[str, str], present_paths: Mapping[str, str]) -> None:
-    """Complete the node's list of disks, which may be old or lost, with the disks of the backup.
+    """Add the disks that the backup names to the node's stored list of disks.
 
-    A dead disk is listed too, or its empty mount point would be taken for a new disk.
+    That list may be outdated or lost. A dead disk is listed too, because otherwise its empty mount
+    point would be taken for a new disk.
 
     Args:
         backup_paths: The path of each disk, by its ID, when the backup was made.
@@ -124,13 +130,14 @@ def _complete_disk_list(backup_paths: Mapping[str, str], present_paths: Mapping[
         """Merge the backup's disks with the listed disks, so that each path has one disk.
 
         A disk that is readable now gets its present path. Any other disk keeps its recorded path,
-        and is left out if another disk is there.
+        and is left out if another disk has that path.
         """
         by_id = {
             disk_id: Disk(id=disk_id, path=path, use=DiskUse.IN_USE)
             for disk_id, path in backup_paths.items()
         }
-        # For a disk that both know, the node's list takes precedence over the backup.
+        # The node's list takes precedence over the backup. Entries are skipped if their disk is not
+        # in use (it has no marker) or has been replaced (it has no path).
         by_id |= {disk.id: disk for disk in listed_disks if disk.has_marker and disk.path}
         by_path: dict[str, Disk] = {}
         for disk in by_id.values():

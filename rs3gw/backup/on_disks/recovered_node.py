@@ -1,15 +1,17 @@
-"""Finishes the recovery of a node's database from the backup and the journal on its disks.
+"""Puts a node back into service after its database was restored from the node's own disks.
 
-The journal is the log of the rows that changed after the backup, numbered by positions. If the
-recovery provably has every acknowledged write, the recovering code calls `continue_journal` and
-then `go_on`. Otherwise it calls `await_confirmation`, and the node deletes and sends nothing until
-an operator confirms it.
+A node can keep backups of its database on its object disks, with a *journal* of the rows that have
+changed since. Each change in the journal has a *position*, a number that only grows.
+`disk_recovery` restores a backup, replays the journal, and then finishes in one of two ways:
 
-In both cases a search is scheduled for object files that the recovered database does not know. A
-blind period is a time span in which such files may have been written to a disk.
+- If the disks prove that no acknowledged write is missing, it calls `continue_journal` and then
+  `go_on`. The node then runs as before.
+- Otherwise it calls `await_confirmation`. The node is then *unconfirmed*: it deletes and sends
+  nothing until an operator confirms it.
 
-The database's metadata of objects is called the index, and the index's backups on the disks are its
-"copies". Triggers record each changed row as a "note", from which the journal is written.
+Either way, the disks may have object files that the restored database does not know, and these must
+not be deleted as garbage. A *blind period* records the time span from which a disk may have such
+files, and `unknown_report.plan_search` schedules the search for them.
 """
 
 from cluster import selectors as cluster
@@ -26,42 +28,46 @@ from rs3gw.storage.models import DiskStamp
 
 
 def continue_journal(end: int) -> None:
-    """Set the restored database up to continue the journal after the position `end`.
+    """Set the restored database up to continue the journal, which ends at the position `end`.
 
-    Call this inside the transaction of the restore. The next position lies far ahead of any that
-    the former database has reached, so that database is recognised as older if it is ever put back.
+    Call this inside the transaction of the restore. New changes get positions far above any that
+    the former database has reached. So the former database is recognised as older if it is ever put
+    back.
     """
+    # The triggers leave a "note" for each changed row, from which the journal is written. The ID of
+    # a note is its position.
     notes.install_triggers(is_serving=False)
     next_position = opening.position_after(end)
-    # This replaces all notes with an empty one at each of the two positions.
+    # Replace all notes by two empty notes. The journal resumes at the note at `end`, and the note
+    # at `next_position` makes new changes count on from there.
     notes.set_positions(end, next_position)
 
 
 def go_on(state: State, link: JournalLink) -> None:
-    """Let a fully recovered node run as confirmed, protected at once by its existing backups.
+    """Let a node that has lost no write run normally, and keep using the backups on its disks.
 
     Args:
-        state: The record of the backups on the disks, which is saved here. Its `copies` has the
-            entry of each backup, by the ID of its disk.
+        state: The node's record of the backups on its disks, which this function saves.
+            `state.copies` has an entry for each usable backup, by the ID of its disk.
         link: What the restored backup has recorded about the time when it was made: which disks
             were working, and which blind periods the database had.
     """
     _forget_former_members()
     for disk in disk_list.all_disks():
-        # A catalog is only a cache of what the backup on a disk contains.
+        # Drop the cached listings ("catalogs") of what the backup on this disk contains.
         copy_writing.delete_catalogs(disk.id)
         if disk.id in state.copies:
             # `returned_ms` is when the disk last came back after an absence. A backup is trusted
-            # only if its entry has the same time as its disk, so this makes it trusted again.
+            # only while its entry has the same time as its disk, so copy the time to the entry.
             state.copies[disk.id].returned_ms = disk.returned_ms
         elif disk.has_marker and disk.id not in link.working_disks:
-            # The marker shows that the disk has been in use, but the disk did not work when the
-            # backup was made. So it may have files of any age that the database does not know.
+            # The disk has been in use (`has_marker`), but did not work when the backup was made. It
+            # may have unknown files of any age, so its blind period is all of the past.
             blind_periods.record_used_disk(disk.id)
     # No write was lost, so the recovery adds no blind period. Only those of the backup carry over.
     blind_periods.record_whole_index(link.blind_periods)
     index_copies.save(state)
-    # Have the next write of the journal compare the database with the disks first.
+    # Before its next write, the journal must find out from the disks where it ends.
     opening.resume_at_next_use()
     # Saving None removes the mark of an unconfirmed node.
     node_confirmation.save(None)
@@ -74,16 +80,16 @@ def await_confirmation(state: State, doubt: str, last_position: int) -> None:
     """Mark a node that may lack its last writes as unconfirmed, and record the recovery.
 
     Args:
-        state: The record of the backups on the disks, which is saved here.
+        state: The node's record of the backups on its disks, which this function saves.
         doubt: The sentence that tells the operator why writes may be missing.
-        last_position: The highest position on the disks. The database takes it over, so that the
-            next start does not find the journal newer than the database.
+        last_position: The journal's highest position on any disk. The database is set to this
+            position, so that the next start does not find the journal newer than the database.
     """
-    # A stamp is a generation number by which a start notices that a disk is older or newer than the
-    # database. Forget the numbers that the restored database expects to find.
+    # Each disk has a generation number, its "stamp", and `DiskStamp` has the numbers that the
+    # database expects. Forget the restored expectations, which date from the time of the backup.
     DiskStamp.objects.all().delete()
     notes.set_positions(last_position)
-    # Record that the database comes from the best of the backups on the disks.
+    # From now on, no backup that is on the disks counts as newer than the database.
     newer_index.note_recovery()
     index_copies.save(state)
     reason = f"It was recovered from its disks, and may lack its last changes. {doubt}"
@@ -93,7 +99,7 @@ def await_confirmation(state: State, doubt: str, last_position: int) -> None:
 
 
 def _forget_former_members() -> None:
-    """Clear the remains of former members, such as their addresses, if no other node is left."""
+    """If the cluster has no other nodes now, forget its former nodes and their addresses."""
     # The cached list of members may be from before the restore.
     cluster.invalidate_cache()
     if not cluster.has_other_members():

@@ -1,13 +1,11 @@
-"""Describes the files that one body has now, according to the nodes' tables of files.
+"""Sums up which files of one body exist in the cluster, and how many failures they survive.
 
-A body is the stored bytes of an object. Its files are whole copies (`k` = 1), or pieces of an
-erasure code of which any `k` restore the body. The members are the nodes of this region.
-`body_steps` compares these present files with the wanted files to choose the next repair step.
+A *body* is the stored bytes of an object. Its files are whole copies, or pieces of an erasure code
+of which any `k` restore the body. A `Piece` identifies a file of either kind; a whole copy has
+`k` = 1. The cluster is called the *region*, and its nodes are its *members*.
 
-A `Piece` identifies one file, which may also be a whole copy. `Holdings` maps each node to its
-holding, which has a tuple of pieces for each of its disks. In a `RegionState`, `up` names the
-members that answer. A `Place` says where this node has a file, and the `COUNTED_PLACES` are those
-in which the file still counts: the database, a working disk, or a disk that is being emptied.
+`body_steps` compares these present files with the wanted files to choose the next repair step. This
+module only computes on what the nodes have recorded, and reads no disk.
 """
 
 from collections.abc import Collection
@@ -18,15 +16,20 @@ from rs3gw.bodies.core.holdings import Holdings
 
 
 def strength(held: Holdings, live: Collection[str], region: RegionState) -> int:
-    """Return how many whole copies the files on the `live` nodes are worth; 0 if unreadable.
+    """Return how many whole copies a body's files are worth; 0 if they cannot restore the body.
 
-    That is the number of disks that must fail before the body is lost. For example, six pieces of
-    which four are needed are worth three copies.
+    The result is the number of disks that must fail before the body is lost. For example, six
+    pieces of which four are needed are worth three copies.
 
-    The region wants `region.copies` copies, spread over `region.node_copies` nodes. If the files
-    are on too few nodes, the result stays below `region.copies`, however many disks have them.
+    The region wants files that are worth `region.copies` copies, and that are lost only if
+    `region.node_copies` nodes fail. If fewer failed nodes would lose the body, the result stays
+    below `region.copies`, however many disks have files.
+
+    Args:
+        held: For each node, the body's files on each of its disks.
+        live: The nodes whose files count.
     """
-    # Only different pieces on different disks count.
+    # `group_of` keeps only the files that add safety: different pieces on different disks.
     counted_files = holdings.group_of(held)
     return holdings.copies_in(counted_files, live, region.copies, region.node_copies)
 
@@ -35,10 +38,12 @@ class PresentFiles:
     """The files that exist of one body, on this node and on the other members.
 
     Attributes:
-        held: The files on the working disks of each member.
-        here: This node's files in the `COUNTED_PLACES`, by piece.
-        failed: The pieces that this node had on failed or replaced disks.
-        codes: The `k` of each code of which a file exists; 1 stands for whole copies.
+        held: For each member, its "holding": one tuple of `Piece`s for each working disk.
+        here: This node's usable files, by `Piece`. Such a file is in one of the `COUNTED_PLACES`:
+            the database, a working disk, or a disk that is being emptied.
+        failed: The `Piece` of each file that this node had on a failed or replaced disk.
+        codes: The distinct values of `k` among the files in `held`. There are several while the
+            body is being converted, for example {1, 4} for whole copies and pieces with `k` = 4.
         live_copies: How many whole copies the files on the members that are up are worth.
     """
 
@@ -79,7 +84,7 @@ class PresentFiles:
         return any(file.place is place for file in self._body.files.values())
 
     def nodes_with_other_form(self, k: int) -> list[str]:
-        """Return the members that have a file of the body whose code differs from `k`."""
+        """Return the members that have a file of the body with another `k` than the given one."""
         return [
             node
             for node, holding in self.held.items()

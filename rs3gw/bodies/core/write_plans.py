@@ -1,30 +1,21 @@
-"""Plans which files a write stores on which nodes, and decides when the write is safe.
+"""Plans which files a write stores on which nodes, and decides when it may be acknowledged.
 
-A body is the stored bytes of an object. Its files are whole copies (`k` = 1), or pieces of an
-erasure code of which any `k` restore the body. Each file goes to a separate disk. The files that
-the placement map asks for are the body's *final form*. A zone is a group of nodes that can fail
-together.
+A *body* is the stored bytes of an object. Its files are whole copies (`k` = 1), or pieces of an
+erasure code of which any `k` restore the body. Each file goes to a separate disk.
 
-A write aims at the final form. Where a node is full or down, another node *stands in*. If the
-pieces still cannot all be stored, the reason decides. Without room, the write is refused. After a
-failure, the write stores whole copies, which the repair queue encodes later.
+A write aims at the body's *final form*: the files that the cluster's placement map asks for. Where
+a node is full or down, another node *stands in* and takes that node's files. If some pieces still
+find no place, the outcome depends on the cause:
 
-This module is pure. `placing.placer` asks it for a plan, sends the files, and asks again with what
-the nodes have answered. Begin reading at `WritePlanner.next_files`.
+- If space is lacking, the write is refused with `NoRoom`.
+- If nodes or disks have failed, the write stores whole copies, which background repair encodes
+  later.
 
-Three types recur:
+This module does no I/O. `placing.placer` calls `WritePlanner.next_files`, sends the files, and
+calls it again with what the nodes have answered. Begin reading at that method.
 
-- `Files` is the plan of one write: for each node, the files that it should have.
-- `Holdings`, always in the argument `stored`, has the files that each node has so far, by disk.
-- `Plan` is the placement map of the region (the cluster). Its field `pieces` is None until an
-  operator has set how many disks and nodes may fail. These fields of `plan.pieces` are used here:
-
-  - `copies` is one more than the number of disks that may fail, and `node_copies` is the same for
-    nodes.
-  - `scheme` is the erasure code: `scheme.pieces` files, of which any `scheme.k` restore the body.
-    It is None if all bodies are kept as whole copies.
-  - `seats` are the places on the nodes that can each take one piece of a body, and `slots(name)`
-    names the node for each piece of one body.
+Two types recur. `Files` maps each node to the files that the write wants it to have. `Holdings`,
+always in the argument `stored`, maps each node to the files that it has so far, grouped by disk.
 """
 
 import math
@@ -45,7 +36,8 @@ class CopyRule:
 
     Attributes:
         copies: How many nodes must have the body.
-        needs_two_zones: Whether these nodes must be in at least two zones.
+        needs_two_zones: Whether these nodes must be in at least two zones. A zone is a group of
+            nodes that can fail together, such as a rack.
     """
 
     copies: int
@@ -72,7 +64,7 @@ class Obstacles:
 
 
 class NoRoom(Exception):
-    """The region has room for only `fitting` of the `needed` copies or pieces of a body.
+    """The cluster has room for only `fitting` of the `needed` copies or pieces of a body.
 
     `files` is the word for the message: "copies" or "pieces".
     """
@@ -92,12 +84,19 @@ class WritePlanner:
     """Plans the files of one body for one write.
 
     Attributes:
-        plan: The placement map.
+        plan: The placement map of the cluster (the "region"). `plan.pieces` describes the
+            *protection*, which is how many disks and nodes may fail, and is None until an operator
+            has set that. Despite its name it applies to whole copies too. Its main fields are:
+
+            - `copies`: one more than the number of disks that may fail. `node_copies` is the same
+              for nodes.
+            - `scheme`: the erasure code, or None if all bodies are kept as whole copies. A body has
+              `scheme.pieces` pieces, of which any `scheme.k` restore it.
         own: The name of this node.
-        name: The key by which the map chooses the body's nodes. It is the body's hash, or a
-            substitute of the same format while the hash is not known.
+        name: The body's hash, by which the map chooses the body's nodes. While the hash is not
+            known, this is a substitute of the same format.
         k: The `k` of the body's final form, or 1 if the body has to be stored as copies for now.
-        factor: How many nodes get a whole copy; 0 for all nodes.
+        factor: The replication factor: how many nodes get a whole copy; 0 for all nodes.
         rule: What the write must achieve before it is acknowledged.
         is_accepted: Whether an object already refers to the body. Such a body is never refused for
             lack of room, and takes whatever room there is.
@@ -114,24 +113,26 @@ class WritePlanner:
     is_accepted: bool = False
 
     def next_files(self, stored: Holdings) -> Files:
-        """Return the set of files that the write should complete now; empty if it can do no more.
+        """Return the files that each node should have next; empty if there is no more to send.
 
-        The set includes those of its files that are stored already.
+        The result is a complete set of pieces or of copies, including those that are stored
+        already. An empty result does not mean success: `is_safe` decides that.
 
         Raises:
             NoRoom: The final form would not fit, even if all failed nodes and disks worked again.
         """
         if self.k > 1:
-            # None means that not all pieces find a place.
             pieces = self._pieces(stored)
             if pieces and file_sets.missing_from(pieces, stored):
                 return pieces
+            # Either all planned pieces are stored, or (None) some pieces find no place.
             if pieces is None:
                 self._require_room_for_pieces(stored)
             if self.is_safe(stored):
                 return {}
         # The body is not to be encoded, or its pieces are not enough: plan whole copies.
         copies = self.copies(stored)
+        # Room matters only if copies are still unsent, or if fewer were planned than are wanted.
         is_complete = file_sets.are_held(copies, stored) and self._has_all_copies(copies)
         if not is_complete:
             self._require_room_for_copies(stored)
@@ -148,13 +149,14 @@ class WritePlanner:
             files = replace(self, obstacles=with_nodes_down).next_files(stored)
         except NoRoom:
             return False
-        # Suppose that the plan succeeds. A node in the plan then counts with its planned files, and
-        # any other node with the files that it has now.
+        # Suppose that all of `files` get stored. A node in `files` then has its planned files, and
+        # any other node has the files that it has now.
         stored_afterwards = {**stored, **file_sets.as_held(files)}
         return self.is_safe(stored_afterwards)
 
     def is_kept_out_by_room(self) -> bool:
         """Return whether the write would fail for lack of room even if all nodes were up."""
+        # Drop the obstacles that failures cause, and keep those that show a lack of space.
         repaired = replace(self.obstacles, down=set(), files_max={})
         can_become_safe = replace(self, obstacles=repaired).can_do_without(nodes=(), stored={})
         return not can_become_safe
@@ -177,15 +179,19 @@ class WritePlanner:
         if node_count <= 1:
             return False
         if piece_plan and piece_plan.scheme and self.k > 1:
-            # With more seats than pieces, the hash chooses among the seats.
+            # A node has one "seat" for each piece of a body that it may hold. With as many seats as
+            # pieces, every body fills all seats. With more seats, the hash chooses among them.
             return len(piece_plan.seats) > piece_plan.scheme.pieces
         only_some_get_copy = 0 < self.factor < node_count
         # If the copies do not divide evenly, the hash chooses the nodes that get more than others.
         return only_some_get_copy or self._copy_count % node_count != 0
 
     def may_lose(self, files: Files) -> int:
-        """Return how many of these files the write may abandon because their disks are slow."""
-        # All files of a plan have the same `k`, so any file tells it.
+        """Return how many of these files the write may abandon because their disks are slow.
+
+        What must remain is `k` pieces, or as many whole copies as an acknowledgement needs disks.
+        """
+        # All the files have the same `k`, so any file tells it.
         files_of_any_node = next(iter(files.values()))
         k = files_of_any_node[0].k
         needed = k if k > 1 else self._disks_min
@@ -200,6 +206,8 @@ class WritePlanner:
             if_repaired: Plan as if all nodes were up and all disks worked.
         """
         assert self.plan.pieces is not None
+        # `slots` gives the node that the map names for each piece, and `pieces_on` groups the
+        # pieces by node.
         by_map = file_sets.pieces_on(self.plan.pieces.slots(self.name), self.k, stored)
         # The map gives the name "" for a piece for which it has no node.
         if "" in by_map or not by_map:
@@ -227,18 +235,19 @@ class WritePlanner:
         nodes = file_sets.spread_over_zones(candidates, self._zones, self.factor or len(order))
         lacks_nodes = len(nodes) < self.rule.copies
         if lacks_nodes and self.own not in order and fitting(self.own) > 0:
-            # A node that takes no bodies still keeps its own write, if no other can.
+            # The map gives this node no bodies. But the other nodes are too few for the rule, so
+            # this node keeps a copy of the write that it has received.
             nodes.append(self.own)
         return file_sets.copies_on(nodes, self._copy_count, fitting, stored)
 
     def _has_all_copies(self, copies: Files) -> bool:
-        """Return whether a plan has as many whole copies as the body should have."""
+        """Return whether the planned copies are as many as the body should have."""
         return sum(map(len, copies.values())) >= self._copy_count
 
     # Counting the room on nodes and disks
 
     def _require_room_for_pieces(self, stored: Holdings) -> None:
-        """Raise `NoRoom` if the pieces fail for lack of space, and not because of a failure."""
+        """Raise `NoRoom` if the pieces find no place for lack of space, and not due to failures."""
         if self.is_accepted or self._pieces(stored, if_repaired=True):
             return
         # Space is the reason only if the pieces would fit on empty nodes. If they would not, the
@@ -256,7 +265,10 @@ class WritePlanner:
             )
 
     def _require_room_for_copies(self, stored: Holdings) -> None:
-        """Raise `NoRoom` if too few nodes, or too few disks, have space for a whole copy."""
+        """Raise `NoRoom` if too few nodes, or too few disks, have space for a whole copy.
+
+        Nodes that are down and disks that have failed count as if they worked.
+        """
         order, piece_plan = self._order, self.plan.pieces
         # How many copies each node can keep, which is at least as many as it has.
         rooms = [
@@ -264,6 +276,7 @@ class WritePlanner:
             for node in order
         ]
         if piece_plan:
+            # Require what the protection asks for, but no more nodes or disks than exist.
             nodes_needed = min(len(order), piece_plan.node_copies)
             copies_needed = min(piece_plan.copies, sum(self._disks(node, 1) for node in order))
         else:
@@ -324,8 +337,8 @@ class WritePlanner:
         piece_plan = self.plan.pieces
         if piece_plan is None:
             return False
-        # `group_of` sums up the stored files as short strings ("words"), and counts only different
-        # files on different disks. Keep the words that stand for pieces, and not for whole copies.
+        # `group_of` returns a short string (a "word") for each stored file that adds safety, which
+        # means different files on different disks. Keep the pieces, and drop the whole copies.
         coded = frozenset(word for word in holdings.group_of(stored) if holdings.is_coded(word))
         # How many disks, or nodes, must fail before the body is lost. For n whole copies that
         # number is n, so it can be compared with a number of copies.
@@ -354,8 +367,9 @@ class WritePlanner:
     def _disks_min(self) -> int:
         """On how many disks a write must be before it is acknowledged.
 
-        That is 1, except on a single node that is to survive the failure of disks. Such a node
-        needs 2, unless the failures that it is meant to survive have left it only one disk.
+        The answer is 1, except on a single node that is to survive the failure of disks. Such a
+        node needs 2, unless the failures that it is meant to survive have left it only one usable
+        disk. For example, with two disks of which one may fail, it goes on writing to the last one.
         """
         if self.plan.pieces is None or not self.is_alone:
             return 1
@@ -392,5 +406,5 @@ def missing_copies(rule: CopyRule, zones: Mapping[str, str], nodes: AbstractSet[
 
 
 def only_here(own: str) -> Files:
-    """Return the plan that consists of one whole copy on the node `own`."""
+    """Return the `Files` of a write that stores just one whole copy, on the node `own`."""
     return {own: [WHOLE]}

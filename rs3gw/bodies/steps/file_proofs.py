@@ -1,14 +1,15 @@
-"""Verifies that the wanted files of a body exist and are intact, before other files are deleted.
+"""Verifies that a body is safely stored where it belongs, before this node gives up its own files.
 
-A body is the stored bytes of an object, given here as a pair of its SHA-256 and its size. Its files
-are whole copies, or pieces of an erasure code of which any `k` restore it. A body is encoded in
-*stripes*, and each piece has one *block* of each stripe. The *wanted* files are those that a repair
-`Decision` says the nodes should have. A *form* of a body is its whole copies, or its pieces of one
-code. A `Piece` names one file of either kind; a whole copy has k = 1. To *read back* a body is to
-read all its wanted pieces, and to verify that they restore it.
+A *body* is the stored bytes of an object, given here as a pair of its SHA-256 and its size. Its
+files are whole copies, or pieces of an erasure code of which any `k` restore it. A `Piece` names a
+file of either kind; a whole copy has `k` = 1. All files with the same `k` are one *form* of the
+body. A body has several forms while it is being converted, for example from copies to pieces.
 
-The repair queue calls `confirm` before this node drops spare files or leaves the region, and
-`is_miscoded` when it checks a piece that is suspected of damage.
+Background repair makes a `Decision` for each body, which lists the *wanted* files: those that each
+node should have. The repair calls two functions here:
+
+- `confirm` verifies the wanted files, before this node deletes spare files or leaves the cluster.
+- `is_miscoded` tests whether a piece that is suspected of damage was encoded wrongly.
 """
 
 import hashlib
@@ -44,16 +45,18 @@ CHECK_PIECES = Endpoint(
 def confirm(decisions: Mapping[Body, Decision]) -> dict[Body, Confirmed]:
     """Ask the nodes for their wanted files, and return the bodies for which all are confirmed.
 
-    Normally each node reads its own files to confirm them. But if this node is about to delete
-    another form of the body, the pieces must also be proven to restore the body. In that case their
-    nodes only look whether the files exist, and this node reads and decodes all pieces, unless some
-    node has lately done that.
+    Normally each node reads its own files to confirm them. That is not enough if this node is about
+    to delete an older form of the body, because the new pieces might be encoded wrongly. In that
+    case the nodes only check that their pieces exist, and this node *reads them back*: it fetches
+    all pieces and verifies that they restore the body. The read-back is skipped if some node has
+    recently verified the pieces.
     """
+    # `gives_up_form` means that this node has files of an older form, which the pieces replace.
     recoded = {body: decision for body, decision in decisions.items() if decision.gives_up_form}
     not_recoded = {body: decision for body, decision in decisions.items() if body not in recoded}
     confirmed = _ask_holders(not_recoded, reads=True)
     existing = _ask_holders(recoded, reads=False)
-    # By the body's hash, the `k` of the pieces that some node has lately verified.
+    # By the body's hash, the `k` of the pieces that some node has recently verified.
     verified_k = checked_codes.among([sha256 for sha256, _ in existing]) if existing else {}
     read_back = {}
     for body, files in existing.items():
@@ -110,9 +113,10 @@ def _wanted_k(decision: Decision) -> int:
 
 
 def _tell_of_read_back(decisions: Mapping[str, Decision]) -> None:
-    """Tell the nodes that still have another form of these bodies that the pieces are verified.
+    """Tell the nodes with an older form of these bodies that the new pieces have been verified.
 
-    No answer is awaited. A node that misses the notice reads the pieces back itself.
+    This spares those nodes a read-back of their own. No answer is awaited: a node that misses the
+    notice reads the pieces back itself. `decisions` is keyed by the body's hash.
     """
     notices: dict[str, dict[str, int]] = defaultdict(dict)
     for sha256, decision in decisions.items():
@@ -131,7 +135,8 @@ def _read_back_and_verify(body: Body, decision: Decision) -> bool:
     """
     wanted = decision.wanted
     disk_by_own_piece = {piece: decision.body.files[piece].disk for piece in wanted.own}
-    # The pieces on this node's readable disks, and then those on the other nodes that are up.
+    # Where each wanted piece can be read: on this node's readable disks, or on another node that is
+    # up. Pieces that cannot be reached are left out.
     stored = piece_places.in_folders(disk_by_own_piece)
     stored += piece_places.at_members(wanted.files)
     try:
@@ -146,7 +151,10 @@ def _read_back_and_verify(body: Body, decision: Decision) -> bool:
 def _restore_correctly(body: Body, stored: Sequence[StoredPiece]) -> bool:
     """Read these pieces, and compare the data with the body's hash and the parity with the data.
 
-    Return True if all is right, and False if a piece cannot be read or this process is stopping.
+    A body is encoded in consecutive *stripes*, and each piece has one *block* of each stripe.
+
+    Returns:
+        True if all is right; False if a piece cannot be read or this process is stopping.
 
     Raises:
         BodyMismatch: A piece has wrong bytes.
@@ -188,7 +196,7 @@ def is_miscoded(body: Body, piece: Piece) -> bool:
     """
     sha256, size_bytes = body
     own_files = piece_places.in_folders(body_locations.search_pieces(sha256))
-    # `by_census` gives the files of other nodes, according to the region's last count of files.
+    # `by_census` gives the files of other nodes, according to the last inventory of their files.
     all_files = own_files + piece_places.by_census(sha256)
     other_form = [file for file in all_files if file.piece.k != piece.k]
     suspect = [file for file in own_files if file.piece == piece]
@@ -200,7 +208,8 @@ def is_miscoded(body: Body, piece: Piece) -> bool:
     # the two reads ends early.
     with suppress(BodyMismatch, ValueError):
         pairs = zip(expected_blocks, piece_reads.read_each(body, suspect), strict=True)
-        # `sum` reads all stripes, unlike `any`. Only at the end is the other form's hash checked.
+        # `any` would stop at the first difference. `sum` reads to the end, where the other form's
+        # hash is checked. Without that check, a damaged other form would condemn a good piece.
         return sum(_different(*pair) for pair in pairs) > 0
     return False
 
@@ -224,6 +233,7 @@ def _report_own_pieces(body: Body) -> bool:
     """Queue a check of this node's pieces of a body; return whether this node has any piece."""
     sha256, size_bytes = body
     names = body_locations.file_names([sha256]).get(sha256, ())
+    # Reporting one piece is enough, because the check covers all of this node's files of the body.
     first_piece_name = next(filter(pieces.is_coded, names), "")
     if first_piece_name:
         body_queue.report_damage(first_piece_name, size_bytes, "its pieces do not give the body")

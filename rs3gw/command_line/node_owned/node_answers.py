@@ -6,7 +6,8 @@ and returns their answers together. Commands such as `rs3gw disks` use this modu
 request, to merge the answers into one table, and to report the nodes that did not answer.
 
 The module `invocation` stands for the running command. It has the API client, prints the output,
-and knows whether the `Reader` of the output is a person at a terminal or a script.
+and knows whether the `Reader` of the output is a person at a terminal or a script. The module
+`node_choice` handles the option `--node`, which directs a command to one node or to all.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -64,12 +65,14 @@ def _ask_upgraded_node(path: str, query: Mapping[str, Any]) -> Any:
             another reason.
     """
     nodes_not_upgraded = node_choice.region().older
-    # `PROBES` requests through a load balancer are likely to reach more than one node.
+    # `PROBES` is a number of attempts with which a load balancer is likely to try several nodes.
     for _ in range(node_choice.PROBES):
         try:
-            # Unlike the usual client, the "unnamed" one directs the request to no certain node.
+            # The usual client would direct the request to the node that the command has chosen.
+            # The "unnamed" client sends the query as it is.
             response = invocation.unnamed_api().send("GET", path, query=query)
         except RemoteError as error:
+            # The error may just be an old node's refusal of `?node=all`, so try again.
             is_http_error = bool(error.status)
             if nodes_not_upgraded and is_http_error:
                 continue
@@ -83,12 +86,12 @@ def _ask_upgraded_node(path: str, query: Mapping[str, Any]) -> Any:
 
 
 def all_pages(path: str, filters: Mapping[str, Any]) -> list[Answer]:
-    """Return each node's complete list, by following the pagination of each node's answer.
+    """Request a paginated list from all nodes, and fetch all pages of each node's list.
 
-    This is `invocation.all_pages` for all nodes instead of one. In the result, `answer` is the list
-    of a node's rows, or None if the node has not answered.
+    In the result, `answer` is the list of a node's rows, or None if the node has not answered.
+    `filters` are the query parameters. A "limit" among them caps the number of rows of each node.
     """
-    # `ROWS` is the default size of a page. A "limit" among the filters overrides it.
+    # `ROWS` is the default size of a page.
     query = {"limit": invocation.ROWS, **filters}
     complete = []
     for reply in ask(path, query):
@@ -143,9 +146,9 @@ def tell_unknown(answers: Sequence[Answer]) -> None:
 def show_each(answers: Sequence[Answer], lines: Lines, for_people: Lines | None = None) -> None:
     """Print each node's response as an indented section under the node's name.
 
-    This is for responses that are not lists, and so cannot be merged into one table. If a
-    section advises the reader to run a command, `--node` with the section's node is added to that
-    command. With `--json`, all answers are printed as one document.
+    This is for responses that are not lists, and so cannot be merged into one table. If a line
+    suggests an `rs3gw` command, `naming_node` adds `--node NAME` to that command, so that the
+    command acts on the section's node. With `--json`, all answers are printed as one document.
 
     Args:
         answers: The result of `ask`.
@@ -173,16 +176,17 @@ def show_each(answers: Sequence[Answer], lines: Lines, for_people: Lines | None 
 
 
 def shows_each() -> bool:
-    """Return whether a command whose response is not a list should show all nodes.
+    """Return whether a command should print all nodes with `show_each`; if not, choose one node.
 
-    A person at a terminal sees all nodes by default. A script gets them only if it asks for them
-    with `--node all`, because their JSON has another shape than that of one node.
+    A person at a terminal sees all nodes by default. A script gets all nodes only with
+    `--node all`, because the JSON for all nodes has another shape than the JSON for one node.
 
-    If the result is False, this call has also directed the command's further requests to one node:
-    the node of `--node`, or else the node that answers at the command's address.
+    If the result is False, the command's further requests go to the node that `--node` names, or
+    else to the node that answers at the command's address.
     """
     has_node_option = bool(node_choice.given_node())
     if invocation.reader() is Reader.PERSON or has_node_option:
+        # This returns whether all nodes are to be shown, and otherwise chooses the one node.
         return node_choice.lists_region()
     node_choice.choose_answering()
     return False

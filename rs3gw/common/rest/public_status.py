@@ -1,14 +1,16 @@
-"""Decides which REST requests `RS3GW_PUBLIC_STATUS` admits without a login.
+"""Decides which REST requests need no login if the setting `RS3GW_PUBLIC_STATUS` is on.
 
 With that setting, monitoring tools can read a few status URLs without credentials. The views of
-those URLs inherit from `PublicStatus`, and leave sensitive values out of a public answer.
+those URLs inherit from `PublicStatus`. The permission check calls `is_open` to admit a request. The
+view then calls `is_public` to learn whether it must leave sensitive values out of its response.
 """
 
 from typing import Any
 
 from django.conf import settings
 
-# The advice in the error for a request to a status URL without a login.
+# Appended to the "not authenticated" error of a status URL. It follows the general advice on how to
+# log in, and so begins with "Or".
 HOW_TO_OPEN = (
     "Or log in with a password, as `curl -u admin` does. RS3GW_PUBLIC_STATUS=true opens just "
     "/api/cluster/status, /api/cluster/nodes, /api/cluster/replication and /metrics to everybody."
@@ -18,8 +20,8 @@ HOW_TO_OPEN = (
 class PublicStatus:
     """Marks a REST view as one of the status URLs.
 
-    Its answer to callers for whom `is_public` is true must have no value that is derived from a
-    secret, and no text that another server has sent.
+    If `is_public` is true for a request, the view's response must have no value that is derived
+    from a secret, and no text that another server has sent.
     """
 
 
@@ -30,5 +32,8 @@ def is_open(view: object, method: str | None) -> bool:
 
 
 def is_public(request: Any) -> bool:
-    """Return whether a request for a status URL was admitted only because the URL is open."""
+    """Return whether the caller of a status URL gets the response without sensitive values.
+
+    That is every caller who is not logged in as staff, the people who may see the whole cluster.
+    """
     return not request.user.is_staff

@@ -1,14 +1,14 @@
 """Takes over a disk that already has files: this node's own former disk, or a dead node's disk.
 
-A disk is a folder with a *marker*: a small file that names the disk's ID, its node and its cluster.
-The files of objects are in a subfolder that is named after the disk's ID. `disk_changes` calls
-`take` when an operator adds a folder that has a marker.
+A disk is a folder for object files. A disk that has been used has a *marker*: a small file with the
+disk's ID, the name of its node (`node_id`) and the ID of its cluster, which is also called a
+*region*. `disk_changes` calls `take` when an operator adds a folder that has a marker.
 
-A *region* is a cluster, and a node's name is its ID. The *index* is the node's database of objects.
-A node without other nodes keeps a backup of its index on its disks.
-
-The disk of another node gets a new ID. If that node comes back, it does not recognise the disk, so
+The object files are in a subfolder that is named after the disk's ID. The disk of another node gets
+a new ID, and its subfolder is renamed. If that node comes back, it does not recognise the disk, so
 two nodes never delete files from the same folder.
+
+The *index* is the node's database of objects. It may not know the files on such a disk.
 """
 
 from dataclasses import replace
@@ -32,7 +32,11 @@ SAMPLE_FILES = 5000
 
 
 class Owner(Enum):
-    """The state of the node that a marker names. `UNKNOWN` means that it is not of this region."""
+    """The state of the node that a disk's marker names.
+
+    `DEAD` means that the node has failed, has left or was removed. `UNKNOWN` means that this region
+    knows no node of that name.
+    """
 
     RUNNING = auto()
     DEAD = auto()
@@ -40,10 +44,11 @@ class Owner(Enum):
 
 
 # A `Slot` is a callback that `rs3gw.wiring` connects to a function of a higher layer, which this
-# package may not import. This one returns the state of the node with the given name.
+# package may not import.
+# `owner_named(name)` returns the state of the node with that name.
 owner_named: Slot[[str], Owner] = Slot()
-# Returns why the disk at a path should be used to recover the index, and not simply be added; "" if
-# it may be added.
+# `why_for_recovery(path)` returns a refusal for the operator if the disk has a backup from which
+# the index should be recovered instead; "" if the disk may simply be added.
 why_for_recovery: Slot[[str], str] = Slot()
 
 
@@ -64,8 +69,9 @@ def take(path: str, marker: Marker) -> Disk:
         raise DiskError(f"{path} cannot be used: {disk_probes.why_not_written(error)}") from None
     # Record that the disk has files of which the index may know nothing, so that they are kept.
     blind_periods.record_used_disk(disk.id)
-    # A disk's stamp shows whether the disk is newer or older than the index. The operator has added
-    # this disk on purpose, so a difference must not raise an alarm.
+    # Each disk has a generation number, its "stamp", by which the node notices that the disk is
+    # newer or older than the index. The operator has added this disk on purpose, so accept its
+    # stamp without an alarm.
     disk_stamps.accept(disk)
     # `is_indexed` stays False until the disk's files have been scanned.
     return replace(disk, use=DiskUse.IN_USE, is_indexed=False, taken_ms=clock.now_ms())
@@ -76,12 +82,14 @@ def _why_not_taken(path: str, marker: Marker) -> str:
     own_node_id, owner_name = identity.load().node_id, marker.node_id
     path_by_disk_id = {disk.id: disk.path for disk in disk_list.all_disks() if disk.path}
     if marker.disk_id in path_by_disk_id:
-        # The node has this disk already, so the folder is that disk again, or a copy of it.
+        # The node has a disk with this ID already, so the folder is that disk again, or a copy of
+        # it. `why_refused` always refuses such a folder, and names the path of the existing disk.
         return why_refused(marker, path_by_disk_id, own_node_id)
     if owner_name == own_node_id:
         if disk_stamps.has_other_members():
             return ""
-        # Without other nodes, this former disk may have the only backup of a newer index.
+        # A node without other nodes keeps backups of its index on its disks. So this former disk
+        # may have the only backup of an index that is newer than the present one.
         return why_for_recovery(path)
     owner = owner_named(owner_name)
     if owner is Owner.UNKNOWN or not is_from_this_region(path, marker):
@@ -101,15 +109,16 @@ def _why_not_taken(path: str, marker: Marker) -> str:
 def is_from_this_region(path: str, marker: Marker) -> bool:
     """Return whether a disk was written by a node of this region.
 
-    The node's name does not show that, because nodes of two regions may have the same name. An
-    empty disk whose marker names no cluster counts as from this region.
+    The node's name in the marker is no proof, because nodes of two regions may have the same name.
+    The cluster ID in the marker decides. If the marker has none, the disk is from this region if
+    the index knows one of a sample of its files, or if the disk is empty.
 
     Raises:
         OSError: The disk cannot be read.
     """
     if marker.cluster_id:
         return marker.cluster_id == disk_probes.cluster_id()
-    # Up to 0.4.0 a marker named no cluster, so only the files can tell.
+    # Releases up to 0.4.0 wrote markers without a cluster ID.
     folder = disk_folder(Disk(id=marker.disk_id, path=path))
     unknown_count = 0
     # Files are named by the hash of their object's bytes, and sorted into subfolders by the hash's
@@ -134,7 +143,7 @@ def _make_own(path: str, marker: Marker) -> Disk:
     own_node_id = identity.load().node_id
     is_own = marker.node_id == own_node_id
     disk = Disk(id=marker.disk_id, path=path) if is_own else disk_probes.new_disk(path)
-    # A call on the disk may hang.
+    # A faulty disk may hang, so each file operation runs in the disk's own thread, with a timeout.
     run_with_timeout = disk_folder(disk).run
     # Changing the ID takes two steps: store the new marker, and then rename the subfolder. An
     # earlier attempt may have crashed between them, so finish its rename first.

@@ -1,9 +1,13 @@
 """Computes and describes the progress of a replication rule, and estimates the remaining time.
 
-A region is a cluster of nodes, and a rule copies one bucket to another region. New changes wait in
-each node's log until they are sent. The objects that existed before the rule are sent by a
-background job, the copy job. A change that the other region has refused is parked until an operator
-retries it or gives it up. `progress_lookup` collects the figures, and this module only calculates.
+A rule replicates one bucket to another region (a cluster of nodes). Its data is sent in two ways:
+
+- Each new write or delete is a *change*, which waits in a node's log until it is sent. If the other
+  region refuses a change, the change is *parked* until an operator retries it or gives it up.
+- The objects that existed before the rule are sent by a background job, the *copy job*.
+
+`progress_lookup` collects the figures of all nodes, and passes them to `progress_of`. The admin's
+pages and the REST API show the result.
 """
 
 from collections.abc import Sequence
@@ -20,7 +24,7 @@ class RuleProgress:
     Attributes:
         is_copying: Whether changes are waiting or a copy job is unfinished.
         percent: The share of the bucket's bytes that needs no more sending; None if the figures
-            of a node are missing, or if the copy `has_gaps`.
+            of a node are missing, or if `has_gaps` is true.
         has_gaps: Whether the other region may lack objects that nothing is sending, as after a
             cancelled copy job.
         changes_waiting: The number of unsent changes in the logs of the nodes.
@@ -66,6 +70,7 @@ def progress_of(  # noqa: PLR0913  (its figures come from as many places)
         is_covered: Whether the objects from before the rule are known to be in the other region.
     """
     has_unfinished_job = job_bytes is not None
+    # Missing old objects are not a gap while a copy job is still going to send them.
     has_gaps = not is_covered and not has_unfinished_job
     lacks_figures = bool(unknown)
     # For a new rule, the logs and the copy job both contain the recent objects. A sum would count
@@ -100,6 +105,8 @@ def describe_progress(progress: RuleProgress) -> str:
         lacks_figures = bool(progress.unknown)
         idle = "Nothing waits on the nodes that answer" if lacks_figures else "Nothing waits"
         return f"{idle}; sending {rate}" if progress.rate_bytes_per_second else idle
+    # While data is being copied, `percent` is None only if the figures of a node are missing. The
+    # bytes that are left are then a lower bound.
     prefix = "At least" if progress.percent is None else f"{progress.percent} % done;"
     text = f"{prefix} {format_bytes(progress.bytes_left)} to send"
     if not progress.rate_bytes_per_second:

@@ -1,13 +1,16 @@
 """Rebuilds one block of an object from the shards of MinIO's Reed-Solomon code.
 
-MinIO cuts each block into `k` data shards, computes further parity shards, and stores each shard
-with a checksum on another drive. The data shards have the numbers 0 to `k` - 1. For each byte
-offset there is one polynomial over the finite field GF(256), and shard `n` has that polynomial's
-value at `n`. Any `k` shards determine the polynomials, and so all other shards.
+`version_reads` calls `decode` for each block when rs3gw reads an object directly from the drives of
+a MinIO server. Some drives may be missing or damaged.
 
-A spare shard beyond those `k` shows whether they are intact: it must equal the value computed from
-them. That test is much faster than the shards' own checksums (HighwayHash in pure Python), which
-are therefore only the last resort.
+MinIO cuts each block into `k` data shards, numbered 0 to `k` - 1, and computes parity shards with
+the following numbers. It stores each shard, with a checksum, on a separate drive. For each byte
+offset, the shards' bytes are values of one polynomial over the finite field GF(256): shard `n` has
+the value at `n`. So any `k` shards determine all other shards by interpolation.
+
+Damage is detected with a *spare*, one more shard than the `k` that are needed: the spare must equal
+the shard that is computed from those `k`. This test is much faster than the shards' own checksums
+(HighwayHash in pure Python), which are therefore only the last resort.
 """
 
 from collections.abc import Iterable, Mapping
@@ -17,13 +20,14 @@ from typing import NamedTuple
 
 from rs3gw.importing.drives.core import highway_hash
 
-# The polynomial that defines the field. The tables of the powers of 2 and of their logarithms turn
-# a multiplication in the field into an addition of exponents. The powers repeat after 255 steps, so
-# exponents are taken modulo 255.
+# The modulus that defines multiplication in GF(256): x^8 + x^4 + x^3 + x^2 + 1.
 _POLYNOMIAL = 0x11D
+# Each byte except 0 is a power of 2 in this field. `_POWERS[e]` is 2 to the power of `e`, and
+# `_LOGARITHMS` is the inverse table. They turn a multiplication into an addition of exponents. The
+# powers repeat after 255 steps, so exponents are taken modulo 255.
 _POWERS = [1]
 for _ in range(254):
-    # Double the last power. If that overflows a byte, reduce it by the polynomial.
+    # Double the last power. If that overflows a byte, reduce it by the modulus.
     _doubled = _POWERS[-1] << 1
     _POWERS.append(_doubled ^ _POLYNOMIAL if _doubled > 0xFF else _doubled)
 _LOGARITHMS = {power: exponent for exponent, power in enumerate(_POWERS)}
@@ -45,10 +49,12 @@ def decode(shards: Iterable[Shard], k: int, *, is_strict: bool) -> bytes:
     """Return a block, including the padding that fills its last data shard.
 
     Args:
-        shards: The available shards. No more are consumed than needed, so they can be read lazily.
+        shards: The available shards. Only the first `k` + 1 are consumed unless they disagree, so
+            an iterator can save the reads of the others.
         k: The number of data shards.
-        is_strict: Whether to verify the slow checksums if there is no spare shard. If False, the
-            caller must verify the bytes by other means.
+        is_strict: What to do if exactly `k` shards are available, so that there is no spare. If
+            True, their slow checksums are verified. If False, the shards are used unchecked, and
+            the caller must verify the bytes by other means.
 
     Raises:
         TooFewShards: Fewer than `k` shards are intact.
@@ -61,15 +67,15 @@ def decode(shards: Iterable[Shard], k: int, *, is_strict: bool) -> bytes:
     if not are_usable:
         chosen = _intact([*chosen, *unread], k)
     known = {shard.number: shard.data for shard in chosen[:k]}
-    # The block is its data shards in order. Those that are not known are computed.
+    # The block is the concatenation of the data shards. Missing data shards are computed.
     return b"".join(known.get(number) or _value_at(number, known) for number in range(k))
 
 
 def _intact(shards: list[Shard], k: int) -> list[Shard]:
     """Return at least `k` undamaged shards, or raise `TooFewShards`.
 
-    With two spare shards, a single damaged shard is found by leaving out each shard in turn.
-    Otherwise the checksums decide.
+    With two spares, a single damaged shard is found by leaving out each shard in turn, until the
+    others are consistent. With fewer spares or more damage, the checksums decide.
     """
     candidates = shards[: k + 2]
     has_two_spares = len(candidates) == k + 2
@@ -107,6 +113,7 @@ def _value_at(x: int, known: Mapping[int, bytes]) -> bytes:
     total = 0
     for number, data in known.items():
         others = (other for other in known if other != number)
+        # The weight's logarithm: the product becomes a sum, and each division a subtraction.
         weight_exponent = sum(
             _LOGARITHMS[x ^ other] - _LOGARITHMS[number ^ other] for other in others
         )
