@@ -1,14 +1,14 @@
 """Encodes and parses the label in which a node describes its machine and its physical drives.
 
-A node is one server process, and a region is a cluster of nodes. A "folder" is a directory in which
-a node stores objects, and a "drive" is a physical device beneath a folder's file system. In this
-module, the working folders of a node that share a drive count as one "disk", because they fail
-together. The node's data directory has its database.
+Several nodes (server processes) of a region (a cluster) may run on one machine or use one drive,
+and their copies of an object then fail together. To detect that, each node publishes a short text,
+its "label", in the region's list of members. `member_drives` builds this node's label, and parses
+the labels of the other nodes.
 
-A label is a short text in the membership table, which every node of the region has. By comparing
-labels, the nodes find out that two of them run on the same machine or use the same drive.
+A "drive" is a physical device. A "disk" is the directories in which a node stores objects, grouped
+so that directories on a common drive are one disk. The "data directory" has the node's database.
 
-The label is a list of words, separated by spaces: the machine, the data directory, and then each
+A label is a list of words, separated by spaces: the machine, the data directory, and then each
 disk. Every word but the first has the form `file systems/drives`. For example, `Xk3f/9bQa,Lm0p` is
 one file system on two drives. Each name in such a word is a short hash, and can be compared only
 with names from the same machine.
@@ -26,8 +26,8 @@ from cluster.core.membership import TEXT_CHARS_MAX
 _MACHINE_CHARS = 12
 # The length of the name of a file system or drive. It must be unique only on one machine.
 _PART_CHARS = 4
-# The longest word of a label, in characters: twelve names and their separators. A disk on a large
-# RAID therefore names only its first drives.
+# The longest word of a label, in characters: twelve names and the separators between them. A longer
+# word is cut off, so a disk on a large RAID names only its first drives.
 _WORD_CHARS_MAX = 12 * (_PART_CHARS + 1) - 1
 
 
@@ -54,7 +54,7 @@ class NodeHardware:
     Attributes:
         machine: The result of `machine_name`.
         data_directory: The hardware beneath the node's data directory.
-        disks: The hardware beneath each working disk.
+        disks: The hardware beneath each disk that works and has not been drained (emptied).
     """
 
     machine: str
@@ -76,7 +76,7 @@ def file_system_name(device: int) -> str:
 
 
 def drive_name(key: str) -> str:
-    """Return the short name of the drive that `key` identifies on this machine."""
+    """Return the short name of a drive, given the text that identifies it (`Drive.key`)."""
     return _hash(f"drive {key}", _PART_CHARS)
 
 
@@ -97,7 +97,7 @@ def to_label(hardware: NodeHardware) -> str:
 
 @lru_cache(maxsize=256)
 def parse(label: str) -> NodeHardware | None:
-    """Decode a label that `to_label` has made. Return None if it has fewer than two words."""
+    """Decode a label from `to_label`. Return None for fewer than two words, as in "" (no label)."""
     words = label.split()
     if len(words) < 2:
         return None
@@ -121,10 +121,12 @@ def _from_word(word: str) -> Hardware:
 
 
 def _joined(names: Iterable[str]) -> str:
+    """Return the names in sorted order, separated by commas."""
     return ",".join(sorted(names))
 
 
 def _names_in(text: str) -> frozenset[str]:
+    """Return the names in a comma-separated text; an empty set for ""."""
     return frozenset(name for name in text.split(",") if name)
 
 

@@ -1,15 +1,16 @@
-"""Relays a person's admin or REST request to one node of the region, or to all nodes.
+"""Relays a person's admin or REST request to one or all nodes of the region (the cluster).
 
 Data such as disks and the audit log belong to one node, but behind a load balancer any node may
-receive the request. That node checks the login, packs the request into an envelope, and sends it to
-the owning node, where `cluster.relay.answering` runs the view as the same person. A member is any
-node of the region, including this node.
+receive the request. The receiving node checks the login, and packs the request and the person's
+identity into an RPC message, the "envelope". On the owning node, `cluster.relay.answering` runs the
+view as that person, and returns the HTTP response in another envelope.
 
 `forward` relays one request unchanged, `ask_all` sends a GET to every member, and `post_to_all`
-sends a form to several members. Where a member gives no response, the functions here use a string
-in its place: a sentence for the person that begins with the member's name and gives the reason.
+sends a form to several members. A "member" is any node of the region, including this node, and a
+"peer" is any other member. A node's ID is also its name.
 
-A `Notice` is a Django message that travels in an envelope. A node's ID is also its name.
+Where a member gives no response, the functions here use a string in place of the response: a
+sentence for the person that begins with the member's name, such as "node-2 does not answer."
 """
 
 import json
@@ -48,7 +49,8 @@ from rs3gw.people.relayed_logins import RelayedLogin
 
 # The query parameter that names the node which is to answer, and its value for all nodes.
 NODE_PARAMETER, ALL_NODES = "node", "all"
-# How many seconds `ask_all` waits for the slowest node, which may first have to import the admin.
+# How many seconds `ask_all` waits for the slowest node, which may first have to import the admin's
+# modules. This is also the normal timeout of a ping.
 LIST_SECONDS = 5.0
 # The timeout, in seconds, of a ping to a node that has recently failed to answer. It is short, so
 # that a dead node does not slow down every page.
@@ -87,7 +89,7 @@ class NodeAnswer:
 
     Attributes:
         body: The body of the member's response, if its status was 200.
-        unknown: A sentence that says why there is no answer; "" if the status was 200.
+        unknown: A sentence that says why the member's answer is unknown; "" after a status 200.
     """
 
     node_id: str
@@ -119,8 +121,9 @@ def forward(request: HttpRequest, node_id: str) -> HttpResponse:
     if node is None:
         raise NoSuchNode
     envelope = _copy_of(request)
-    # Only an admin page has a CSRF token. A whole page shows the pending messages, but a part of a
-    # page that refreshes itself (`?live`) does not.
+    # The member renders the page, so it needs the pending messages, each packed as a `Notice`. A
+    # request with `?live` only refreshes a part of an open page, and shows no messages.
+    # `_new_envelope` sets a CSRF token only for admin pages.
     is_admin_page = bool(envelope.csrf_token)
     if is_admin_page and request.method == "GET" and "live" not in request.GET:
         pending_notices = list(map(Notice.from_message, messages.get_messages(request)))
@@ -185,7 +188,8 @@ def post_to_all(
         for notice in reply.notices:
             named = format_html("On {}: {}", node_id, notice.content)
             messages.add_message(request, notice.level, named)
-    # A member that has responded writes its own entry in the audit log, so this node needs none.
+    # Each member that has responded has written its own entry in the audit log. If all have
+    # responded, this node leaves the request out of its audit log.
     if all(isinstance(reply, ResponseEnvelope) for reply in replies.values()):
         leave_entry_to_owner(request)
 
@@ -233,7 +237,8 @@ def _copy_of(request: HttpRequest) -> RequestEnvelope:
     try:
         body = request.body
     except RawPostDataException:
-        # The check of the CSRF token has parsed a multipart form.
+        # Django's CSRF check has consumed the body by parsing it as a multipart form. The text
+        # fields can be encoded again, but files cannot be relayed.
         if request.FILES:
             raise FilesNotRelayed from None
         body, headers["Content-Type"] = request.POST.urlencode().encode(), FORM_TYPE
@@ -254,7 +259,10 @@ def _query_for(node_id: str, query: Mapping[str, Any]) -> str:
 
 
 def _addressed(envelope: RequestEnvelope, node_id: str) -> RequestEnvelope:
-    """Return a copy of an envelope for one node. The path of an admin page gets the node's name."""
+    """Return a copy of an envelope that is addressed to one node.
+
+    An admin path gets the node's name: `/admin/disks/` becomes `/admin/node/node-1/disks/`.
+    """
     is_page = envelope.path.startswith(node_urls.ADMIN)
     path = node_urls.at_node(envelope.path, node_id) if is_page else envelope.path
     return replace(envelope, node_id=node_id, path=path)
@@ -265,9 +273,9 @@ def _exchange(
 ) -> dict[str, ResponseEnvelope | str]:
     """Send each node its envelope concurrently, and wait for the responses.
 
-    This node's own envelope is answered in the current thread. A node is not asked if its release
-    has no relay, or if it fails a ping. All other nodes are pinged before a change, and before a
-    read only those that have recently been silent.
+    This node's own envelope is answered in the current thread. A peer gets no envelope if its
+    release has no relay, or if it fails a ping. Before a request that may change something, every
+    peer is pinged. Before a read, only the peers that have recently been silent are pinged.
 
     Returns:
         For each node ID, the response, or a sentence that says why there is none.
@@ -318,6 +326,7 @@ def _exchange(
     return results
 
 
+# The decorator changes nothing. It marks code that is needed only while nodes may run 0.5.0.
 @fallback_for(Level.V0_5_0)
 def _nodes_without_relay(peers: Iterable[NodeInfo]) -> dict[str, str]:
     """Return, for each node whose release has no relay, a sentence that says so."""
@@ -342,7 +351,7 @@ def _was_silent(node: NodeInfo) -> bool:
 
 def _nodes_failing_ping(nodes: Sequence[NodeInfo]) -> dict[str, str]:
     """Ping nodes, and return an explaining sentence for each node that fails, by node ID."""
-    # The timeout is short only if no node among them is expected to answer.
+    # All pings share one timeout, so the short one applies only if every node has been silent.
     seconds = SILENT_NODE_SECONDS if all(map(_was_silent, nodes)) else LIST_SECONDS
     errors = call_many(nodes, PING, None, timeout_seconds=seconds).errors if nodes else {}
     return {node_id: _why_no_answer(node_id, error) for node_id, error in errors.items()}

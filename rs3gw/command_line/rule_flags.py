@@ -1,13 +1,17 @@
 """Derives the flags of `rs3gw rules create`, and the lines of `rs3gw rules show`.
 
-Both come from the options of a replication rule, which `replication.core.rule_options` declares.
-An option such as `destination_bucket` becomes the flag `--destination-bucket`.
+Both come from the options (the settings) of a replication rule, which `rule_options` declares. An
+option such as `destination_bucket` becomes the flag `--destination-bucket`.
+
+The command sends its flags as the fields of a REST request. The module `operations` declares the
+command as an `Operation`, and passes `TAKES` and `SWITCHES` to it.
 """
 
 from replication.core.rule_options import OPTIONS, Commands, names_offered_by
 
-# The options whose flags have other names than the option. Each word is one flag: `limit=x` means
-# that `--limit` sets the REST field `x`. So both `--prefix` and `--filter` set `filter`.
+# The flags of the options that do not simply get a flag of their own name. Each word is one flag,
+# written as `flag=field`, or as `field` if both have the same name. So both `--prefix` and
+# `--filter` set the REST field `filter`.
 _RENAMED_FLAGS = {
     "filter": "prefix=filter filter",
     "bandwidth_bytes_per_second": "limit=bandwidth_bytes_per_second",
@@ -19,9 +23,10 @@ _BOOLEANS = [name for name, option in _CREATE_OPTIONS.items() if isinstance(opti
 TAKES = " ".join(
     _RENAMED_FLAGS.get(name, name) for name in _CREATE_OPTIONS if name not in _BOOLEANS
 )
-# The flags of `rules create` that take `yes` or `no`, as `Operation.switches` expects them.
+# The boolean flags of `rules create`, whose value `yes` or `no` is optional, in the same format.
 SWITCHES = " ".join(_BOOLEANS)
-# The text that `rules create --help` prints for each option.
+# The text that `rules create --help` prints for each option: its general description (`meaning`),
+# unless the option declares a `flag_help`. A `flag_help` of "" means no text.
 HELP = {
     name: option.meaning if option.flag_help is None else option.flag_help
     for name, option in _CREATE_OPTIONS.items()

@@ -1,10 +1,10 @@
-"""`manage.py runserver`: translates Django's command line into `rs3gw serve`.
+"""Translates the command line of Django's `manage.py runserver` into that of `rs3gw serve`.
 
-Django's own development server would serve neither the S3 API nor the port for other nodes.
-`translate` runs before the settings are read, and passes the address on in an environment variable.
+Django's own development server would serve neither the S3 API nor the port for other nodes. So
+`command_start` passes each command line through `translate`, before the settings are read.
 
-The node is created if it does not exist (`--init`), and runs without its worker, the process for
-background jobs (`--no-worker`).
+The resulting command sets up the node if that has not been done yet (`--init`), and runs it without
+its worker, the process for background jobs (`--no-worker`).
 """
 
 import argparse
@@ -19,11 +19,14 @@ DJANGOS_PORT = 8000
 
 
 def translate(words: Sequence[str]) -> list[str]:
-    """Return the `serve` command line for a `runserver` one; return any other one unchanged.
+    """Turn a `runserver` command line into a `serve` command line; return any other unchanged.
 
-    `words` are the arguments after the program's name. Options that `runserver` does not know are
-    passed on to `serve`. This sets RS3GW_BIND_ADDR in the environment, unless that is configured
-    already and the command line names no address or port. An invalid address ends the process.
+    The address to listen on is passed to `serve` by setting RS3GW_BIND_ADDR in the environment. If
+    the command line has no address or port, an already configured RS3GW_BIND_ADDR stays. An invalid
+    address ends the process. Options that `runserver` does not know are passed on to `serve`.
+
+    Args:
+        words: The arguments after the program's name.
     """
     if list(words[:1]) != ["runserver"]:
         return list(words)
@@ -32,7 +35,7 @@ def translate(words: Sequence[str]) -> list[str]:
     address_match = re.fullmatch(r"(?:(.+):)?([0-9]+)", options.addrport or str(DJANGOS_PORT))
     if address_match is None:
         parser.error(f"{options.addrport} is neither a port nor ADDRESS:PORT")
-    # `names_in_use` has the variables that the environment or the file of settings sets.
+    # `names_in_use` returns the variables that are set in the environment or in the settings file.
     if options.addrport or "RS3GW_BIND_ADDR" not in env_file.names_in_use():
         host, port = address_match.groups()
         # As in Django, the address 0 means all addresses.

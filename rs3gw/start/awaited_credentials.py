@@ -2,11 +2,12 @@
 
 A region is a cluster of nodes. An empty node that is configured with the addresses of other nodes
 (its seeds) cannot tell whether the region is new or the others are only down. So it creates no
-credentials at its start, and marks them as awaited. While the node serves, a background thread of
-this module asks the other nodes. When all have answered that they have none, exactly one node is
-chosen to create and print each credential, and the others print where to find it.
+credentials at its start, and marks them as "awaited". The web process then starts a background
+thread of this module, which asks each other node for a `Report` on its credentials. When all have
+answered that they have none, exactly one node creates and prints each credential, and the other
+nodes print where to find it.
 
-`choose` turns the nodes' reports into one of four outcomes:
+`first_creator.choose` turns the reports into one of four outcomes, on which `advance` acts:
 
 - `UNKNOWN`: a node has not answered, and may have the credential.
 - `EXISTS`: the region has the credential. `creator` is the node that printed it, if that is known.
@@ -32,10 +33,11 @@ from rs3gw.s3.accounts.core.first_creator import Credential, Outcome, Report, ch
 from rs3gw.start import first_key, first_login
 
 logger = logging.getLogger(__name__)
-# The pause between two rounds of questions grows from the first value to the second: short for
-# nodes that start together, and long while a node is still missing.
+# The pause between two polls of the other nodes grows from the first value to the second. It is
+# short for nodes that start together, and long while a node is still missing.
 FIRST_PAUSE_SECONDS = 0.5
 PAUSE_SECONDS_MAX = 5.0
+# For the printed messages: what each credential is called, and the command that creates it by hand.
 NAMES = {Credential.LOGIN: "login", Credential.KEY: "access key"}
 COMMANDS = {Credential.LOGIN: "rs3gw createsuperuser", Credential.KEY: "rs3gw keys create"}
 
@@ -120,9 +122,9 @@ def _create(credential: Credential) -> str:
     """Create a credential and return the lines to print; "" while this node refuses writes."""
     if selectors.write_refusal_reason():
         return ""
-    # Nothing may fail between the creation and the printing, because the secret is known only here.
-    # So this node is recorded as the creator beforehand, and the wait is not ended now: the next
-    # round finds the credential, and ends the wait.
+    # The new secret can be printed only now, so nothing may fail between creating and printing it.
+    # Therefore this node is recorded as the creator first, and `end_waiting` is not called here.
+    # The next call of `advance` finds that the credential exists, and ends the wait.
     first_credentials.record_creation(credential)
     if credential is Credential.KEY:
         return first_key.create_awaited()

@@ -1,6 +1,7 @@
 """Provides the form field that says whether a bandwidth limit is for all nodes or for each node.
 
-The admin uses the field in the forms for bandwidth limits and for replication rules.
+A bandwidth limit caps the bytes per second that a cluster's nodes replicate to other clusters. The
+Django admin uses the field in the forms for such limits and for replication rules.
 """
 
 from django import forms

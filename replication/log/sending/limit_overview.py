@@ -1,12 +1,12 @@
 """Lists all bandwidth limits of the region, with the rate at which the nodes send under each.
 
-A limit caps the bytes per second that replication sends to other regions. It is either a row of
-`BandwidthLimit` or a part of a replication rule; this module presents both in the same form for the
-admin and the REST API. A shared limit applies to all nodes together, and any other limit applies to
-each node.
+A limit caps the bytes per second that a region (a cluster of nodes) replicates to other regions. A
+*shared* limit applies to all nodes together, and a `per_node` limit applies to each node.
 
-A region is one cluster of nodes. A limit's `key` is "scope/name", such as "rule/nightly". Its
-`schedule` sets other rates for certain hours, and an operator can *lift* (suspend) it for a while.
+A limit is stored either as a row of `BandwidthLimit` or in the fields of a replication rule
+(`BucketReplicationConfig`). This module presents both as `BandwidthLimit` rows, for the admin and
+the REST API. A row's `key` is "scope/name", such as "rule/nightly". Its `schedule` sets other rates
+for certain hours, and an operator can *lift* (suspend) the limit for a while.
 """
 
 from collections.abc import Sequence
@@ -31,7 +31,7 @@ class LimitInUse:
         row: The limit. For a rule's limit, this is a row with the rule's values, not to be saved.
         rule: The rule in which the limit is set, if any.
         current_bytes_per_second: What the nodes really send now; 0 until `read` has filled it in.
-        peak_bytes_per_second: The highest such rate that this node knows of.
+        peak_bytes_per_second: The highest such rate that this node knows of; also set by `read`.
     """
 
     row: BandwidthLimit
@@ -43,7 +43,7 @@ class LimitInUse:
     def bytes_per_second_now(self) -> int:
         """The rate that the limit allows at this moment, or 0 if it does not restrict anything.
 
-        A limit for a bucket that has since got another owner does not apply.
+        A bucket's limit does not apply if it was set for another account's bucket of the same name.
         """
         if is_limit_for_former_owner(self.row):
             return 0
@@ -84,8 +84,8 @@ def list_limits() -> list[LimitInUse]:
     has_rate, has_schedule = Q(bandwidth_bytes_per_second__gt=0), ~Q(schedule=[])
     rule_limits = []
     for rule in rules.filter(has_rate | has_schedule):
-        # A rule whose limit was lifted also has a stored row, which only says until when. Take that
-        # row out of `stored`, so that the limit is listed once.
+        # A rule whose limit was lifted also has a stored row, which only says when the lift ends.
+        # Take that row out of `stored`, so that the limit is listed once.
         row = stored.pop(f"rule/{rule.name}", BandwidthLimit(scope=LimitScope.RULE, name=rule.name))
         row.bytes_per_second, row.schedule = rule.bandwidth_bytes_per_second, rule.schedule
         row.per_node = rule.limit_per_node

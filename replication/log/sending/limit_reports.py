@@ -1,18 +1,19 @@
 """Builds this node's report on its use of the bandwidth limits that the region's nodes share.
 
-Each node owns an equal part of a shared limit, and lends what it does not use to other nodes
-(`limit_lending` has the arithmetic). For each limit, this module measures the node's rate and
-demand and computes its loans. The result goes into the link report, the status of replication that
-gossip carries to the other nodes about once a second. `member_limits` reads their reports.
+A shared limit caps the replication traffic of all nodes of a region (a cluster) together. Each node
+owns an equal part of the limit, and lends what it does not use to the other nodes. For that, the
+nodes tell each other about once a second what they use, need and lend. `own_limits` supplies these
+figures for this node's *link report*, the gossip message with its status of replication.
+`member_limits` reads the reports of the other nodes, and `limit_lending` has the arithmetic.
 
-A node's *demand* is how much of a limit it has recently used (`used`), and how much it asks for
-(`need`). A *loan* is what it leaves to one other node. All are fractions of the whole limit. A
-limit's *peak* is the highest rate that all nodes together have reached under it. `Limits` is one
-node's report: a `ReportedLimit` for each limit, by name. A limit that is `per_node` is not shared,
-so it is reported with a rate but without a demand.
+For each limit, by its name such as `rule/photos`, a report (`Limits`) has a `ReportedLimit` with:
 
-Limits are named `scope/name`, such as `rule/photos`. While no node uses a limit, nothing is
-measured or sent.
+- the *rate* at which the node sends, and the *peak*, the highest rate of all nodes together;
+- the node's *demand*: what it has recently `used`, and what it asks for (`need`);
+- the node's *loans*: what it leaves to each other node.
+
+Rates are in bytes per second. Demands and loans are fractions of the whole limit. A `per_node`
+limit is not shared, so its demand is 0. While no node uses a limit, the report is empty.
 """
 
 import math
@@ -35,6 +36,7 @@ from rs3gw.common.releases import Level, fallback_for
 # For how many seconds a measurement is reused before the next one is taken.
 MEASURE_SECONDS = 0.5
 # The recent samples of this node's byte counter for each shared limit in use, by the limit's name.
+# `resettable` returns the dictionary itself, and registers it so that it can be cleared.
 _readings: dict[str, tuple[Reading, ...]] = process_state.resettable({})
 
 
@@ -45,8 +47,7 @@ class _Measured:
     Attributes:
         limits: This node's report for each limit, by name.
         is_watching: Whether any node is using a limit. If so, the result changes with time and must
-            be measured again. Otherwise it stays cached until the next database commit, or
-            until another node reports.
+            be measured again. Otherwise the result is "idle", and may stay cached.
     """
 
     limits: Limits = field(default_factory=dict)
@@ -62,8 +63,8 @@ def _measure(_reports_version: bytes) -> _Measured:
     limits = throttling.all_limits()
     if not limits:
         return _Measured()
-    # Sending data causes database commits, which the inner cache (see below) ignores by default.
-    # This call makes such a commit invalidate the cached result too.
+    # An idle result must be dropped from the cache when this node begins to send. Sending commits
+    # to the "traffic tables", which `cached_while_quiet` ignores unless this call is made.
     traffic_tables.record_use()
     rates = {name: rate for name, rate in recent_rates.rates().items() if name in limits}
     peer_reports = member_limits.fresh_reports()
@@ -82,16 +83,18 @@ def _measure(_reports_version: bytes) -> _Measured:
     return _Measured(dict(noteworthy[:LIMITS_MAX]), is_watching=bool(names_in_use or peer_reports))
 
 
-# `_measure` has two caches around it. The inner cache keeps an idle result until the next commit,
-# or until a change of `LIMITS_VERSION_FILE` shows that another node has reported. The outer
-# cache keeps any result for `MEASURE_SECONDS`.
+# `_measure` has two caches around it. This inner cache spares an idle node the work: it keeps an
+# idle result until the next database commit, or until another node reports its limits. The outer
+# cache, `_measured`, keeps any result for `MEASURE_SECONDS`.
 _measure_unless_idle = cached_while_quiet(
     _measure, is_lasting=lambda result: not result.is_watching
 )
 
 
 def _measure_with_latest_reports() -> _Measured:
-    # The file is mapped into memory, and `[:]` copies its present bytes.
+    """Return the inner cache's result, or measure again if another node has reported since."""
+    # The bytes of this file change when another node reports its limits. The file is mapped into
+    # memory, and `[:]` copies its present bytes.
     reports_version = version_files.mapped(link_reports.LIMITS_VERSION_FILE)[:]
     return _measure_unless_idle(reports_version)
 
@@ -108,6 +111,7 @@ def own_limits() -> Limits:
     return measured.limits if measured.limits and not _has_older_member() else {}
 
 
+# The decorator changes nothing. It marks code that is needed only while nodes may run 0.5.0.
 @fallback_for(Level.V0_5_0)
 def _has_older_member() -> bool:
     """Return whether a node runs release 0.5.0, which refuses a link report that has limits."""
@@ -117,7 +121,7 @@ def _has_older_member() -> bool:
 def _own_demands(limits: Mapping[str, Limit], rates: Mapping[str, float]) -> dict[str, Demand]:
     """Sample the counters of the recently used shared limits, and return the demand for each.
 
-    This also replaces the contents of `_readings`.
+    This also adds the new samples to `_readings`, and drops the limits that are no longer in use.
 
     Args:
         rates: This node's recent bytes per second, by the name of the limit.
@@ -125,8 +129,8 @@ def _own_demands(limits: Mapping[str, Limit], rates: Mapping[str, float]) -> dic
     now = clock.now()
     recently_used = limits.keys() & {*rates, *_readings}
     shared_limits = {name: limits[name] for name in recently_used if not limits[name].per_node}
-    # A bound is the rate that a limit allows this node at the moment. A limit that its schedule
-    # turns off at present has no bound.
+    # A bound has a limit's name, and the rate that the limit allows this node at the moment, loans
+    # included. A limit that its schedule turns off at present has no bound, and so gets no demand.
     bounds = throttling.bounds_now(shared_limits)
     # The paid bytes are all bytes that a limit has let pass on this node so far.
     paid_bytes = throttling.meter.paid_bytes(bounds)
@@ -144,8 +148,8 @@ def _own_demands(limits: Mapping[str, Limit], rates: Mapping[str, float]) -> dic
         # `rate_at` returns 0 for "unlimited".
         whole_limit_rate = limits[name].rate_at(now) or math.inf
         demand = limit_lending.demand_of(readings, whole_limit_rate)
-        # Keep watching a limit that has no recent rate but still lets bytes pass. That happens
-        # because `rates` counts a large batch at once, while sending it may take much longer.
+        # A limit can be missing from `rates` while its counter still grows: `rates` counts a large
+        # batch at one moment, but sending the batch may take much longer. Keep such a limit too.
         if name in rates or demand.used:
             _readings[name] = readings
             demands[name] = demand
@@ -186,7 +190,8 @@ def _rounded_down(fraction: float) -> float:
 def _is_noteworthy(limit: ReportedLimit) -> bool:
     """Return whether a limit has enough use, or any loans, to be worth reporting.
 
-    A trickle such as the probes of an idle link is left out, because it must cause no gossip.
+    A trickle below `RATE_MIN` (1 KiB/s), such as the probes of an idle connection to another
+    region, is left out so that an idle node causes no gossip.
     """
     # `BUSY` is the fraction of its own part that a node must use to count as busy.
     node_count = member_limits.sharing_nodes()

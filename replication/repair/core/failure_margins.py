@@ -1,19 +1,19 @@
 """Counts how many more disks, and how many more nodes, may fail before an object is lost.
 
-A body is the stored bytes of an object. Its files are whole copies (`k` = 1), or pieces of an
-erasure code of which any `k` restore it. These pure functions take three inputs:
+These two numbers are the *margin*. The reports on a region's (a cluster's) protection compare the
+margin that the operator has `wanted` with the margin that is `counted` now, or is `expected` later.
 
-- A `PiecePlan` has the wanted protection. A body should be lost only when `copies` disks or
-  `node_copies` nodes have failed. Its `machines` are the nodes with their disks, and its `scheme`
+A *body* is the stored bytes of an object. Its *files* are whole copies (`k` = 1), or pieces of an
+erasure code of which any `k` restore the body. A body can have several such *forms* at once, and is
+lost only when no form can restore it. The pure functions here take three inputs:
+
+- A `PiecePlan` has the wanted protection. Its `copies` and `node_copies` are one more than the
+  disks and the nodes that may fail. Its `machines` are the nodes with their disks, and its `scheme`
   is the erasure code, if there is one.
-- A `Tally` has the counted files of all bodies, in groups of bodies that are on the same nodes.
-- `Sharing` names the nodes that share drives, whose files therefore fail together. A *disk* is
-  a place where one node stores files, and a *drive* is the hardware under it. The disks of several
-  nodes can be on one drive, and a margin counts them as one disk.
-
-A body can have files with several values of `k` at once, such as copies and pieces. It is lost only
-when none of these forms can restore it. A *live* node is a node that is up and whose files were
-counted.
+- A `Tally` says where the files are now, for groups of bodies that are on the same nodes. Its
+  `live` nodes are those that are up and whose files were counted.
+- `Sharing` names the nodes that share drives. A *disk* is a place where one node stores files, and
+  a *drive* is the hardware under it. Disks on one drive fail together, and count as one disk.
 """
 
 from collections import Counter
@@ -27,7 +27,8 @@ from rs3gw.bodies.core.copy_tally import Tally
 from rs3gw.bodies.core.piece_plans import PiecePlan
 from rs3gw.bodies.core.schemes import BY_FACTOR
 
-# The files of one body: for each `k`, how many files each node has, each on a separate disk.
+# The files of one body: for each `k`, how many files each node has, each on a separate disk. For
+# example, {1: {"a": 2, "b": 1}} is two whole copies on node a and one on node b.
 Files = Mapping[int, Mapping[str, int]]
 
 
@@ -50,14 +51,15 @@ def counted(tally: Tally, plan: PiecePlan, sharing: Sharing) -> Margin | None:
     Return None while the files are still being counted, or while uncounted losses could lower the
     result.
     """
-    # With `node_copies=0`, the tally rates a body by its disks alone. `copies_of` says how many
-    # whole copies the files of a group are worth.
+    # First check that the tally can be trusted about its weakest body. `copies_of` says how many
+    # whole copies the files of a group are worth. With `node_copies=0` it considers only failures
+    # of disks, and not of nodes.
     by_disks = replace(tally, node_copies=0)
     fewest_copies = min([tally.wanted_copies, *map(by_disks.copies_of, tally.groups)])
     if not tally.is_counted:
         return None
-    # A node may have lost files that the tally still lists. These bodies would then have fewer
-    # copies than `fewest_copies`.
+    # A node may have lost files that the tally still lists. Count the bodies that such losses could
+    # have left with fewer than `fewest_copies`.
     perhaps_weaker_bodies = by_disks.perhaps_below(fewest_copies).bodies
     if perhaps_weaker_bodies:
         return None
@@ -121,8 +123,8 @@ def _per_drive(files_per_node: Mapping[str, int], sharing: Sharing) -> Iterator[
 def _next_bodies(plan: PiecePlan, sharing: Sharing, live: Collection[str]) -> Iterator[Files]:
     """Yield the files that a new small body and a new large body would get, in the worst case.
 
-    The worst case is that the nodes that share drives are chosen first. A node's *seats* are the
-    number of files of one body that it can take.
+    The worst case is that the nodes that share drives are chosen first. Below, `seats` says for
+    each node how many files of one body the node can take.
     """
     disk_counts = {
         machine.node_id: len(machine.disks)
@@ -133,15 +135,16 @@ def _next_bodies(plan: PiecePlan, sharing: Sharing, live: Collection[str]) -> It
     sharers = [node for group in largest_first for node in sorted(group) if node in disk_counts]
     nodes_in_order = [*sharers, *sorted(disk_counts.keys() - sharers)]
 
-    # A small body is kept as whole copies. Until somebody sets a protection goal, a node keeps one
-    # copy, however many disks it has. A node that lists no disks still takes one copy.
+    # A small body is kept as whole copies. Until the operator sets a goal (how many disks and nodes
+    # may fail), a node keeps one copy, however many disks it has. With a goal, a node can take a
+    # copy on each disk. A node that lists no disks still takes one copy.
     is_goal_unset = plan.goal is BY_FACTOR
     copies_per_node = 1 if is_goal_unset else plan.copies
     seats = {node: min(copies_per_node, max(1, disk_counts[node])) for node in nodes_in_order}
     yield {1: _in_turns(seats, plan.copies)}
 
-    # A large body is kept as pieces, if the plan has an erasure code and all its pieces find a
-    # seat.
+    # A large body is kept as pieces, if the plan has an erasure code and the nodes can take all its
+    # pieces. A node takes one piece on each disk, but at most `per_node` pieces.
     if scheme := plan.scheme:
         seats = {node: min(scheme.per_node, disk_counts[node]) for node in nodes_in_order}
         if sum(seats.values()) >= scheme.pieces:

@@ -1,21 +1,23 @@
-"""Decides whether the region may begin to rewrite its data in another scheme.
+"""Decides whether the region (the cluster) has room to rewrite its data in another scheme.
 
 The *scheme* is the erasure code, or the whole copies, in which large objects are kept. A new node,
-a new disk, a higher replication factor or a new protection goal can each call for another scheme or
-for more copies. Such a change must not begin unless it fits on the disks.
+a new disk or a new setting can call for another scheme or for more copies. Such a change must not
+begin unless it fits on the disks. Two settings matter here:
 
-Every node therefore keeps to the scheme, the *admitted* nodes and the factor in the stored
-placement map, and new nodes *wait* without getting data. When the next map is made, `decide` tries
-the options, from the full change down to smaller steps, and takes the first option that fits.
+- The replication *factor* is the number of nodes that get a whole copy.
+- The protection *goal*, if set, says how many disks and nodes may fail. It overrules the factor.
 
-The placement map says which nodes store which objects. The *factor* is the replication factor, the
-number of nodes that get a whole copy. The configured factor may be higher than the factor *in
-force*, which applies until the higher one has found room. A protection *goal* says how many disks
-and nodes may fail, and overrules the factor.
+The stored placement *map* says which nodes store which objects. It also records what the region has
+found room for: the scheme, the *admitted* nodes and the factor. All nodes keep to that record. So a
+new node that would add copies *waits* without getting data, and the recorded factor stays *in
+force* although a higher factor is configured.
 
-Each option is a `PlanInputs`: the nodes, the goal, the factor and the stored map, from which
-`piece_plan()` computes a plan. An option carries its proposed scheme and admitted nodes in its own
-copy of that map, `stored_pieces`. Nothing in this module stores anything.
+`map_versions` calls `decide` before it stores the next map. `decide` tries *options*, from the full
+change down to smaller steps, and returns the first option that fits. Nothing here stores anything.
+
+The present state and each option are a `PlanInputs`: the nodes, the goal, the configured factor,
+and the map with that record (`stored_pieces`). An option differs from the present state in its
+record. `piece_plan()` computes the resulting *plan*: the scheme, and the failures to survive.
 """
 
 from collections.abc import Iterator, Sequence
@@ -45,13 +47,14 @@ def decide(present: PlanInputs) -> PlanInputs:
         return _first_decision(present)
     best = wanted(present)
     if not is_change(present, best):
+        # The protection and the scheme stay the same, so new nodes are admitted without a check.
         return best
     fitting = first_that_fits(present) if _knows_all_files(present) else None
     return fitting or _as_it_is(present)
 
 
 def is_about_to_begin() -> bool:
-    """Return whether a change fits, and only waits for the next map."""
+    """Return whether a change of the scheme or the copies fits, and only awaits the next map."""
     present = body_holders.current_inputs()
     return bool(present.admitted and first_that_fits(present))
 
@@ -68,7 +71,8 @@ def for_goal(goal: Goal) -> PlanInputs:
         return present
     best = wanted(present)
     if plan_room.nodes_too_full_to_begin(best):
-        # Go back to a smaller plan first, in which a full node can give its copies to the others.
+        # A node is too full to hold an object in the old and in the new scheme at once. Go back to
+        # a smaller plan first, in which the full node can give its copies to the others.
         # The nodes that this leaves out then wait, until a later `decide` finds room for them.
         smaller_plan = next(_ways_back(best), None)
         if smaller_plan is not None:
@@ -78,7 +82,10 @@ def for_goal(goal: Goal) -> PlanInputs:
 
 
 def wanted(present: PlanInputs) -> PlanInputs:
-    """Return the inputs with all nodes, the configured factor and the best scheme, unchecked."""
+    """Return the full change, without checking whether it fits.
+
+    The result admits all nodes, and has the configured factor and the best scheme for these nodes.
+    """
     return _admit(present, without=(), factor=present.factor).with_best_scheme()
 
 
@@ -93,7 +100,7 @@ def first_that_fits(present: PlanInputs, rooms: NewRooms = None) -> PlanInputs |
     """Return the best change that fits on the disks; None if no change does.
 
     Args:
-        rooms: The space of nodes that have not joined yet; None if there are no such nodes.
+        rooms: For a preview with nodes that have not joined yet, their disk space by node ID.
     """
     changes = (option for option in _options(present) if is_change(present, option))
     return next(
@@ -103,6 +110,7 @@ def first_that_fits(present: PlanInputs, rooms: NewRooms = None) -> PlanInputs |
 
 def _fits_with_spare_room(option: PlanInputs, present: PlanInputs, rooms: NewRooms = None) -> bool:
     """Return whether a change can be completed, with room for new objects if it rewrites data."""
+    # Passing `before` is what makes `lack_of_room` require the room for new objects.
     why_no_room = plan_room.lack_of_room(after=option, before=present, rooms=rooms)
     return not why_no_room
 
@@ -116,12 +124,12 @@ def _fits_without_spare_room(option: PlanInputs) -> bool:
 def _options(present: PlanInputs) -> Iterator[PlanInputs]:
     """Yield the possible next inputs, from the full change down to ever smaller steps.
 
-    Each set of nodes is tried with its best scheme, and then with the present scheme. The waiting
-    nodes are left out one by one, the smallest first. Then all that is repeated with the factor
-    that is in force, if another one is configured.
+    First all waiting nodes are admitted, and then they are left out one by one, the smallest first.
+    Each set of nodes is tried with its best scheme, and then with the present scheme. All this is
+    done with the configured factor, and then again with the factor in force, if the two differ.
     """
     waiting = present.waiting_nodes
-    # The largest waiting node comes first.
+    # `storing` lists the nodes that offer to store data, the largest first.
     by_size = [name for name in admissions.storing(present.nodes) if name in waiting]
     # `dict.fromkeys` drops the second factor if both are equal.
     for factor in dict.fromkeys((present.factor, present.factor_in_force)):
@@ -159,7 +167,7 @@ def _first_decision(present: PlanInputs) -> PlanInputs:
     for room. Normally all its nodes are admitted. But if that release has begun a change that
     cannot be completed for lack of room, the region goes back to a plan that fits.
 
-    Returning `present` puts the decision off until a later map.
+    Returning `present` puts the decision off until a later map. Meanwhile no node waits.
     """
     if copy_counts.total().size_bytes < CHECKED_BYTES_MIN:
         return present
@@ -179,7 +187,7 @@ def _admit_all_or_go_back(present: PlanInputs, best: PlanInputs) -> PlanInputs:
 
     Return `present`, and so put the decision off, if a failure may be why `best` does not fit.
     """
-    # Only a goal brings erasure coding, so without one no conversion can be stuck.
+    # Without a goal there is no erasure coding, so no rewriting into pieces can be stuck.
     if present.goal is None or _fits_without_spare_room(best):
         return best
     if _may_lack_room_by_failure(best.piece_plan()):
@@ -197,13 +205,13 @@ def _may_lack_room_by_failure(plan: PiecePlan) -> bool:
 
 
 def _ways_back(stuck: PlanInputs) -> Iterator[PlanInputs]:
-    """Yield the inputs to which a region can go back from a change that does not fit.
+    """Yield the smaller options to go back to from `stuck`, a change that does not fit.
 
-    Each option leaves out the smallest nodes or has a lower factor. It has room for all data, and
-    gives up no protection that the objects have had.
+    Each option leaves out the smallest nodes or has a lower factor. Only those options are yielded
+    that have room for all data, and give up no protection that the objects have had.
 
-    No option lowers a number of failed nodes that a person has set in the goal, because
-    `piece_plan()` then uses that number, whatever the factor and the nodes are.
+    If a person has set in the goal how many nodes may fail, no option lowers that number, because
+    `piece_plan()` then uses the number whatever the factor and the nodes are.
     """
     stuck_plan, stored_bodies = stuck.piece_plan(), plan_room.stored()
     largest_first = admissions.storing(stuck.nodes)
@@ -229,6 +237,7 @@ def _loses_no_protection(stuck: PiecePlan, smaller: PiecePlan, stored_bodies: St
     The smaller plan must survive as many failed disks. It may survive fewer failed nodes only if
     the stored objects show that they have never had the protection of the `stuck` plan.
     """
+    # `copies` and `node_copies` are one more than the disks and the nodes that may fail.
     survives_as_many_disks = smaller.copies == stuck.copies
     survives_as_many_nodes = smaller.node_copies == stuck.node_copies
     return survives_as_many_disks and (
@@ -237,9 +246,9 @@ def _loses_no_protection(stuck: PiecePlan, smaller: PiecePlan, stored_bodies: St
 
 
 def _knows_all_files(present: PlanInputs) -> bool:
-    """Return whether this node knows the files of all running nodes, except for waiting nodes.
+    """Return whether this node has counted the stored files of all running nodes that do not wait.
 
-    Only then can it tell whether a change fits.
+    Only then can this node tell whether a change fits. Its own files must be counted in any case.
     """
     running = {node.node_id for node in cluster.routable()}.difference(present.waiting_nodes)
     nodes_not_fully_counted = copy_counts.coverage().incomplete

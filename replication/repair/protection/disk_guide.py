@@ -1,11 +1,11 @@
-"""Builds the guide that leads an operator through the failure of disks anywhere in the region.
+"""Builds the guide that tells an operator what to do after disks of the region have failed.
 
-A region is a cluster of nodes. An object is degraded if it has fewer copies than wanted.
+The guide says what is still safe in the region (the cluster), how far the repair has got, and what
+to do next for each failed disk. The admin, the command line and the REST API all show it.
 
-The guide says what is still safe, how far the repair has got, and what to do next for each failed
-disk. The admin, the command line and the REST API all show it. `Protection` is the region's count
-of degraded and unreadable objects, and `MayFail` says how many further failures the region
-survives. `core.disk_advice` writes the advice for each disk.
+The guide is put together from three sources. `Protection` counts the objects that lack copies or
+are unreadable, and describes their repair. `MayFail` says how many further failures the region
+survives. `disk_advice` writes a `DiskStep`, the advice for one disk.
 """
 
 from collections.abc import Sequence
@@ -24,7 +24,9 @@ from rs3gw.common.releases import Level
 class DiskGuide:
     """What is still safe in the region, and the next step for each disk that has failed."""
 
+    # How many objects are unreadable, or else what may still fail.
     headline: str
+    # Sentences on the repair, on weakened protection, and on what could not be taken into account.
     detail: str
     unreadable_objects: int | None
     disks_may_fail: int | None
@@ -50,10 +52,12 @@ def current(protection: Protection, may_fail: MayFail) -> DiskGuide:
 
 
 def repair_text(protection: Protection, found: Sequence[DiskStep]) -> str:
-    """Return a sentence on the progress of the repair after a disk has failed.
+    """Return the text on the progress of the repair, or "" if the steps show that progress.
 
-    `found` is the result of `steps`. Return "" if there are steps and the repair has an estimated
-    end, because each step then shows its own time left.
+    If there are steps and the repair has an estimated end, each step shows its own time left.
+
+    Args:
+        found: The result of `steps`.
     """
     has_estimated_end = protection.repaired_at is not None
     return "" if found and has_estimated_end else protection.detail
@@ -62,8 +66,8 @@ def repair_text(protection: Protection, found: Sequence[DiskStep]) -> str:
 def steps(protection: Protection) -> list[DiskStep]:
     """Return a step for each disk of the region that has failed or is still being scanned.
 
-    A node scans a disk (`is_being_read`) to learn which files the disk has. Steps with a command
-    for the operator come first.
+    A disk `is_being_read` while its node scans it to learn which files it has. The steps that have
+    a command for the operator to run come first.
     """
     # A suggested command can name its node with `--node` only if that node runs 0.6.0 or later.
     nodes_before_0_6_0 = cluster.nodes_below(Level.V0_6_0)

@@ -1,15 +1,16 @@
-"""Encodes and decodes the records of the journal, and finds the records that follow each other.
+"""Encodes and decodes the records of the database's journal, and chains them for a recovery.
 
-A node without enough peers (other nodes of its cluster) backs its database up to the disks that
+A node with too few other nodes to protect its database backs the database up to the disks that
 store its objects. The journal is an append-only log, on the same disks, of the rows that have
-changed since that backup. Each change has a position, a number that only grows. A record has the
-rows that changed between two positions.
+changed since that backup. The writer calls `seal` and `padded`. A recovery calls `scan` to find the
+intact records, `Chains` to order them, and `unseal` to read them.
 
-A record is usable only after a record or a backup that ends exactly where the record begins.
-Therefore records from several files and disks can be mixed to fill each other's gaps.
+Each change of a row has a *position*, a sequence number that only grows. A *record* has the rows
+that changed between two positions. It is usable only after a record or a backup that ends exactly
+where it begins. Records from several files and disks can be mixed to fill each other's gaps.
 
 On disk, a record is a header, a nonce, the rows (MessagePack, encrypted with AES-GCM), and a CRC-32
-of all that. The CRC lets a reader without the key find the intact records.
+of all that. The CRC lets a reader find the intact records without the encryption key.
 """
 
 import struct
@@ -37,7 +38,7 @@ _TAG_BYTES = 16
 
 
 class TableChanges(msgspec.Struct, array_like=True):
-    """The changes of one table. A key that has no row in `rows` stands for a deleted row.
+    """The changes of one table. A primary key without a row in `rows` stands for a deleted row.
 
     Attributes:
         keys: The primary keys of all rows that were inserted, updated or deleted.
@@ -58,8 +59,9 @@ class Span:
 
     Attributes:
         written_ms: When the record was written, in Unix milliseconds.
-        is_consistent: Whether the rows up to this record are a state that the database has had.
-            If not, there were too many changes for one record, and the next record has the rest.
+        is_consistent: Whether a recovery may stop after this record, because the database has
+            really been in that state. False if there were too many changes for one record, so that
+            the next record has the rest.
     """
 
     after: int
@@ -108,7 +110,15 @@ def padded(records: bytes) -> bytes:
 
 
 def unseal(record: Record, stored: bytes, key: bytes) -> Changes:
-    """Decrypt `stored`, the bytes of a record; raise `DamagedFile` for a wrong key or bytes."""
+    """Decrypt a record, and return its changes.
+
+    Args:
+        record: Where the record was found. It only supplies the file's name for the error.
+        stored: The bytes of the whole record.
+
+    Raises:
+        DamagedFile: The encryption key is wrong, or the bytes were changed.
+    """
     header, payload = stored[: _HEADER.size], stored[_HEADER.size : -_CHECKSUM.size]
     nonce, encrypted = payload[:NONCE_BYTES], payload[NONCE_BYTES:]
     try:
@@ -169,7 +179,8 @@ class Chains:
         self._start = start
         # For each reachable position, one record that ends there.
         self._leading_to: dict[int, Record] = {}
-        # In this order, every record comes after those that it can follow, so one pass is enough.
+        # Sorted by start, each record comes after all records that can lead up to its start. So one
+        # pass is enough.
         for record in sorted(records, key=lambda record: record.span.after):
             if self.reaches(record.span.after):
                 self._leading_to.setdefault(record.span.last, record)

@@ -1,13 +1,17 @@
-"""Lets a new object reuse a body that the region already stores, as a copy of an object does.
+"""Lets a new object reuse a body that the region (the cluster) already stores.
 
-A body is the stored bytes of an object, given here as a pair of its SHA-256 and its size. Objects
-with equal bytes share one body. Its files are whole copies, or pieces of an erasure code, on the
-nodes of the region (the cluster). A small body is *inline*: it is in the database and has no files.
-A body is *safe* if it has as many files as a write waits for before it is acknowledged.
+A *body* is the stored bytes of an object, given here as a pair of its SHA-256 and its size. Objects
+with equal bytes share one body, so a copied or replicated object may need no new bytes. Before such
+an object is written, `absent_from_region` tells which of its bodies are missing, and `make_safe`
+gives the existing bodies enough redundancy.
 
-The functions here ask the nodes which files they have. The same request makes the nodes *keep*
-these files: it restarts their grace period, so that they are not deleted as garbage before the new
-object refers to them. The result is a `Found`: the files by the body's hash, and then by node.
+A body's *files* are whole copies, or pieces of an erasure code, on the region's nodes. A body is
+*safe* if it has as many files as a write waits for before it is acknowledged. A small body is
+*inline*: it is in the database and has no files.
+
+`member_files.keep` asks the nodes which files they have, and returns a `Found`: the files by the
+body's hash, and then by node. The same request makes the nodes *keep* these files: it restarts
+their grace period, so that they are not deleted as garbage before the new object refers to them.
 """
 
 import math
@@ -34,10 +38,7 @@ from rs3gw.storage.disks.body_locations import Body
 
 
 def lock_name(sha256: str) -> str:
-    """Return the name of the lock that this node holds to make, move or drop a body's files.
-
-    Each such change is called a step.
-    """
+    """Return the name of the lock that this node holds to make, move or drop a body's files."""
     return f"step {sha256}"
 
 
@@ -87,15 +88,16 @@ def _make_batch_safe(bodies: Sequence[Body], need: Need) -> None:
 
 
 def absent_from_region(bodies: Collection[Body], seconds_max: float = math.inf) -> list[Body]:
-    """Return those of these bodies that the region's nodes cannot read.
+    """Return the bodies that cannot be read from this node or from the other nodes.
 
-    The nodes that are asked keep their files of the other bodies for a new object.
+    The other nodes are asked only about bodies that this node lacks. As a side effect, they keep
+    their files of those bodies from being deleted as garbage.
 
     Args:
         seconds_max: The longest wait for the answer of another node.
     """
     not_here = [body for body in bodies if not is_here(*body)]
-    # Other nodes are asked only about bodies that can have files.
+    # Only a body that has a well-formed SHA-256 and is not inline can have files.
     to_ask_about = [
         (sha256, size_bytes)
         for sha256, size_bytes in not_here
@@ -104,8 +106,8 @@ def absent_from_region(bodies: Collection[Body], seconds_max: float = math.inf) 
     readable_hashes: set[str] = set()
     for batch in batches(to_ask_about):
         readable_hashes |= _kept_by_nodes(batch, seconds_max)
-    # An erasure-coded body that the answers did not show to be readable still counts, if an object
-    # uses it and a search of the disks finds enough pieces.
+    # Give the remaining erasure-coded bodies a second chance. Such a body is readable after all if
+    # an object already uses it and a search of the disks finds enough of its pieces.
     found_by_search = coded_counts.shareable_among(_without(to_ask_about, readable_hashes))
     return _without(not_here, readable_hashes | found_by_search)
 
@@ -127,7 +129,8 @@ def is_here(sha256: str, size_bytes: int) -> bool:
         return blobs.is_on_disk(sha256)
     with suppress(OSError):
         if blobs.file_status(sha256):
-            # A crash may have left the file without its row in the database, which `confirm` adds.
+            # `confirm` returns the file's size, or None if the file is gone. It also adds the
+            # file's row to the database, in case a crash has left the file without one.
             confirmed_size_bytes = body_locations.confirm(sha256, searches=False)
             return bool(confirmed_size_bytes)
     return False
@@ -141,7 +144,8 @@ def _kept_by_nodes(bodies: Sequence[Body], seconds_max: float) -> set[str]:
     if not is_any_coded and not cluster_selectors.registered_peers():
         return set()
     hashes = sorted({sha256 for sha256, _ in bodies})
-    # This `Need` is made only for its list of nodes, on which `is_accepted` has no effect.
+    # Only the `reachable` nodes of this `Need` are used: those that are up and have not just failed
+    # a request. The required argument `is_accepted` has no effect on them.
     reachable_nodes = planners.need_without_client(is_accepted=True).reachable
     found = member_files.keep(
         hashes,
@@ -160,6 +164,6 @@ def _is_readable(files_by_node: holdings.Holdings) -> bool:
 
 
 def batches(bodies: Sequence[Body]) -> Iterator[Sequence[Body]]:
-    """Split bodies into batches of the size that one request to keep files may have."""
+    """Split bodies into batches that each fit into one call of `member_files.keep`."""
     for first in range(0, len(bodies), KEPT_BODIES_MAX):
         yield bodies[first : first + KEPT_BODIES_MAX]

@@ -10,8 +10,9 @@ from enum import Enum, auto
 from typing import Any
 from urllib.parse import urlsplit
 
-# A node from that list. `s3_url` is the URL that it announces for S3 and REST. `address` is the
-# "host:port" at which the other nodes reach it, and `is_self` marks the node that sent the list.
+# An entry of `GET /api/cluster/nodes`. `s3_url` is the URL that the node announces for S3 and REST.
+# `address` is the "host:port" at which the other nodes reach the node. `is_self` marks the
+# "answering node", which has sent the list.
 Node = Mapping[str, Any]
 _DEFAULT_PORTS = {"http": 80, "https": 443}
 _LOOPBACK = "localhost"
@@ -30,8 +31,8 @@ class Address(Enum):
 def kind_of(url: str, nodes: Sequence[Node], *, is_proxied: bool) -> Address:
     """Return whether `url` leads only to the node that has answered there, or to several nodes.
 
-    The announced addresses are consulted first, because a balancer with sticky sessions keeps a
-    client at one node. Repeated answers from the same node therefore prove nothing.
+    The caller tries this before it probes with repeated requests. Probing is less reliable, because
+    a balancer with sticky sessions sends all requests of a client to the same node.
 
     Args:
         url: The URL that the user has given to the command.
@@ -48,9 +49,10 @@ def kind_of(url: str, nodes: Sequence[Node], *, is_proxied: bool) -> Address:
         # The URL names the answering node's machine, but is not announced. It may lead to the node,
         # or to a balancer that runs on the same machine.
         return Address.UNKNOWN
-    # A URL that several nodes announce is a balancer's. The exception is a loopback URL, because
-    # nodes on different machines may each listen on their own machine's loopback address. That
-    # exception does not apply if the `address` of several nodes is a loopback address too.
+    # From here on, any of three signs means a balancer: a proxy, a common URL, or another port.
+    # A URL that several nodes announce is a balancer's. The exception is a URL such as
+    # `http://localhost:9000`, which nodes on different machines may each announce for themselves.
+    # But if several nodes have a loopback `address` too, they are on one machine after all.
     may_be_separate_loopbacks = host == _LOOPBACK and len(running_on_host) <= 1
     is_common_url = len(announcing_url) > 1 and not may_be_separate_loopbacks
     # If several nodes announce this host, but none this port, the port is taken for a balancer's.

@@ -1,13 +1,12 @@
 """Renders the admin page "Move from MinIO" during a takeover, and handles its buttons.
 
 In a takeover, a node copies the objects on the drives of a stopped MinIO into rs3gw. The page shows
-the progress. It lets an admin start the "check", which verifies and repairs the copies, and the
-removal of MinIO's files. "Misfits" are those items of MinIO's setup, such as users and buckets,
-that have notes in the import's report, because they were left out or work differently here.
+the progress, and its view in `admin.py` calls `show`. An admin can start two jobs there: the
+"check", which verifies and repairs the copied object versions, and the removal of MinIO's files.
 
-Only one node has the drives. `of_node=True` declares a page as belonging to one node, so that other
-nodes relay its requests, and `needs_named_node` refuses a request whose address names no node.
-`errors_as_messages` leaves its block at a refusal, and shows the reason on the next page.
+`@page(path, name)` serves a view in the admin under the URL name `admin:<name>`. Only one node of a
+cluster has MinIO's drives, so the buttons must act on that node. `of_node=True` lets other nodes
+relay a request to the node that its URL names, and `@needs_named_node` refuses a URL without one.
 """
 
 from collections.abc import Iterable
@@ -45,12 +44,13 @@ def show(request: HttpRequest, takeover: takeover_status.Takeover) -> HttpRespon
         "is_admin": is_admin,
         # The unfinished job that removes MinIO's files, or None.
         "removal": takeover_status.open_job(JobKind.REMOVAL),
-        # The function is passed uncalled, and the template calls it. So the part of the page that
-        # refreshes itself avoids the cost of counting the versions.
+        # The counts of the object versions in each state. The function is passed uncalled, so the
+        # costly counting is done only if a template uses it. The refreshing part (`live`) does not.
         "versions": takeover_report.current if is_admin else None,
-        # The name of the state that an admin can decide about; see `check`.
+        # The state of the versions that an admin can decide about; see `check`.
         "unexplained": TakenState.UNEXPLAINED.value,
         "report": report,
+        # The users, buckets and other items that were left out or work differently here.
         "misfits": [item for item in report.items if item.notes] if report else None,
         "jobs": with_advice(takeover_status.jobs()),
         # This adds "key_review", the imported access keys that an admin has to decide about.
@@ -70,6 +70,7 @@ def check(request: HttpRequest) -> HttpResponse:
     # node lacks for an unknown reason: fetch them, or count them as deleted.
     decisions_by_value = {decision.value: decision for decision in Decision}
     decision_or_none = decisions_by_value.get(request.POST.get("unexplained", ""))
+    # `errors_as_messages` catches a refusal (`Rs3gwError`), and shows its message on the next page.
     with errors_as_messages(request):
         takeover_report.start_check(
             unexplained=decision_or_none, author=request.user.get_username()

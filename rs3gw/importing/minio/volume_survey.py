@@ -1,14 +1,16 @@
-"""Inspects the drives of a stopped MinIO before a node takes them over and serves anything.
+"""Inspects the drives of a stopped MinIO, to find out whether this node can take them over.
 
-`look` makes sure that MinIO has stopped, reads its settings and users, and has `scan` list all
-object versions in the "catalog". MinIO's "traces" are file times that change whenever it runs.
-`obstacles` names what a takeover would have to leave out, and `parity_that_fits` checks that a copy
-of the objects fits beside MinIO's files.
+In a takeover, the node copies MinIO's objects into its own folders, normally on the same drives.
+`volume_import` calls these functions while the node starts, before it serves anything:
 
-"Parity" is the number of drives that may fail. MinIO groups its drives into erasure sets, and the
-sets into pools; in a set, a missing drive has the path "". A `Volume` is all drives of one MinIO.
-The "index" is this node's database. A `Disk` is a folder in which this node stores objects, and
-several disks may be on one drive.
+- `look` makes sure that MinIO has stopped, reads its settings and users, and lists all its object
+  versions in the "catalog", a database file of the takeover (`minio_catalog`).
+- `obstacles` gives the reasons to refuse the takeover.
+- `parity_that_fits` checks that a copy of the objects fits beside MinIO's files. The "parity" is
+  the number of drives that may fail.
+
+A `Volume` is all drives of one MinIO. MinIO groups them into erasure sets, and the sets into pools.
+MinIO's "traces" are modification times on its drives that change whenever it runs.
 """
 
 import shutil
@@ -38,7 +40,7 @@ from rs3gw.storage.disks import disk_reserve, shared_space
 Say = Callable[[str], None]
 # The variable with which the operator chooses how many drives may fail.
 CHOSEN_PARITY = "RS3GW_INIT_PROTECTION_DISKS"
-# The reason to refuse a takeover on a node of a cluster. "Them" means MinIO's drives.
+# The reason with which `Refused` rejects a node of a cluster. "Them" means MinIO's drives.
 NOT_ALONE = "Other nodes cannot read them. Set RS3GW_CLUSTER_ENABLED=false until all is copied."
 
 
@@ -64,11 +66,12 @@ class Refused(Rs3gwError):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Survey:
-    """What the drives have besides the objects, which are in the catalog.
+    """The result of `look`: all that the drives have except the objects, which the catalog lists.
 
     Attributes:
         state: The catalog's facts about the scan, with MinIO's parity filled in.
         contents: The settings of the buckets, and the users, groups, policies and keys.
+        config: The settings of MinIO's server.
         notes: Sentences on what is left out, or works differently here.
     """
 
@@ -107,7 +110,8 @@ def look(say: Say) -> Survey:
     # Read the state again, because a scan may have written the catalog meanwhile.
     state = minio_catalog.state()
     assert state is not None
-    # Leave out the empty buckets whose names are invalid here.
+    # A bucket whose name is invalid in rs3gw is left out if it is empty. If it has objects, it is
+    # kept, so that `obstacles` refuses the takeover.
     kept_names = [name for name in state.buckets if _has_objects(name) or _is_valid_name(name)]
     left_out_names = sorted(set(state.buckets) - set(kept_names))
     settings_files = {name: stored.bucket_files(name) for name in kept_names}
@@ -132,6 +136,7 @@ def is_current(state: minio_catalog.State, now: traces.Traces) -> bool:
 
 
 def _has_objects(bucket: str) -> bool:
+    """Return whether the catalog lists at least one key in a bucket."""
     return bool(minio_catalog.keys_from(bucket, first="", count=1))
 
 
@@ -149,7 +154,7 @@ def _require_all_sets(volume: Volume, stored: StoredSettings) -> None:
         raise VolumeUnusable(
             f"MinIO had {drive_count} drives, and the command names {named_count}. {advice}"
         )
-    # MinIO's parity is not known yet, but it is at most half of a set.
+    # MinIO's parity is in its settings, which are not read yet. It is at most half of a set.
     _require_enough_drives(volume, max(map(len, volume.sets), default=0) // 2)
     # MinIO has recorded the command-line argument of each pool. `volume.pools` counts those found.
     recorded_pools = stored.pools()
@@ -159,6 +164,7 @@ def _require_all_sets(volume: Volume, stored: StoredSettings) -> None:
 
 def _require_enough_drives(volume: Volume, parity: int) -> None:
     """Raise `VolumeUnusable` if any erasure set lacks more than `parity` drives."""
+    # In a set, a missing drive has the path "".
     if not volume.sets or any(drives.count("") > parity for drives in volume.sets):
         reasons = "; ".join(f"{folder}: {why}" for folder, why in volume.absent.items())
         raise VolumeUnusable(f"More drives are missing than MinIO can bear. {reasons}.")
@@ -175,8 +181,9 @@ def _notes(
         yield f"MinIO's objects are read without {folder}, because {why}."
     if volume.healing:
         yield f"MinIO had not finished healing {', '.join(sorted(volume.healing))}."
-    # The catalog's answers have a `count`, and print as the first few names. An `Obstacle` prints
-    # as the end of a sentence, such as "are compressed".
+    # `with_obstacle` and `with_remark` return the affected keys or files: a result has a `count`,
+    # and prints as its first few names. An `Obstacle` says why an object cannot be copied, and
+    # prints as the end of a sentence, such as "are compressed".
     damaged = minio_catalog.with_obstacle(Obstacle.DAMAGED)
     if damaged.count:
         yield f"These objects {Obstacle.DAMAGED}: {damaged}."
@@ -193,6 +200,7 @@ def _notes(
         yield f"These have no objects, and cannot be buckets here: {', '.join(empty_folders)}."
     if count := stored.open_uploads():
         yield f"Multipart uploads that were not completed must begin again: {count:,}."
+    # Mention CORS if MinIO allowed only certain origins, while this node allows all of them.
     origins = config.get("api", "cors_allow_origin")
     if origins not in ("", "*") and "*" in settings.RS3GW_CORS_ORIGINS:
         yield (
@@ -230,8 +238,10 @@ def parity_that_fits(survey: Survey) -> int:
     A parity that the operator has set in `CHOSEN_PARITY` takes the place of MinIO's.
 
     Raises:
-        Refused: The copy does not fit, or only without any protection.
+        Refused: The copy does not fit even with the lowest acceptable parity.
     """
+    # Inline objects will go into the "index", which is this node's database. Small objects will be
+    # stored as whole copies, and large objects with erasure coding.
     versions, inline_bytes, small_bytes, large_bytes = minio_catalog.sizes()
     objects = drive_room.Objects(
         versions=versions,
@@ -252,8 +262,8 @@ def parity_that_fits(survey: Survey) -> int:
         )
     is_chosen = env.is_set(CHOSEN_PARITY)
     wanted = settings.RS3GW_INIT_PROTECTION_DISKS if is_chosen else survey.state.parity
-    # Try the parities from the highest to the lowest. A parity that the operator has chosen is not
-    # lowered for lack of room, and any other is not lowered to 0.
+    # Try the parities from the highest to the lowest. At least one drive must survive. Lack of room
+    # never lowers a parity that the operator has chosen, and lowers MinIO's parity at most to 1.
     drive_count = len(drives.total_bytes)
     most = min(wanted, drive_count - 1, PARITY_MAX)
     least = most if is_chosen else min(1, most)
@@ -286,6 +296,7 @@ def parity_notes(survey: Survey, parity: int) -> Iterator[str]:
     if env.is_set(CHOSEN_PARITY):
         why = f"{CHOSEN_PARITY} says so"
     elif parity == len(_measure_drives().total_bytes) - 1:
+        # The parity is the highest that this number of drives allows.
         why = "drives are missing, or several folders are on one drive"
     yield (
         f"The protection is lower here: {survey.state.parity} of the drives could fail under "
@@ -296,14 +307,15 @@ def parity_notes(survey: Survey, parity: int) -> Iterator[str]:
 def _measure_drives() -> drive_room.Drives:
     """Return the size and the usable room of the node's drives; folders on one drive count once."""
     data_dir = str(settings.RS3GW_DATA_DIR)
-    # Drives that hang are left out.
+    # These are the folders in which the node stores objects, without those on drives that hang.
+    # Each folder becomes a `Disk`, and several disks may be on one physical drive.
     folders = silent_drives.leave_out(settings.RS3GW_BODY_DIRS or [data_dir])
     disks = [disk for folder in folders if (disk := _disk_at(folder))]
     if not disks:
         raise Refused(f"The node cannot use the folder {OWN_FOLDER} on any drive.")
     disks_of_each_drive = by_drive(disks)
     spaces = list(map(space_of, disks_of_each_drive))
-    # A `device` is the number of a file system.
+    # Find the drive that has the node's database. A `device` is the number of a file system.
     index_device = shared_space.space_at(data_dir).device
     positions_with_index = (
         position

@@ -2,11 +2,9 @@
 
 The index is the node's SQLite database of objects. If it lies on one of the drives that also store
 objects, and that drive dies, the index must be recovered from its backup onto another drive. So the
-drives with such a backup *keep* some bytes free. `disks.spare_drives` and `disks.disk_reserve`
-apply these pure formulas.
-
-`index_bytes` is always the present size of the index. A drive's "general reserve" is other space
-that objects may not take, and is separate from the kept space.
+drives with such a backup *keep* some bytes free (`kept_bytes`). `disks.spare_drives` sets that
+amount with `next_kept_bytes`, and `disks.disk_reserve` uses `spare_bytes` to check whether the
+index may still grow. In all functions, `index_bytes` is the present size of the index.
 """
 
 import math
@@ -14,8 +12,8 @@ import math
 # The fraction of the index's size that a recovery needs in addition: for SQLite's log, for the
 # catalogs of the backups, and for rows that a restore packs less tightly.
 MARGIN_FRACTION = 0.25
-# The kept space is set this fraction higher than needed, and shrinks only when it is twice this
-# fraction too high. So it need not be stored again after each small change of the index.
+# The kept space is set this fraction higher than needed (105%), and then stays as it is while it is
+# between 100% and 110% of the need. So small changes of the index cause no new value to be stored.
 STEP_FRACTION = 0.05
 
 
@@ -46,7 +44,8 @@ def next_kept_bytes(kept_bytes: int, index_bytes: int, usable_bytes: float) -> i
 
     Args:
         kept_bytes: What the drive has kept so far.
-        usable_bytes: The drive's total size minus its general reserve.
+        usable_bytes: The drive's total size minus its general reserve, which is space that objects
+            may not take and is separate from the kept space.
     """
     least_bytes = needed_bytes(index_bytes)
     if least_bytes > usable_bytes:

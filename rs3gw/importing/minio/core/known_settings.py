@@ -1,14 +1,15 @@
 """Lists every setting, variable, file and field of MinIO that the import knows.
 
-An import from MinIO must give nobody more rights than MinIO did. So each name that MinIO uses is
-classified: it is carried over, is harmless, or decides about access in a way that rs3gw does not
-support. Every name that no table lists is unknown. The import assumes that an unknown name
-restricts access, and imports the affected access keys turned off.
+An import from MinIO must give nobody more rights than MinIO did. So the import looks up each name
+that it meets in the tables here. The name is carried over, is harmless, or decides about access in
+a way that rs3gw does not support. A name that no table lists is unknown. The import assumes that an
+unknown name restricts access, and imports the affected access keys in a disabled state.
 
-The names come from MinIO's exports, or from the folder `.minio.sys` on its drives. IAM records are
-its users, groups, policies and keys. The tables cover MinIO's releases of 2023-08-23 and
-2025-01-20, and the additions of its fork Silo. A takeover is an import that reads the drives of a
-stopped MinIO directly.
+The names come from two sources: the archives that MinIO exports for its buckets and for IAM (users,
+groups, policies and access keys), or the folder `.minio.sys` on its drives. An import that reads
+the drives of a stopped MinIO directly is called a "takeover".
+
+The tables cover MinIO's releases of 2023-08-23 and 2025-01-20, and the additions of its fork Silo.
 """
 
 import re
@@ -80,7 +81,8 @@ VARIABLES: Table = {
     """,
 }
 
-# Kubernetes sets these variables for each service of the namespace whose name begins with `minio`.
+# Kubernetes sets variables such as `MINIO_SERVICE_HOST` and `MINIO_PORT_9000_TCP` for each service
+# whose name begins with `minio`. They are no settings of MinIO.
 _OF_KUBERNETES = re.compile(r"(.+_)?(SERVICE_(HOST|PORT(_.+)?)|PORT(_\d+_(TCP|UDP|SCTP)(_.+)?)?)")
 # In a Docker Compose file, MinIO often gets variables that are meant for applications and set-up
 # scripts, such as `MINIO_ENDPOINT_URL`. A variable whose name consists only of these words is taken
@@ -122,7 +124,7 @@ BUCKET_FILES = {
     "ReplicationConfigXML": "replication.xml",
     "CorsConfigXML": "cors.xml",
 }
-# This table serves for both sources, so it has the fields' names and the exported files' names.
+# A bucket's settings, both as the fields of `.metadata.bin` and as the files of a bucket export.
 BUCKET_FIELDS: Table = {
     Treatment.CARRIED_OVER: " ".join([*BUCKET_FILES, *BUCKET_FILES.values(), "LockEnabled"]),
     Treatment.HARMLESS: """
@@ -218,8 +220,8 @@ def look_up_variable(variable: str) -> Treatment:
     for treatment in (look_up(VARIABLES, name), look_up(SETTINGS, name.lower())):
         if treatment is not Treatment.UNKNOWN:
             return treatment
-    # No table lists the variable, so judge it by the words in its name. "ACCESS" is among the
-    # clients' words only as a part of "ACCESS_KEY".
+    # No table lists the variable, so judge it by the words in its name. "ACCESS_KEY" counts as the
+    # harmless word "KEY", while "ACCESS" alone is not in `_WORDS_OF_CLIENTS`.
     words = name.replace("ACCESS_KEY", "KEY").split("_")
     suggests_access_control = any(map(_WORDS_OF_ACCESS.fullmatch, words))
     if suggests_access_control or may_change_objects(name):
@@ -232,7 +234,7 @@ def look_up_variable(variable: str) -> Treatment:
 
 def is_read_by_takeover(variable: str) -> bool:
     """Return whether a variable of MinIO can change what a takeover of its drives does."""
-    # Silo's variables are harmless, but they tell the takeover that the drives are Silo's.
+    # The variables in `NAMES_OF_SILO` are harmless, but they show that the drives are Silo's.
     return variable in NAMES_OF_SILO or look_up_variable(variable) is not Treatment.HARMLESS
 
 
