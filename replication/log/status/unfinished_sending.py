@@ -1,18 +1,17 @@
 """Counts bytes that replication has sent but not yet recorded, so that progress moves steadily.
 
-The progress of a replication rule is computed from stored figures, which change in large steps.
-This module keeps two finer counts:
+A replication rule copies a bucket to another region. The progress that an operator sees for a rule
+comes from figures in the database, which change only in large steps. So the sending code also
+updates two counts in memory, and `region_traffic` reads them when the progress is shown:
 
-- Parts. A lane is the queue of changes for one destination, and a stream is a side queue of a lane.
-  A large object is sent in parts, and waits in a stream until all of it has arrived. The bytes sent
-  so far are counted for each lane and stream.
-- Runs. A job that copies existing objects saves its progress rarely. So the bytes of each rule are
-  counted for its current run, which is a period of sending without a long pause.
+- The *parts* are the bytes sent so far of objects that have not arrived completely. They are
+  subtracted from the backlog. They are counted for each *lane*, the queue of changes for one
+  destination, and within a lane for each *stream*, a side queue for objects that would hold it up.
+- A *run* is a period in which a rule sends without a long pause. Its bytes show the progress of a
+  job that copies existing objects, because such a job saves its own progress rarely.
 
-The counts are kept in `live_columns`, a store in memory that all processes of the node can read. If
-they are lost, progress is only shown later. The functions that change a count read it with
-`asks_others=False`. They then continue from the latest value that this process knows, without first
-fetching the values of the node's other processes.
+The counts are kept in `live_columns`. It has named values in the memory of each of the node's
+processes, which copy the values from each other. If a count is lost, progress is only shown later.
 """
 
 import threading
@@ -24,8 +23,8 @@ from rs3gw.common import clock, live_columns
 RUN_GAP_SECONDS = 60.0
 # Under this name, `live_columns` has a dictionary from "<lane ID>/<stream>" to the bytes sent.
 _PARTS = "sent-parts"
-# Under this name, it has a dictionary from a rule's name to `(began_at, last_byte_at, run_bytes)`.
-# The times are in Unix seconds.
+# Under this name, `live_columns` has a dictionary from a rule's name to its last run, which is
+# `(began_at, last_byte_at, run_bytes)`. The times are in Unix seconds.
 _RUNS = "sent-runs"
 _lock = threading.Lock()
 
@@ -34,13 +33,15 @@ def count_part(lane_id: int, stream: str, size_bytes: int) -> None:
     """Add to the bytes that a stream has sent of its unfinished objects."""
     key = f"{lane_id}/{stream}"
     with _lock:
+        # `asks_others=False` reads the value that this process has, without first asking the node's
+        # other processes for a newer value.
         parts = live_columns.find_value(_PARTS, asks_others=False) or {}
         sent_bytes = parts.get(key, 0) + size_bytes
         live_columns.keep_value(_PARTS, {**parts, key: sent_bytes})
 
 
 def end_parts(lane_id: int, stream: str) -> None:
-    """Reset the count of a stream, because its objects have arrived completely."""
+    """Reset the count of a stream, once the database has the result of sending its objects."""
     key = f"{lane_id}/{stream}"
     with _lock:
         parts = live_columns.find_value(_PARTS, asks_others=False) or {}

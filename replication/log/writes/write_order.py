@@ -1,24 +1,24 @@
 """Makes sure that a write wins over every write of its key that was acknowledged before it began.
 
-A region is a cluster of nodes, which are called its members. Any member accepts writes, and of two
-writes of a key the one with the later timestamp wins. So before a write gets its timestamp, this
-node fetches the key's earlier writes from the other members. The timestamp is then later than
-theirs, and an older write can never replace its successor.
+Any node of a region (a cluster, whose nodes are its *members*) accepts writes, and of two writes of
+a key the one with the later timestamp wins. Suppose that a client writes a key on node A, and then
+again on node B, whose clock is behind. The second write must still win. So `object_writes` calls
+this module in two steps:
 
-Usually that needs no request, thanks to promises. A promise is a short lease in which a member
+1. Before the write, `fetch_earlier_writes` fetches the key's earlier writes from the other members.
+   The new write then gets a later timestamp than theirs.
+2. After the write, `WriteOrder.is_kept_by` checks that step 1 has missed nothing. It is called only
+   if a member has confirmed the write, but may serve another version of the key.
+
+Step 1 usually needs no request, thanks to *promises*. A promise is a short lease in which a member
 undertakes to notify this node of each write before it answers its own client. If every member's
-promise is valid, this node knows which writes it lacks. If a promise is missing, a write in the
-mode `quorum` or `sync` asks a majority of the members for the key instead.
+promise is valid, this node knows which writes it lacks. Otherwise it asks a majority of the members
+for the key. A promise can break unnoticed, and does not cover the writes of background jobs, which
+is why step 2 is needed.
 
-A promise can break unnoticed, and does not cover the writes of background jobs. So if a member
-confirms a write but serves another version of the key, `WriteOrder.is_kept_by` checks afterwards
-whether the order was violated. A *rival* is a write that wins over the new write, although neither
-has seen the other. It violates the order only if it was acknowledged before the new write began.
-
-Each write is recorded as an event. The pair (`actor`, `seq`) identifies the write by its writer's
-ID and that writer's sequence number. `hlc` is its timestamp, from a hybrid logical clock, and
-`context` says which other writes its writer had seen. Only writes in the modes `quorum` and `sync`
-wait for other members to confirm them; a write in the mode `async` does not.
+Both steps apply to the write modes `quorum` and `sync`, in which a majority or all of the members
+must confirm a write. A write in the mode `async` waits for no confirmation, and fetches only the
+writes of which this node was notified (`fetch_promised_writes`).
 """
 
 import enum
@@ -59,11 +59,14 @@ class WriteOrder:
     def is_kept_by(self, event: ReplicationEvent) -> bool:
         """Return whether the write `event` certainly follows all writes acknowledged before it.
 
-        Unless a majority was asked before the write, the key is now fetched from a majority, to
-        find the rivals of `event`. A rival is harmless if it is known to have been concurrent.
+        A *rival* is a write that wins over `event`, although neither write has seen the other. A
+        rival is harmless if it was concurrent. It violates the order if it was acknowledged before
+        `event` began. To find the rivals, the key is now fetched from a majority, unless that was
+        done before the write.
 
-        False means that the order is unknown, which includes that the check has failed. The fetched
-        rivals stay on this node, so a retry of the write will get a later timestamp than theirs.
+        False means that the order is unknown, or that the check itself has failed. The client then
+        gets an error. The fetched rivals stay on this node, so a retry of the write will get a
+        later timestamp than theirs.
         """
         if self.evidence is Evidence.MAJORITY:
             return True
@@ -84,8 +87,8 @@ def fetch_earlier_writes(bucket: Bucket, key: str) -> WriteOrder:
     """Try to fetch every acknowledged write of a key, before a `quorum` or `sync` write.
 
     The members' promises are used if possible, and otherwise a majority is asked. If too few
-    members answer, the evidence is `NONE`. The write may still go on, because the members'
-    confirmations of the write can prove its order.
+    members answer, the evidence is `NONE`. The write may still go on, because each member that
+    confirms the write also tells whether it has a newer version of the key.
     """
     if fetch_promised_writes(bucket, key):
         return WriteOrder(bucket, Evidence.PROMISES)
@@ -148,11 +151,13 @@ def _fetch_from_majority(bucket: Bucket, key: str) -> Evidence:
 
 
 def _overtaking_writes_of_region(bucket: Bucket, event: ReplicationEvent) -> list[Entry]:
-    """Return the versions, written in this region, that win over `event` without having seen it."""
+    """Return the rivals of `event` (see `is_kept_by`) that were written in this region."""
     current_bucket = selectors.find_bucket(bucket.name) or bucket
     # A key can have several concurrent values, called siblings. Its "heads" are the siblings that
     # decide which value wins.
     heads = key_heads.read_heads(current_bucket.pk, event.key, [event.version_id])
+    # `actor` and `seq` identify a write by its writer's ID and that writer's sequence number. `hlc`
+    # is the write's timestamp, and `context` says which other writes its writer had seen.
     own_write = Sibling(Stamp(event.actor, event.seq, event.hlc), event.context)
     winners = overtaking_values(heads, own_write)
     # An entry is the full record of one version of an object.
@@ -169,9 +174,8 @@ def _overtaking_writes_of_region(bucket: Bucket, event: ReplicationEvent) -> lis
 def _were_all_promised(bucket: Bucket, writes: list[Entry]) -> bool:
     """Return whether each of these rival writes was made under a promise that its writer kept.
 
-    If so, this node would have been notified of any of them that was acknowledged before its own
-    write began. The rivals were therefore concurrent, and may win. A write that is marked `UNNOTED`
-    came from a job or a command, which notifies nobody.
+    If so, this node would have been notified of any rival that was acknowledged before this node's
+    own write began. The rivals were therefore concurrent, and may win.
 
     Raises:
         PeerError: The node that made one of the writes does not answer.
@@ -182,10 +186,12 @@ def _were_all_promised(bucket: Bucket, writes: list[Entry]) -> bool:
         member = members.get(entry.origin_node)
         if member is None:
             return False
+        # `held` has the promises that this node has received from the member.
         promises_from_member = member.held
         if not promises_from_member.has_promised(entry.actor, entry.seq):
             return False
-        # The event is None if the writer's log no longer has it.
+        # Read the write from its writer's log; None if the log no longer has it. `UNNOTED` marks a
+        # write of a job or a command, of which no member is notified.
         event = latest_changes.read_event(member, bucket.name, entry.key, (entry.actor, entry.seq))
         if event is None or UNNOTED in event.payload:
             return False

@@ -1,13 +1,13 @@
-"""Finds the nodes of a region that share a machine, a drive or a file system.
+"""Finds the nodes of a region (a cluster) that share a machine, a drive or a file system.
 
-Several nodes can run on one machine, as those of the demo do. Copies on such nodes fail together,
-and their free space exists only once. The reports on what may fail and on the room left take that
-into account. This module does no I/O.
+Several nodes can run on one machine. Copies of an object on such nodes fail together, and free
+space that several nodes report exists only once. The operator's reports on how many disks may fail
+and on the room left use the result of `find_sharing` to allow for that. This module does no I/O.
 
 A "disk" is a directory in which a node stores objects, and a "drive" is a physical device beneath a
-disk. Each node announces its `NodeHardware`, in which the `parts` of a disk are the names of its
-file systems and drives. Such a name is unique only on one machine. A node's data directory has its
-database, which is also called its "index".
+disk. A node also has a "data directory" with its database, the "index". Each node announces the
+hardware beneath these directories as a `NodeHardware`. There, the `parts` of a directory are the
+names of its file systems and drives. Such a name is unique only on one machine.
 """
 
 from collections import defaultdict
@@ -18,6 +18,7 @@ from functools import lru_cache
 from cluster.core.drive_labels import NodeHardware
 from replication.repair.core.repair_outlook import format_nodes
 
+# A set of node IDs.
 Nodes = frozenset[str]
 
 
@@ -31,7 +32,8 @@ class Sharing:
         index_groups: Nodes whose data directories are on a common drive, directly or likewise
             through a third node.
         machine_groups: Nodes that run on the same machine.
-        file_systems: By node and then by file system, all nodes that use that file system.
+        file_systems: `file_systems[node_id][name]` is the set of all nodes that store objects on
+            that file system of the node, including the node itself.
         shared_disk_count: How many disks the nodes in `drive_groups` have together. Disks with a
             common part count as one.
         assumed: Nodes of release 0.5.0, whose hardware is a guess because they do not announce it.
@@ -47,7 +49,8 @@ class Sharing:
     def share_of(self, node_id: str, among: Collection[str], file_system: str = "") -> float:
         """Return a node's fraction of a file system that it shares evenly with other nodes.
 
-        The result is 1.0 if no file system of the node is known.
+        For example, the result is 0.5 if one other node uses the file system. It is 1.0 if no file
+        system of the node is known.
 
         Args:
             among: Only these other nodes count as users of the file system.
@@ -74,7 +77,7 @@ def find_sharing(nodes: tuple[tuple[str, NodeHardware], ...], assumed: Nodes) ->
     """Work out which machines, drives and file systems the nodes share.
 
     Args:
-        nodes: The ID and the hardware of each node.
+        nodes: The ID and the hardware of each node, as tuples so that the result can be cached.
         assumed: The nodes whose hardware is only a guess.
     """
     # By machine and part: the nodes that store objects on the part.
@@ -117,7 +120,7 @@ def find_sharing(nodes: tuple[tuple[str, NodeHardware], ...], assumed: Nodes) ->
 
 
 def remarks(sharing: Sharing) -> Iterator[str]:
-    """Yield a sentence for each group of nodes that fail together."""
+    """Yield a sentence for the operator about each group of nodes that fail together."""
     for group in sharing.drive_groups:
         yield (
             f"The nodes {format_nodes(group)} share their disk space on one machine: a drive that "

@@ -1,4 +1,4 @@
-"""Derives the key that encrypts the journal.
+"""Derives the key that encrypts the journal of a node's database.
 
 A node can keep encrypted backups of its database (the index) on the disks that hold its objects.
 The journal records the changes since a backup. There are three keys, each derived from the one
@@ -7,6 +7,9 @@ before it:
 1. The secret key is the node's `SECRET_KEY`.
 2. The disk key encrypts the backups. It is the same for all disks of the node.
 3. The journal key encrypts the journal. So whoever can open a backup can open its journal.
+
+The code that writes the journal calls `current`. The code that replays a journal is given the disk
+keys of the backups, and calls `of_disk_key`.
 """
 
 from functools import lru_cache
@@ -35,8 +38,8 @@ class JournalKey(NamedTuple):
 
 def of_disk_key(disk_key: str) -> JournalKey:
     """Return the key of the journal that continues the backups with this disk key."""
-    # `key_id` takes the ID of a backup schedule. The backups on the disks have no schedule, and use
-    # the constant `STORE_ID` in its place.
+    # `key_id` computes the fingerprint from a key and the ID of a set of backups. The backups on
+    # the disks always have the ID `STORE_ID`.
     return JournalKey(
         id=key_id(disk_key, STORE_ID),
         cipher_key=secretbox.derive_key(disk_key, purpose="journal"),
@@ -51,5 +54,6 @@ def current() -> JournalKey:
 @lru_cache(maxsize=8)
 def _of_secret_key(secret_key: str) -> JournalKey:
     """Derive the journal key from a secret key. It is cached, as every journal record needs it."""
+    # `index_copies` is the module for the backups on the disks.
     disk_key = index_copies.key(secret_key)
     return of_disk_key(disk_key)

@@ -1,15 +1,17 @@
-"""Chooses the set of files that a stored body should have now, on all nodes of the region.
+"""Decides which files an object's bytes should be stored in now, and on which nodes.
 
-A region is a cluster of nodes, and a *body* is the stored bytes of an object. The files of a body
-are whole copies, or pieces of an erasure code of which any `k` restore the body. A `Piece` names
-one file of either kind, and `WHOLE` names a node's first whole copy. Very small bodies are
-*inline*: they are kept in the database, and not in files.
+The background repair (`body_steps`) compares this plan with the files that exist, and makes or
+drops the difference. So one mechanism serves for erasure coding, for repair, and for moves to new
+nodes. This module does no I/O. Start reading at `WantedFiles.files`, which makes the main decision.
 
-The *placement map* assigns each body to nodes: the *holders* get its whole copies, and each piece
-has a *slot* that names the piece's node. The files that the map asks for are the body's *final
-form*. The wanted set is the final form, with two exceptions. Other nodes *stand in* for nodes that
-are full. And if the pieces cannot all be made for now, whole copies are wanted instead. A *coder*
-is a node that is to make pieces, which each node does for itself.
+A *body* is the stored bytes of an object. Its files are whole copies, or pieces of an erasure code
+of which any `k` restore the body. A `Piece` names one file of either kind, and `WHOLE` names a
+node's first whole copy. Very small bodies are *inline*: they are in the database, and not in files.
+
+The *placement map* assigns each body to nodes of the region (the cluster). It names the *holders*,
+which get whole copies, or else one node for each piece, in a list of *slots*. The plan follows the
+map, with two exceptions. Other nodes *stand in* for nodes that are full. And if the pieces cannot
+all be made for now, whole copies are wanted instead.
 
 Protection is measured in copies. A set of files is *worth* as many copies as disks must fail before
 the body is lost. For example, six pieces of which four are needed are worth three copies.
@@ -17,11 +19,7 @@ the body is lost. For example, six pieces of which four are needed are worth thr
 Two kinds of mappings occur throughout. `Files` is a plan: by node name, the files that the node
 should have. `held` is the present state: by node name, the files that the node has, grouped by
 disk. For example, `{"a": ((p0, p1), (p2,))}` says that node "a" has two pieces on one disk and a
-third on another. Start reading at `WantedFiles.files`, which makes the main decision.
-
-`body_steps` compares the wanted set with the present files, and makes or drops the difference. So
-one mechanism serves for encoding, for repair, for a growing region and for the return to copies.
-This module is pure, and does no I/O.
+third on another.
 """
 
 from collections.abc import Sequence
@@ -40,16 +38,22 @@ class WantedFiles:
     """The files that should exist of one body, and how the present files compare with them.
 
     Args:
-        body: What this node knows about the body. Its `order` lists the holders, followed by the
-            nodes that may stand in. Its `nodes` are the nodes that have a `WHOLE`, and its
-            `files` are this node's files. Its `slots` are empty unless it is to be erasure-coded.
-            `is_small` says that it belongs in the database of every node.
-        region: The nodes (`members`) and the region's settings. `own` is this node's name. `copies`
-            is how many copies a body must be worth, or 0 if no protection is set. `factor` is how
-            many nodes get a whole copy, or 0 for all nodes. `node_copies` is one more than the
-            number of nodes that may fail. `k` is that of the wanted erasure code.
-        present: The files that exist. Its `codes` has the `k` of each form that exists, where 1
-            stands for whole copies. `live_copies` is the worth of the files on nodes that are up.
+        body: What this node knows about the body.
+            - `order`: The holders, followed by the nodes that may stand in.
+            - `slots`: The node for each piece; empty unless the body is to be erasure-coded.
+            - `nodes`: The nodes that have a `WHOLE`.
+            - `files`: The files that this node has.
+            - `is_small`: Whether the body belongs in the database of every node.
+        region: The region's nodes and settings.
+            - `members`: The state of each node by name. `up` names the nodes that are up.
+            - `own`: This node's name.
+            - `copies`: How many copies a body must be worth; 0 if no protection is set.
+            - `factor`: How many holders a body has; 0 for all nodes.
+            - `node_copies`: One more than the number of nodes that may fail.
+            - `k`: The `k` of the wanted erasure code.
+        present: The files that exist.
+            - `codes`: The set of the `k` values of these files, where 1 stands for whole copies.
+            - `live_copies`: How many copies the files on the nodes that are up are worth.
         room: Tells how many files fit on a node. `room.keeps(node, files)` is how many of these
             files the node has already or has room for.
 
@@ -87,6 +91,7 @@ class WantedFiles:
             if self.is_plain and needs_whole_copy:
                 return {this_node: [WHOLE]}
             return {this_node: sorted(self._body.files)}
+        # A body with too few copies does not wait for other nodes' pieces, but gets copies first.
         if self._can_be_coded and not self._awaits_coders:
             return self.pieces
         if not self._awaited_copies:
@@ -117,7 +122,7 @@ class WantedFiles:
 
     @cached_property
     def stays_as_it_is(self) -> bool:
-        """Whether the placement map does not apply to the body.
+        """Whether the body's files stay where they are, whatever the placement map says.
 
         That is so for an inline body. It is also so for a body that is only *kept*: something still
         refers to the body but wants no copies on the nodes, for example because the object has
@@ -163,8 +168,8 @@ class WantedFiles:
     def are_enough(self, files: Files) -> bool:
         """Return whether these files alone give the full protection, so that others may be dropped.
 
-        The answer is always False if every node is to keep a copy of a plain body. For any other
-        body, it is always False if no protection is set.
+        A plain body needs `factor` copies, and any other body needs `copies`. If that setting is 0
+        (a copy on every node, or no protection set), no set of files is ever enough.
         """
         region = self._region
         needed_copies = region.factor if self.is_plain else region.copies
@@ -188,13 +193,15 @@ class WantedFiles:
         holders = holders_of(self._body, self._region)
         if self.is_plain:
             return self._present.held.keys() == set(holders)
+        # `_mapped_pieces` is empty for a body that is to be kept as whole copies.
         return self._has_exactly(self._mapped_pieces or self._copies_on(holders))
 
     @property
     def is_final_with_stand_ins(self) -> bool:
-        """Whether the body has exactly its final files, if files on stand-ins count too.
+        """Whether the body has exactly the files of `is_final`, but perhaps on stand-ins.
 
-        A body that is not plain gives True only if it is erasure-coded.
+        A plain body must be on as many nodes as it has holders. Any other body must have exactly
+        its `pieces`, and gives False if it is not to be erasure-coded.
         """
         if self.is_plain:
             return len(self._present.held) == self.copy_count
@@ -219,7 +226,7 @@ class WantedFiles:
     def _copies_on(self, nodes: Sequence[str]) -> Files:
         """Plan whole copies on these nodes, with several on a node if the nodes are too few."""
         members = self._region.members
-        # With 0, each node gets exactly one copy.
+        # `copies` is the total to reach. With 0, each of the nodes gets exactly one copy.
         copies = 0 if self.is_plain else self._region.copies
         return file_sets.copies_on(
             nodes, copies, lambda node: members[node].working_disks, self._present.held
@@ -258,10 +265,11 @@ class WantedFiles:
     def pieces(self) -> Files:
         """The pieces that each node should have, with stand-ins for the nodes that lack room.
 
-        They are given even while `files` has whole copies. The result is empty for a body that is
-        not to be erasure-coded. The node name "" stands for slots that have no node.
+        This plan exists even while `files` chooses whole copies. It is empty for a body that is not
+        to be erasure-coded. The node name "" stands for slots that have no node.
         """
         region, mapped, held = self._region, self._mapped_pieces, self._present.held
+        # No stand-ins are looked for if a slot has no node, or if all pieces are in place already.
         has_slot_without_member = not mapped.keys() <= region.members.keys()
         if has_slot_without_member or file_sets.are_held(mapped, held):
             return mapped
@@ -302,7 +310,8 @@ class WantedFiles:
     def late_coders(self) -> list[str]:
         """The nodes that still have to make some of their `pieces`, sorted by name.
 
-        A piece counts as made only if it does not share a disk with another of these pieces.
+        Each node makes its own pieces, and is called a *coder* in that role. A piece counts as made
+        only if it does not share a disk with another of the node's wanted pieces.
         """
         held = self._present.held
         return [
@@ -342,6 +351,7 @@ class WantedFiles:
         possible_pieces = sum(
             self._room.keeps(node, wanted) for node, wanted in self.pieces.items() if node in up
         )
+        # The body is lost when only k - 1 pieces are left.
         worth_in_copies = possible_pieces - k + 1
         return worth_in_copies > self._present.live_copies
 

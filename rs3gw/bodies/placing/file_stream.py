@@ -1,23 +1,22 @@
-"""Writes a planned set of files to their nodes in parallel, in one pass over the body.
+"""Writes the copies or erasure-coded pieces of an object to several nodes at once, in one pass.
 
-A body is the stored bytes of an object. Its files are whole copies, or pieces of an erasure code.
-`k` is the number of files that are needed to restore the body, so it is 1 for whole copies.
+A client's write and a repair both use a `FileStream`, once they have planned which node gets which
+files of the *body* (the object's stored bytes). The type `Piece` names one such file, even a whole
+copy. `k` is the number of files that are needed to restore the body, so it is 1 for whole copies.
 
-A `FileStream` takes the body in *segments* of about 2 MiB, encodes each segment once, and sends
-every node its *share*: the files planned for that node. This node's share is written directly, and
-the others go over the network.
+The stream takes the body in *segments* of about 2 MiB, encodes each segment once, and sends every
+node its *share*: the bytes of the files planned for that node. This node's share is written
+directly, and the others go over the network. Nodes write to temporary files, and move them into
+place with the last segment.
 
 A node that fails drops out of the stream. So does a node that is *overdue*, that is, far behind the
-others, if the write can do without it. The stream itself does not replace such a node. Its caller,
-a client's write or a repair, reads the outcome from `shares`.
+others, if the write can do without it. The stream does not replace such a node. The caller reads
+the outcome from `FileStream.shares`.
 
 Whether a node is overdue is decided by its *patience*, a budget of seconds for which the stream
 will wait for that node. The budget starts at `OVERDUE_SECONDS`. It grows with the bytes that the
 node has to write, and with the time that other nodes have needed. It shrinks whenever the node is
 the last one to answer.
-
-Nodes write to temporary files, and move them into place with the last segment. The type `Piece`
-names one file of a body, even a whole copy. A node is *near* if the round trip to it is short.
 """
 
 import secrets
@@ -49,8 +48,8 @@ BYTES_PER_SECOND_MIN = 2**20
 # The longest wait for one segment, in seconds, if no client waits for the write. The request to a
 # node that does not answer at all fails much earlier.
 PATIENT_SECONDS_MAX = 900.0
-# How many segments may be in flight to a near node, and to a far node. A connection with a long
-# round trip needs more segments to stay busy.
+# How many segments may be in flight to a near node (one with a short round trip), and to a far
+# node. A connection with a long round trip needs more segments to stay busy.
 SEGMENTS_UNDER_WAY, SEGMENTS_UNDER_WAY_IF_FAR = 2, 8
 
 
@@ -61,10 +60,11 @@ class Share:
     Attributes:
         terms: The node's instructions: how to choose its disks, and how many files it may lose.
         asked: The files that the node was asked to store.
-        pieces: The files that have taken every segment so far and are still being written. It is
-            empty once the node has finished or has dropped out.
+        pieces: The files of `asked` that are still being written, without a failure so far. The
+            list is empty once the node has finished or has dropped out.
         temporary: The temporary names of these files; None until the node has created them.
-        result: The node's last answer, with the full disks of all its answers added up.
+        result: The node's last answer. Its `full_disks` (how many disks had no room) and its
+            `error` also cover the earlier answers.
         is_overdue: Whether the node was dropped because it was too slow.
         patience_seconds: How much longer the other nodes will wait for this node.
         under_way: The answers that are still awaited, the oldest first.
@@ -82,9 +82,11 @@ class Share:
 
     def take(self, result: Result) -> None:
         """Update the share with the node's answer to a segment."""
+        # `result.files` has the temporary files that have received the segment. It is empty after
+        # the last segment, which has moved the files into place.
         self.pieces = [piece for piece in self.pieces if piece in result.files]
         self.temporary = {piece: result.files[piece] for piece in self.pieces}
-        # The new answer replaces the last one, so it takes over what that one has reported.
+        # The new answer replaces the previous answer, so carry over the problems reported before.
         result.full_disks += self.result.full_disks
         result.error = result.error or self.result.error
         self.result = result
@@ -98,8 +100,8 @@ class FileStream:
 
     Args:
         files: The files to write, by node ID. All have the same `k`.
-        terms: The instructions for each node. All have the same `name`, a text that stands for the
-            body and from which a node chooses its disks.
+        terms: The instructions for each node. All have the same `name`, from which a node computes
+            the order of its disks. It is the body's hash, or another text that equal bodies share.
         expected_bytes: The size of the body; 0 if it is not known.
         is_named: Whether the body's hash is known in advance, and is the `name` in the terms.
         may_give_up: Returns whether the write can do without the given nodes. Pass None if no
@@ -194,6 +196,7 @@ class FileStream:
             if share.node_id == self._own_node_id:
                 own_share, own_request = share, request
             else:
+                # A patient request is sent again while the node is unreachable.
                 is_patient = self._may_give_up is None
                 answer = member_files.start_write(share.node_id, request, is_patient=is_patient)
                 share.under_way.append(answer)
@@ -207,12 +210,14 @@ class FileStream:
 
         Args:
             unanswered_max: Returns how many segments of a node may stay unanswered.
-            size_bytes: How many bytes each file has to write, which extends the nodes' time.
+            size_bytes: How many bytes are written to each file. More bytes allow a longer wait.
         """
         for share in self.shares:
             share.patience_seconds += size_bytes * len(share.pieces) / OVERDUE_BYTES_PER_SECOND
         seconds_max = seconds_max_for(size_bytes) if self._may_give_up else PATIENT_SECONDS_MAX
         late = self._behind(unanswered_max)
+        # Each round waits for one more answer from any late node. If none comes in time, all late
+        # nodes are dropped. Even a node that the write needs is dropped after `seconds_max`.
         while late:
             # Return this thread's database connection to the pool for the time of the wait.
             database.release_connections()
@@ -244,7 +249,7 @@ class FileStream:
     def _under_way_max(self, node_id: str) -> int:
         """Return how many segments to a node may stay unanswered while the next segment arrives.
 
-        That is one fewer than the limit in flight, because the next segment is then sent at once.
+        The result is one below the limit of segments in flight, to leave room for that segment.
         """
         needs_more = not self._was_last_wait_long and not member_files.is_near(node_id)
         return (SEGMENTS_UNDER_WAY_IF_FAR if needs_more else SEGMENTS_UNDER_WAY) - 1
@@ -271,8 +276,8 @@ class FileStream:
     def _extend_patience(shares: Iterable[Share], seconds: float) -> None:
         """Give these shares more time, because another node has just needed `seconds` as well.
 
-        Under load all nodes are slow, and none of them should be dropped for that. So a node may
-        take `BEHIND_FACTOR` times that long in addition.
+        Under load all nodes are slow, and none of them should be dropped for that. So each share's
+        patience grows by `BEHIND_FACTOR` times `seconds`.
         """
         for share in shares:
             share.patience_seconds += BEHIND_FACTOR * seconds
@@ -310,6 +315,7 @@ def _request_for(share: Share, segment: Segment) -> SegmentWrite:
         Segment(segment.offset, segment.size_bytes, data, segment.ending),
         share.temporary,
         terms,
+        # Whether this thread does background work, such as a repair.
         disk_priority.is_background.get(),
     )
 

@@ -1,15 +1,18 @@
-"""Implements `rs3gw jobs`, and its steps `show`, `pause`, `resume` and `cancel`.
+"""Implements the command `rs3gw jobs`, and its subcommands `show`, `pause`, `resume` and `cancel`.
 
-There are two kinds of background jobs. Jobs that copy to or compare with other regions belong to
-the whole region (the cluster), and any node can act on them. Repairs and comparisons between nodes
-belong to a single node, and have names of the form `KIND:ID`, such as `scrub:3`. These commands
-show both kinds in one list, and send each action to the right path and node. The docstring of a
-function with `@procedure` is the command's help text, and `NODE` adds the option `--node`.
+There are two kinds of background jobs, with different REST paths:
+
+- A *job of the region* (the cluster) copies to or compares with other regions. It is under `JOBS`,
+  and any node can act on it.
+- A *job of a node* is a repair (under `HEALING_JOBS`) or a comparison between nodes (under
+  `COMPARISONS`). Only that node has it. These commands name it `KIND:ID`, such as `scrub:3`.
+
+The commands show both kinds in one list, and send each action to the right path and node.
 
 `invocation` stands for the running command. It sends the REST requests, and prints the result in
 the format for its `Reader`: a person, a script on a node, or a script that uses `--url`. `VIEWS`
-has the formats for a person. An `Answer` has three fields: a node's name, the node's response, and
-`unknown`, a sentence that says why the node did not answer ("" if it did).
+has the formats for a person. `node_choice` chooses the node to which the further requests go, and
+`node_answers` sends a request to all nodes.
 """
 
 from collections.abc import Iterator
@@ -31,9 +34,11 @@ from rs3gw.command_line.procedures.repair_commands import COMPARISONS, HEALING_J
 from rs3gw.command_line.terminal_views import VIEWS
 
 JOBS = "/api/jobs/"
+# The columns of the table that `rs3gw jobs` prints for a script that uses `--url`.
 COLUMNS = "name state percent seconds_left sent_objects sent_bytes differing last_error"
 
 
+# `@procedure` declares a command, whose help text is the docstring. `NODE` is the option `--node`.
 @procedure("jobs", NODE)
 def list_jobs() -> None:
     """List copying and comparing jobs."""
@@ -43,7 +48,8 @@ def list_jobs() -> None:
     # the jobs of single nodes only if it asks for them with `--node`.
     is_script_with_url = invocation.reader() is Reader.SCRIPT_WITH_URL
     if node_choice.given_node() or not is_script_with_url:
-        # `lists_region` says whether to show all nodes. If not, it chooses the one node to show.
+        # `lists_region` returns True if all nodes are to be shown. Otherwise it chooses the single
+        # node that `_jobs_of_node` then asks.
         if node_choice.lists_region():
             answers = _jobs_of_each_node()
             jobs += node_answers.rows_of(answers)
@@ -57,7 +63,8 @@ def list_jobs() -> None:
 def _jobs_of_each_node() -> list[Answer]:
     """Return one `Answer` for each node, with the node's unfinished repairs and comparisons.
 
-    The list is empty if the user may not see these jobs.
+    An `Answer` has three fields: the node's name, its jobs, and `unknown`, a sentence that says why
+    the node did not answer ("" if it did). The list is empty if the user may not see these jobs.
     """
     try:
         repair_answers = node_answers.all_pages(HEALING_JOBS, {})
@@ -80,6 +87,7 @@ def _jobs_of_each_node() -> list[Answer]:
 
 
 def _is_open(job: dict[str, Any]) -> bool:
+    """Return whether a job is unfinished."""
     return job["state"] in ("waiting", "running", "paused")
 
 
@@ -90,14 +98,14 @@ def _nodes_with_job(name: str) -> list[str]:
     """
     answers = _jobs_of_each_node()
     nodes = owners.possible_owners(answers, lambda jobs: any(job["name"] == name for job in jobs))
-    # A job of the region may have such a name too, and any node can act on that.
+    # If no node has the job, `name` may be that of a job of the region, on which any node can act.
     return nodes or [node_choice.region().answering]
 
 
 def _jobs_of_node() -> Iterator[tuple[str, dict[str, Any]]]:
     """Yield the REST path and the fields of each unfinished repair and comparison of one node.
 
-    That is the node which `node_choice` has chosen.
+    The requests go to the node that `node_choice` has chosen.
     """
     try:
         for path in (HEALING_JOBS, COMPARISONS):
@@ -128,13 +136,14 @@ def _find_node_job(name: str) -> str:
     _, _, job_id = name.partition(":")
     if not job_id.isdigit():
         return ""
-    # `choose` calls the function only behind a load balancer, and if `--node` was not given.
+    # `choose` takes the node of `--node`, or else the node at the command's address. If that
+    # address is a load balancer, it calls the lambda instead, and raises unless one node results.
     node_choice.choose(lambda: _nodes_with_job(name))
     return next((path for path, job in _jobs_of_node() if job["name"] == name), "")
 
 
 def _step(step: str, text: str) -> Procedure:
-    """Return the command `rs3gw jobs STEP NAME`, with `text` as its help."""
+    """Return the subcommand `rs3gw jobs STEP NAME`, such as `pause`, with `text` as its help."""
 
     def run(name: str) -> None:
         node_job_path = _find_node_job(name)
@@ -146,7 +155,7 @@ def _step(step: str, text: str) -> Procedure:
             else:
                 job = invocation.api().send("POST", f"{path}{step}/", body={})
         # The step can also be written as an option, as in `rs3gw jobs --pause NAME`. A script on a
-        # node that uses this form gets the list of all jobs.
+        # node that uses this form gets the list of all jobs as output, and not only this job.
         is_option = click.get_current_context().meta[STEP_AS_OPTION]
         if is_option and invocation.reader() is Reader.SCRIPT_ON_NODE:
             list_jobs.function()

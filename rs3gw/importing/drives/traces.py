@@ -1,12 +1,13 @@
-"""Detects that MinIO is running on its drives, or has run there since an earlier look.
+"""Detects that MinIO is running on its drives, or has run there since an earlier check.
 
-A node may take over the drives only while MinIO is stopped, but MinIO holds no lock that would show
-this. However, MinIO writes to the folder `.minio.sys/tmp` of a drive at each start and for each
-upload, and when idle it tests each drive there every 15 seconds. The modification times in that
-folder are its "traces". A drive is given as the path of one of MinIO's folders.
+A node can take over a MinIO by reading MinIO's drives directly, but only while MinIO is stopped.
+MinIO holds no lock that would show that it runs. However, it writes to the folder `.minio.sys/tmp`
+of a drive at each start and for each upload, and when idle it tests each drive there every 15
+seconds. The latest modification time in that folder is the drive's *trace*.
 
-`drive_reads.read_all` takes pairs of a drive and a function. It returns the results of the
-functions in order, with None for each drive that hangs.
+The takeover calls `read` before it scans the drives, and `stay_unchanged` afterwards. It also saves
+that reading, so that `have_changed` can tell later whether MinIO has run again. A drive is given as
+the path of one of the folders in which MinIO stores its data.
 """
 
 import os
@@ -20,11 +21,12 @@ from rs3gw.common.environment import minio_drives
 from rs3gw.common.environment.minio_drives import SYSTEM_FOLDER
 from rs3gw.importing.drives import drive_reads
 
-# If the traces are unchanged for this long, MinIO has stopped: its 15 seconds, and a margin.
+# If the traces are unchanged for this long, MinIO has stopped. This is the 15 seconds between
+# MinIO's tests of a drive, plus a margin.
 QUIET_SECONDS = 17.0
 # The pause between two readings of the traces during that wait.
 POLL_SECONDS = 0.5
-# When MinIO has last used each drive that has its files, in nanoseconds.
+# One reading of the traces: by drive, when MinIO last used the drive, in Unix nanoseconds.
 Traces = Mapping[str, int]
 
 
@@ -34,6 +36,8 @@ def read(drives: Iterable[str]) -> dict[str, int]:
     Drives that hang or do not have MinIO's files are left out.
     """
     names = list(drives)
+    # `read_all` calls the function of each pair, and returns the results in order, with None for
+    # each drive that hangs.
     times = drive_reads.read_all([(drive, partial(_last_used_ns, drive)) for drive in names])
     return {drive: time for drive, time in zip(names, times, strict=True) if time is not None}
 
@@ -62,7 +66,8 @@ def have_changed(before: Traces, now: Traces) -> bool:
 def seconds_until_certain(before: Traces) -> float:
     """Return how much longer the traces must stay unchanged to prove that MinIO has stopped."""
     age_seconds = clock.now() - max(before.values(), default=0) / 1e9
-    # The age is negative if the traces lie in the future. Even then the wait is `QUIET_SECONDS`.
+    # The age of the newest trace counts as quiet time. A trace from the future has a negative age,
+    # but the wait never exceeds `QUIET_SECONDS`.
     return min(QUIET_SECONDS, max(0.0, QUIET_SECONDS - age_seconds))
 
 

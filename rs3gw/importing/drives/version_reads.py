@@ -1,20 +1,23 @@
 """Reads the bytes of an object from MinIO's drives, even if some are missing or damaged.
 
+When a node takes over a stopped MinIO, `drive_source` uses a `VersionReader` to read each object
+version straight from MinIO's files, for the import or for a client.
+
 An object consists of one or more parts. MinIO cuts each part into blocks, and encodes each block
 into shards, one for each drive; any `k` of the shards give the block. On a drive, the file `part.N`
 has a checksum of 32 bytes and that drive's shard for each block in turn. A small object has the
 same bytes "inline", in its metadata file `xl.meta`. An encrypted part is a sequence of packets,
 which MinIO encrypted before it cut the blocks.
 
-A spare shard beyond `k` reveals a damaged shard, and `core/verification.py` verifies the object as
-a whole. All reads raise `ValueError` for an object that is damaged beyond repair.
+Damage to an unencrypted object is found in three ways:
 
-The checks compare the bytes with MinIO's "records": the entity tag or checksum that MinIO saved
-when the object was written. Their `Verdict` has the digests that were computed, and says whether
-such a record has confirmed the bytes.
+- A spare shard, one more than the `k` needed, must agree with the others.
+- Each shard must match its checksum. That is slow to compute, and so is avoided where possible.
+- To *verify* an object is to compare all its bytes with the entity tag or checksum that MinIO saved
+  when the object was written. The resulting `Verdict` has the computed digests, and says whether
+  MinIO had saved anything to compare with.
 
-`opened.stored` is the version's layout on the drives: its parts, the size of its blocks, and `k`
-(`data_shards`). In the private methods, the argument `part` is the N of `part.N`.
+All reads raise `ValueError` for an object that is damaged beyond repair.
 """
 
 import math
@@ -59,7 +62,7 @@ class _Holder(NamedTuple):
     inline: bytes | None
 
     def read(self, part: int, start: int, length: int) -> bytes:
-        """Return a range of the drive's file of a part, or b"" if the drive fails or hangs."""
+        """Return a range of the file `part.N` with N = `part`; b"" if the drive fails or hangs."""
         if self.inline is not None:
             return self.inline[start : start + length]
         read_file = partial(self._read_file, part, start, length)
@@ -77,8 +80,11 @@ class VersionReader:
     """Reads one object version.
 
     Attributes:
-        opened: The version's layout, and its encryption key if it has one.
-        found: The drives that have the version, with their metadata files.
+        opened: The version's metadata, and its encryption key if it has one. `opened.stored` is the
+            layout on the drives: the number and stored size of each part, the size of a block, and
+            `k` (`data_shards`).
+        found: Where the version is. Its lists `drives`, `folders` and `files` have each drive, the
+            object's folder on that drive, and the content of the `xl.meta` in that folder.
     """
 
     opened: OpenedObject
@@ -94,8 +100,8 @@ class VersionReader:
     def read(self, start: int, length: int, *, is_strict: bool) -> Iterator[bytes]:
         """Yield a range of the object's decrypted bytes.
 
-        With `is_strict`, a block without a spare shard is verified by the shards' slow checksums.
-        Without `is_strict`, the caller must verify the bytes.
+        `is_strict` matters only for an unencrypted block without a spare shard. With `is_strict`,
+        the shards' slow checksums are then checked. Without it, the caller must verify the bytes.
         """
         is_encrypted = bool(self.opened.object_key)
         # The offset of the present part in the object.
@@ -117,7 +123,7 @@ class VersionReader:
         """Yield the whole object while verifying it, and return the verdict.
 
         The last block is held back until the comparison has ended, so that a client never receives
-        a complete response with bytes that contradict MinIO's records.
+        a complete response with bytes that contradict MinIO's entity tag or checksum.
 
         Raises:
             Mismatch: The bytes are not those that were written.
@@ -157,10 +163,11 @@ class VersionReader:
         return array("I", map(zlib.crc32, self.read_and_verify()))
 
     def read_again(self, start: int, length: int, block_sums: Sequence[int]) -> Iterator[bytes]:
-        """Yield a range of a verified object, and compare each block with its CRC32 from then.
+        """Yield a range of an object that `verify_blocks` has verified, checking each block again.
 
-        Without a spare shard, nothing else would notice a drive that has begun to return other
-        bytes. The shards' own checksums would notice it too, but are many times slower to compute.
+        A drive may have begun to return other bytes since then, which goes unnoticed without a
+        spare shard. So each block is compared with its CRC32 in `block_sums`, the result of
+        `verify_blocks`. That is many times faster than computing the shards' own checksums.
 
         Raises:
             Mismatch: A block differs from the verified one.
@@ -168,6 +175,7 @@ class VersionReader:
         block_bytes, end = self.opened.stored.block_bytes, start + length
         # The offset of the present block in the object.
         block_offset = 0
+        # The size of each block of the object. The last block of each part may be shorter.
         sizes = (
             min(block_bytes, part_bytes - offset)
             for part_bytes in self.opened.part_sizes
@@ -226,9 +234,10 @@ class VersionReader:
         The data shards thus come first, and need no decoding.
         """
         layout, by_number = self.opened.stored, {}
+        # The name of the version's data folder: the subfolder that has its files `part.N`.
         data_dir = xl_meta.id_text(layout.data_dir)
-        # Each drive's entry for the version in its `xl.meta`, by the drive's index in the lists of
-        # `found`.
+        # The version's entry in the `xl.meta` of each drive that has the version. A `place` is
+        # the drive's index in the lists of `found`.
         entries_by_place = self.found.held.records
         for place, entry in entries_by_place.items():
             with suppress(xl_meta.BadFormat):
@@ -241,7 +250,7 @@ class VersionReader:
                     shards = xl_meta.inline_shards(self.found.files[place])
                     inline = shards.get(self.opened.version.version_id, shards.get(data_dir))
                     folder = f"{self.found.folders[place]}/{data_dir}"
-                    # MinIO counts the shards from 1.
+                    # `shard_numbers` says which shard each drive has, counted from 1.
                     number = drive_layout.shard_numbers[place] - 1
                     by_number[number] = _Holder(number, self.found.drives[place], folder, inline)
         return [by_number[number] for number in sorted(by_number)]

@@ -1,7 +1,10 @@
-"""Warns on the admin's overview about imported access keys that MinIO may have locked out.
+"""Warns on the admin's overview page about access keys from MinIO that need a decision.
 
-A "finding" is one line of the overview, made from a condition in `declared`. The warnings last
-until an admin has decided about the keys (see `key_decisions`).
+When a node takes over a MinIO, it imports MinIO's access keys and public buckets. MinIO may have
+blocked some of them by means that rs3gw lacks, such as an authorization plugin. `key_decisions`
+lists these doubtful cases as the *review*, and the warnings last until an admin has decided.
+
+A `Finding` is one warning on the overview. Its text comes from a constant in `declared`.
 """
 
 from rs3gw.common.commit_detection import cached_while_quiet
@@ -16,10 +19,12 @@ _review = cached_while_quiet(key_decisions.current)
 
 
 def findings() -> list[Finding]:
-    """Return a finding for each of three cases that applies.
+    """Return up to three warnings, one for each of these fields of the review that is set.
 
-    Keys may work although MinIO may have refused them, the review may be incomplete, or keys may be
-    "held": they arrived turned off although MinIO may have admitted them.
+    - `to_review` counts the keys and public buckets that work here, although MinIO may have refused
+      them.
+    - `is_unknown` says that the review is incomplete, and that no admin has accepted that.
+    - `held` counts the keys that were imported disabled, although MinIO may have admitted them.
     """
     review, found = _review(), []
     if review.to_review:

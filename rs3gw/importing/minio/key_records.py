@@ -1,9 +1,9 @@
 """Stores which access keys and public buckets from MinIO need a decision, and what was decided.
 
 When a node takes over the drives of a stopped MinIO, it imports MinIO's access keys and public
-buckets. MinIO may have restricted some of them, so that they would allow more here than they did
-there. Each of those gets a record, and together the records are the "review" that `key_decisions`
-shows to an admin.
+buckets. MinIO may have restricted some of them by means that rs3gw lacks, such as an authorization
+plugin. They would then allow more here than they did there. Each doubtful key or bucket gets a
+record, and together the records are the "review" that `key_decisions` shows to an admin.
 
 The records are registers: small named values that are replicated to all nodes of the region (this
 cluster). So every node shows the records, backups contain them, and they remain after MinIO's files
@@ -27,7 +27,8 @@ from rs3gw.common.releases import Level
 AUTHOR = "the takeover of MinIO's drives"
 # How many records one call of `write_registers` stores.
 WRITTEN_AT_ONCE = 100
-# A register's `actor` is the ID of its writer. A write that was not replicated has this one.
+# Each write of a register has an `actor`, the ID of its writer. A write that was stored only on
+# this node, by `write_local_register`, has this special ID.
 _LOCAL_ACTOR = 0
 
 
@@ -37,7 +38,8 @@ class Subject(StrEnum):
     KEY = "key"
     # The policy of a bucket, which admits anonymous requests.
     BUCKET = "bucket"
-    # The review as a whole. Its record has a reason only if the review is incomplete.
+    # The review as a whole. Its record's `reason` says why the review is incomplete, for example
+    # because MinIO's settings were unreadable. An empty `reason` means that it is complete.
     REVIEW = "review"
 
 
@@ -97,8 +99,10 @@ def save(records: Mapping[Name, Record], *, author: str) -> None:
 def publish() -> bool:
     """Send the records that only this node has to the other nodes of the region.
 
-    Return False if records are waiting and cannot be sent now. The caller must then try again.
+    A background task calls this function, and tries again later if the result is False. False means
+    that records are waiting and cannot be sent now.
     """
+    # The latest write of each record that `save` could store only on this node.
     unpublished = RECORDS.current(actor=_LOCAL_ACTOR)
     if unpublished and not _can_send():
         return False
@@ -115,8 +119,8 @@ def _can_send() -> bool:
     """Return whether this node can replicate review records now.
 
     This node must accept writes, and all nodes must run release 0.6.0 or later, because release
-    0.5.0 does not know this kind of register. The review runs while a node starts, and a node of a
-    cluster accepts no writes at that time.
+    0.5.0 does not know this kind of register. The first condition fails routinely: the records are
+    made while a node starts, and a node of a cluster accepts no writes at that time.
     """
     if cluster_selectors.write_refusal_reason():
         return False

@@ -1,8 +1,9 @@
 """Asks a running MinIO for the facts that its export files lack.
 
-An import over S3 gets the bucket settings and the users from MinIO's exports. It also needs the
-present buckets and their sizes, the server's configuration, and its redundancy. These come from
-MinIO's S3 API and its admin API. The admin API may be unreachable, so its answers are optional.
+To import a running MinIO, the operator supplies MinIO's export files, which have the bucket
+settings and the users. The import (`services.run_import`) also needs the present buckets and their
+sizes, the server's configuration, and how many drives may fail. These come from MinIO's S3 API and
+its admin API. The admin API may be unreachable, so the import can do without its answers.
 """
 
 from collections.abc import Collection
@@ -19,8 +20,8 @@ from rs3gw.importing.minio.import_request import ImportRequest
 from rs3gw.importing.s3_source import minio_admin_api
 from rs3gw.importing.s3_source.minio_admin_api import AdminApiUnavailable
 
-# The time for listing all buckets to add up their sizes. After that, the possibly outdated figures
-# of MinIO's background scanner are used.
+# How long `sizes` may list objects, for all buckets together. For the buckets that remain, it uses
+# the possibly outdated figures of MinIO's background scanner.
 COUNT_SECONDS_MAX = 15.0
 # The errors of a request without a useful answer. `translate_errors` turns boto3's errors into
 # `PeerError` (MinIO accepts no requests now) and `EventRefused` (MinIO refuses this request).
@@ -28,7 +29,12 @@ _NOT_ANSWERED = (AdminApiUnavailable, PeerError, EventRefused)
 
 
 class RunningMinio:
-    """A client of one MinIO, which signs with the key in the import's request, `spec`."""
+    """A client of the S3 API and the admin API of one MinIO.
+
+    Args:
+        spec: The operator's request for the import, which has the credentials for MinIO.
+        endpoint: MinIO's URL.
+    """
 
     def __init__(self, spec: ImportRequest, endpoint: str) -> None:
         access = EndpointConfig(
@@ -59,6 +65,7 @@ class RunningMinio:
     def config(self) -> ServerConfig | None:
         """Return the server's configuration, or None if the admin API does not give it."""
         with suppress(*_NOT_ANSWERED):
+            # MinIO encrypts this answer with the caller's secret key.
             return ServerConfig.parse(minio_admin_api.read_config(self._client, self._secret_key))
         return None
 

@@ -1,16 +1,18 @@
 """Imports a whole MinIO: its buckets, settings, notification targets, users and keys.
 
-`run_import` imports a running MinIO from its export files, and copies the objects over S3. For
-that, MinIO is registered as a remote "S3 region". A "takeover" reads the drives of a stopped MinIO
-instead, and enters at `import_contents`. Everything goes into one account (a "team"), which
-`spec.name` names.
+There are two ways in:
+
+- `run_import` imports a running MinIO, for the REST API and the admin page. The settings and users
+  come from MinIO's export files. The objects are copied over S3, for which MinIO is registered as a
+  remote "S3 region", like any S3 server that rs3gw replicates with.
+- A "takeover" reads the drives of a stopped MinIO instead, and calls `import_contents` directly.
+
+`spec` is always the operator's request. Everything goes into the account `spec.name`, which the
+messages call a "team". The S3 region gets the same name. "IAM" is MinIO's users, groups, policies
+and access keys. `config` is MinIO's server configuration, or None if it cannot be read.
 
 The `Report` lists each item with its result, and with notes on what works differently here. A dry
 run only fills the report, and a second run adds only what is missing.
-
-`spec` is always the operator's request, and `spec.prefix` goes before the names of imported groups
-and policies. "IAM" is MinIO's users, groups, policies and access keys. `config` is MinIO's server
-configuration, or None if it cannot be read.
 """
 
 from collections.abc import Iterator, Mapping
@@ -53,12 +55,12 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
 
     Raises:
         BadExport, ControlError: The import is not possible; nothing was changed.
-        Rs3gwError: The region refuses writes now; a second run continues.
+        Rs3gwError: This cluster refuses writes now; a second run continues the import.
     """
     # First check everything that can refuse the import.
     buckets = exports.read_buckets(spec.bucket_export)
     iam = exports.read_iam(spec.iam_export) if spec.iam_export else exports.Iam()
-    # The export lists every access key except that of MinIO's root user.
+    # The import needs the key of MinIO's root user, which is the only key that the export lacks.
     if spec.access_key in iam.keys:
         raise ControlError("Use MinIO's root user: MinIO may hide locks and tags from other keys.")
     if would_give_rights_to_logins(spec, iam):
@@ -74,6 +76,7 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
         signing_region=spec.signing_region,
         creates_buckets=False,
     )
+    # An earlier run may have registered MinIO already. Its address and key must then be the same.
     region = ReplicationRegion.objects.filter(name=spec.name).first()
     credentials = (spec.access_key, spec.secret_key)
     if region is None:
@@ -100,8 +103,8 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
         *_protection_notes(minio.parity()),
         *_client_notes(spec, config or ServerConfig.parse("")),
     ]
-    # Every bucket that MinIO has now gets a size. Only those that are in the export too are
-    # measured, and the others keep 0.
+    # `sizes` also tells the import which buckets MinIO has now. A bucket that is not in the
+    # export will be skipped, so it is not measured and keeps the size 0.
     sizes = dict.fromkeys(live_buckets, 0)
     sizes.update(minio.sizes(live_buckets & buckets.keys()))
     import_contents(spec, report, exports.Contents(buckets, sizes, iam), config, notes)
@@ -111,8 +114,8 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
 def would_give_rights_to_logins(spec: ImportRequest, iam: exports.Iam) -> bool:
     """Return whether the imported names could give rights to single sign-on users of another team.
 
-    Such users get the groups and policies that their identity provider names. Without a prefix, an
-    imported group or policy could have one of these names.
+    Such users get the groups and policies that their identity provider names. An imported group or
+    policy could have one of these names by chance, unless `spec.prefix` is put before its name.
     """
     # RS3GW_STS_ACCOUNT names the team of the single sign-on users, and may be empty.
     is_other_team = settings.RS3GW_STS_ACCOUNT not in ("", spec.name)
@@ -134,7 +137,8 @@ def import_contents(
 
     Args:
         notes: Sentences for the operator, which the report shows with the account.
-        bucket_defaults: Settings files by name. A bucket gets each of these files that it lacks.
+        bucket_defaults: Default settings for buckets, as the files of a bucket export by file name.
+            A bucket gets each of these files that it lacks.
     """
     notes = notes + (_permission_notes(config) if contents.iam.keys else [])
     # A restriction is something in MinIO that may have limited a key's access, and so is a reason
@@ -146,6 +150,7 @@ def import_contents(
     _import_account(spec, report, notes)
     buckets = server_defaults.with_defaults(contents.buckets, bucket_defaults or {})
     contents = replace(contents, buckets=buckets)
+    # Find the targets, such as webhooks, to which the buckets' notification rules send events.
     settings_of_buckets = contents.buckets.values()
     notification_targets = target_names(
         files["notification.xml"] for files in settings_of_buckets if "notification.xml" in files
@@ -162,7 +167,11 @@ def is_silo(config: ServerConfig | None, contents: exports.Contents) -> bool:
 
 
 def _protection_notes(parity: int | None) -> Iterator[str]:
-    """Yield a warning if fewer disks may fail here than under MinIO (`parity`; None if unknown)."""
+    """Yield a warning if objects would survive fewer failed disks here than under MinIO.
+
+    `parity` is how many of MinIO's drives may fail. If it is None (unknown), the warning is given
+    only if no disk may fail here.
+    """
     disks_that_may_fail = goal_status.current_plan().copies - 1
     if parity is None and disks_that_may_fail == 0:
         yield (
@@ -194,6 +203,8 @@ def _client_notes(spec: ImportRequest, config: ServerConfig) -> Iterator[str]:
         f"change their region to {settings.RS3GW_REGION}, unless you set "
         "RS3GW_ACCEPT_ANY_REGION=true on all nodes."
     )
+    # `config.region` is empty if MinIO has no region set, and then accepts any. rs3gw accepts
+    # signatures for its own region and for us-east-1.
     region_of_clients = config.region or spec.signing_region
     if region_of_clients not in ("us-east-1", settings.RS3GW_REGION):
         yield f"Clients must {advice}"
@@ -213,10 +224,11 @@ def _permission_notes(config: ServerConfig | None) -> list[str]:
 
 
 def _check_account(spec: ImportRequest, live_buckets: set[str]) -> None:
-    """Refuse an account with other buckets, because MinIO's policies for `*` would cover them.
+    """Raise `ControlError` unless `spec.name` is safe to use as the account of the import.
 
-    The account may only own empty buckets whose names MinIO has too (`live_buckets`). The name of a
-    user who belongs to another account is refused as well.
+    MinIO's policies for the resource `*` would cover all buckets of the account. So the account may
+    own only empty buckets whose names MinIO has too (`live_buckets`). Also, `spec.name` must not be
+    the name of a user within another account.
     """
     user = users.find_user(spec.name)
     # If this MinIO was imported before, the account's buckets may be from that import.

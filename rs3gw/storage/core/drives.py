@@ -14,11 +14,12 @@ class Drive:
     """A physical device that fails as a whole.
 
     Attributes:
-        key: Identifies the drive. Two disks on one drive see the same key, even on different
-            partitions. Another drive that later gets the same device name has another key.
+        key: Identifies the drive while it stays attached; a reboot may change the key. Two disks on
+            one drive see the same key, even on different partitions. Another drive that later gets
+            the same device name has another key.
         device: The drive's name when it was last seen, such as /dev/sdb. A reboot may change it.
         is_virtual: Whether the kernel cannot see the hardware behind the drive, as in a cloud.
-        has_lost_name: Whether another drive has taken this device name since.
+        has_lost_name: Whether the name in `device` now belongs to another drive.
         warning: Why the drive's self-monitoring (SMART) expects it to fail, as a sentence; "" if
             there is no warning.
     """
@@ -51,8 +52,8 @@ def have_drive_in_common(some: Iterable[Drive], others: Iterable[Drive]) -> bool
 def with_known_warnings(found: Iterable[Drive], known: Sequence[Drive]) -> tuple[Drive, ...]:
     """Return the drives that were just `found`, with the warnings of the drives `known` before.
 
-    Finding a drive does not read its SMART warning, so the last one is carried over. A drive that
-    is not among the `known` gets no warning.
+    A regular probe of a disk finds its drives anew, but does not read their SMART warnings. So each
+    drive keeps its previous warning. A drive that is not among the `known` gets no warning.
     """
     warnings = {_identity(drive): drive.warning for drive in known}
     return tuple(replace(drive, warning=warnings.get(_identity(drive), "")) for drive in found)

@@ -1,17 +1,16 @@
-"""Turns the bytes of a body into the bytes of its files, a segment at a time and in one pass.
+"""Turns an object's arriving bytes into the bytes of its files, a segment at a time.
 
-A body is the stored bytes of an object, named by their SHA-256. Its files are whole copies (`k` =
-1), or pieces of an erasure code of which any `k` restore it. For the code, the body is cut into
-*stripes* of `k` blocks. A piece's file has a header, and then one block of each stripe, each
-followed by a checksum. `docs/internals/piece-format.md` describes the format. The type `Piece`
-identifies any file of a body, even a whole copy. The type `Block` is just bytes or a `memoryview`.
+A write never holds a large object in memory. A `Gatherer` collects about 2 MiB of arriving chunks,
+and a `Cutter` turns them into a `Segment`: the next bytes of each file. The caller writes that
+segment, and goes on with the next chunks. This module does no I/O.
 
-A piece's checksums start from a *seed*, which is computed from the file's name and the body's size.
-If the hash or the size is known only at the body's end, the writer uses a provisional seed, and
-finally overwrites the header with one from which a reader can work out that seed.
+A *body* is the stored bytes of an object, and its files are named after its SHA-256. The files are
+whole copies (`k` = 1), or pieces of an erasure code of which any `k` restore the body. The type
+`Piece` identifies a file of either kind. The type `Block` is just bytes or a `memoryview`.
 
-A write never holds a large body in memory. A `Gatherer` collects about 2 MiB of arriving chunks,
-and a `Cutter` turns them into a `Segment`: the next bytes of each file. This module does no I/O.
+For the erasure code, the body is cut into *stripes* of `k` blocks, and each stripe is encoded into
+one block for each piece. A piece's file has a header, and then its blocks, each followed by a
+checksum. `docs/internals/piece-format.md` describes the format.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -61,14 +60,19 @@ class Segment:
 class Cutter:
     """Makes the successive segments for some files of one body, which all have the same `k`.
 
+    The checksums in a piece start from a *seed*, which is computed from the file's name and the
+    body's size. If the hash or the size is known only at the body's end, the cutter uses a
+    provisional seed. The `Ending` then has a new header, from which a reader can work out the seed.
+
     Args:
-        name: The body's hash if it is known; otherwise a text that no other write uses. The
-            checksums in a piece are seeded with this name.
+        name: The body's hash if it is known; otherwise a text that no other write uses, which takes
+            the place of the hash in the provisional seed.
         expected_bytes: The body's size; 0 if it is not known.
     """
 
     def __init__(self, files: Collection[Piece], name: str, expected_bytes: int) -> None:
         self.files = sorted(files)
+        # Any of the files would give the same `k`.
         self.k = min(files).k
         self._expected_bytes = expected_bytes
         coded_pieces = self.files if self.k > 1 else ()
@@ -83,7 +87,10 @@ class Cutter:
         self._stripe_count = 0
 
     def cut(self, chunks: Sequence[Block], sha256: str = "") -> Segment:
-        """Return the segment for the body's next chunks. Pass `sha256` with the last chunks.
+        """Return the segment for the body's next chunks.
+
+        Args:
+            sha256: The body's hash. Pass it only with the last chunks, because it ends the body.
 
         Raises:
             CodeBroken: The computed parity would not restore these bytes.
@@ -171,8 +178,8 @@ class Gatherer:
     """Collects arriving chunks into groups of at most one segment.
 
     Args:
-        bytes_max: How many bytes it may hold while it waits for the next chunk. With 0, each chunk
-            is passed on at once.
+        bytes_max: How many bytes the gatherer may hold while it waits for the next chunk. With 0,
+            each chunk is passed on at once, which saves memory when many writes are running.
 
     Attributes:
         rest: The chunks that were not yielded yet. At the body's end they are its last segment.

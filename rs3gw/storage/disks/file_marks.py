@@ -1,11 +1,14 @@
-"""Marks the files that may lie on a disk without a row in the node's table of files.
+"""Marks files that the database may not know of, so that a crash leaves none behind for good.
 
-These files are the copies and erasure-coded pieces of objects. A new file is put in place before
-its row is committed, and a replaced file loses its row before it is deleted. The garbage collector
-finds files only by their rows, so a process that dies between the two steps would leave a file that
-is never deleted. A *mark* is an empty file that exists between the two steps. It lies in the node's
-data directory, not beside the file, and is named `FILE_NAME@DISK_ID`. The module `marked_files`
-later adds a row for each file whose mark was left behind, so that the collector can find the file.
+Each copy or erasure-coded piece of an object is a file on a disk, with a row in the node's table of
+files. The garbage collector finds files only by their rows. But file and row change in two steps: a
+new file is put in place before its row is committed, and a replaced file loses its row before it is
+deleted. A process that dies between the two steps would leave a file that is never deleted.
+
+So the process creates a *mark* before the first step, and removes the mark after the second. A mark
+is an empty file named `FILE_NAME@DISK_ID`. It lies in the node's data directory (where the database
+is), and not on the marked file's disk. A background task (see `marked_files`) later adds a row for
+each file whose mark was left behind, so that the collector can find the file.
 
 Marks are not synced, so they add no wait to a write. A mark outlasts a killed process, but may be
 lost in a power failure. The file is then found only by the scrub, which reads all disks regularly.
@@ -20,7 +23,8 @@ from django.conf import settings
 
 # The folder within the data directory that has the marks.
 DIRECTORY_NAME = "unrecorded"
-# `O_TRUNC` renews the modification time of a mark that exists already.
+# `O_TRUNC` renews the modification time of a mark that exists already. That time matters, because
+# only an old mark counts as left behind.
 _CREATE_FLAGS = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
 # Separates the file's name from the disk's ID in the name of a mark. No name of a copy or a piece
 # contains this character.

@@ -4,11 +4,12 @@ Linux writes a file's pages in the background, and records a failure in the file
 next `fsync` finds it. But if no process has the file open, Linux may evict the inode from memory.
 The error is then lost, and `fsync` succeeds although bytes are missing.
 
-A large file is written in *segments*, and is opened anew for each. The process that creates such a
-file *holds* it: it keeps one descriptor open until the file is deleted, or is finished (synced and
-moved to its final path). Any process of the node may write the later segments. A lock on the file
-tells those processes that the file is held. A file that nobody holds, because its creator had no
-descriptor to spare, must be synced after every segment.
+`segment_writes` writes a large file in *segments*, and opens and closes the file for each segment.
+Any process of the node may write the later segments. So the process that creates the file *holds*
+it: that process keeps one descriptor open until the file is deleted, or is finished (synced and
+moved to its final path). It also takes a lock on the file, only to show the other processes that
+the file is held. A file that nobody holds, for example because its creator had no descriptor to
+spare, must be synced after every segment.
 """
 
 import errno
@@ -21,19 +22,21 @@ from contextlib import suppress
 
 from rs3gw.common import process_state
 
-# A process holds at most this many files, and uses at most an eighth of its limit of open files for
-# them, which leaves the rest to its connections.
+# A process holds at most this many files.
 FILES_MAX = 1024
+# Held files may also take at most one in this many of the descriptors that the process may open,
+# which leaves the rest to its connections.
 _OPEN_FILES_PER_HELD_FILE = 8
 # How often a process looks for held files that another process has finished or deleted.
 CHECK_SECONDS = 2.0
 # With these errors, a file's disk has failed, and the file cannot be finished.
 _DISK_FAILURES = frozenset({errno.EIO, errno.EROFS, errno.ENODEV, errno.ENOTCONN, errno.ESTALE})
-# A `struct flock` for one byte far beyond the end of any file, because on SMB a lock on the file's
-# contents would block other writers. The fields are: type, whence, start, length and process ID.
-# It is used as an "OFD" lock, which lasts as long as the held descriptor, even if the process
-# closes other descriptors of the file.
+# The layout of C's `struct flock`. The fields are: type, whence, start, length and process ID.
 _FLOCK = struct.Struct("hhqqi4x")
+# The lock that shows that a file is held. It covers one byte far beyond the end of any file,
+# because on SMB a lock on the file's contents would block other writers. It is taken as an "open
+# file description" (OFD) lock, which lasts as long as the held descriptor. An ordinary POSIX lock
+# would end as soon as the process closes any other descriptor of the file.
 _HOLDERS_LOCK = _FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, 2**62, 1, 0)
 
 # Guards changes of the two collections below. It has nothing to do with the lock on a file.
@@ -93,16 +96,17 @@ def release(path: str) -> None:
 
 @process_state.on_reset
 def _release_all() -> None:
-    """Close all files that this process holds."""
+    """Close all files that this process holds. This runs when a test resets the process's state."""
     for path in list(_descriptors):
         release(path)
 
 
 def _watch(folder: str) -> None:
-    """Release a folder's files when nobody can write them any more; return when none is held.
+    """Poll a folder's held files and release those that have ended; return when none is left.
 
-    An open file keeps its space after it was deleted, and prevents the unmounting of its disk. Each
-    folder has a thread of its own, so that a disk that hangs does not delay the others.
+    Another process may finish or delete a file without telling its holder. A file that stays open
+    keeps its space after it was deleted, and prevents the unmounting of its disk. Each folder has a
+    thread of its own, so that a disk that hangs does not delay the others.
     """
     while True:
         # Nobody sets this event, so this only sleeps.
