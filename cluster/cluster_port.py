@@ -1,9 +1,10 @@
 """Finds the addresses on which the cluster port listens, and checks that others can reach the port.
 
-The cluster port is the port on which a node answers other nodes and paired regions. The advertised
-address is the `host:port` that the node tells them to call. Without a configured bind address, the
-port listens on the advertised address. It listens on loopback too, because proxies and tunnels on
-the same machine forward to loopback.
+The cluster port is the port on which a node answers the other nodes of its region (its cluster),
+and the regions that are paired with it for replication. The advertised address is the `host:port`
+that the node tells them to call. Without a configured bind address, the port listens on the
+advertised address. It listens on loopback too, because proxies and tunnels on the same machine
+forward to loopback.
 
 The web process calls `listening` to open its sockets. `why_unreachable` is called before a join
 token is issued or a region is paired. This module does the name resolution and the socket calls;
@@ -37,7 +38,9 @@ CLOSED = (
 def listening() -> Listening:
     """Return the addresses on which the cluster port listens with this node's settings.
 
-    The first call may resolve the advertised host name, which can be slow.
+    The port listens on the result's `bound`, which is the bind address from the settings, and on
+    its `added`, which are this machine's addresses for the advertised host. Nothing is added if the
+    operator has set a bind address. The first call may resolve the host name, which can be slow.
     """
     advertised = Address.parse(settings.RS3GW_CLUSTER_ADVERTISE_ADDR)
     # If the operator has set no bind address, this setting defaults to a loopback address.
@@ -70,8 +73,9 @@ def why_unreachable() -> str:
     problem = addresses.loopback_problem() or addresses.port_problem()
     if not problem:
         return ""
-    # `added` has the addresses of this machine that the advertised name resolves to. On Debian that
-    # is a loopback address, where a test connection would succeed without any proxy.
+    # A test connection is meant to detect such a proxy. It proves nothing if the advertised name
+    # and port lead to this node's own socket, as on Debian, which resolves the machine's name to a
+    # loopback address. The problem is then reported without a test.
     would_reach_itself = any(added.port == addresses.advertised.port for added in addresses.added)
     if would_reach_itself:
         return f"{problem} {addresses.advice()}"
@@ -94,7 +98,10 @@ def _is_forwarded(advertised: Address) -> bool:
 
 
 def known_listening() -> Listening | None:
-    """Return the result of `listening`, or None if that would need a slow name resolution."""
+    """Return the result of `listening`, or None if that would need a slow name resolution.
+
+    `connection_failures` uses this when it explains why a connection to another node has failed.
+    """
     advertised = Address.parse(settings.RS3GW_CLUSTER_ADVERTISE_ADDR)
     is_cached = _own_hosts.cache_info().currsize > 0
     is_quick = settings.RS3GW_HAS_BIND_ADDR or is_cached or _is_ip_address(advertised.host)
@@ -120,6 +127,7 @@ def _own_hosts(advertised_host: str, seeds: tuple[str, ...]) -> tuple[str, ...]:
 
 
 def _is_ip_address(host: str) -> bool:
+    """Return whether a host is given as an IP address, and not as a name."""
     try:
         ipaddress.ip_address(host)
     except ValueError:
@@ -139,6 +147,7 @@ def _resolve(host: str) -> list[str]:
 
 
 def _family_of(host: str) -> socket.AddressFamily:
+    """Return the socket family for an IP address: IPv6 or IPv4."""
     return socket.AF_INET6 if ":" in host else socket.AF_INET
 
 

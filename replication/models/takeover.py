@@ -1,14 +1,16 @@
 """Database models that record each bucket and version that a node has taken over from MinIO.
 
-In a takeover, a node copies the objects from the drives of a stopped MinIO, and then checks the
-copies against what MinIO recorded. These rows belong to the node that has the drives, and are not
-replicated. They are in the database, so that a restore or a recovery brings them back together with
-the objects that they describe. The catalog, which lists all versions on MinIO's drives, would not
-do for that, because it is a separate file.
+In a takeover, a node copies the objects from the drives of a stopped MinIO. A background job, the
+*check*, then compares the copied bytes with the checksums and ETags that MinIO recorded. These
+models hold the check's progress in each bucket, and the outcome for each object version.
+
+The rows belong to the node that has the drives, and are not replicated. They are in the database so
+that restoring a backup brings them back together with the objects that they describe.
 
 "Here" means in this store, as opposed to on MinIO's drives. A version is *wrong* if its bytes here
-differ from what MinIO recorded, as can happen after a takeover by release 0.5.0. If a client copies
-such a version (S3's CopyObject), the client's copy is wrong too, and the check searches for it.
+differ from what MinIO recorded, as can happen after a takeover by release 0.5.0. If a client has
+copied a wrong version with S3's CopyObject, that client's copy is wrong too. So the check first
+walks through the versions from MinIO, and then searches for such copies by clients.
 """
 
 from django.db import models
@@ -39,6 +41,8 @@ class TakenBucket(models.Model):
 
     name = models.CharField(max_length=63, primary_key=True)
     stage = models.CharField(max_length=9, choices=CheckStage.choices)
+    # `EarlierImport` (in `rs3gw.importing.drives.core.earlier_imports`) says, for example, whether
+    # that import was finished, and which keys it could not copy.
     earlier_import = models.JSONField(default=dict)
     cursor_key = KeyField(blank=True, default="")
 

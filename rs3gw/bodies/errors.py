@@ -4,9 +4,10 @@ from rs3gw.storage.errors import StorageError
 
 
 class TooFewHolders(StorageError):
-    """A write was refused, because too few nodes have stored their copies or pieces of its body.
+    """A write was refused, because too few nodes have stored their files of its body.
 
-    S3 clients get the error `SlowDown`, after which they retry.
+    Those files are whole copies of the body, or its erasure-coded pieces. S3 clients get the error
+    `SlowDown`, after which they retry.
     """
 
     code = "SlowDown"
@@ -22,4 +23,8 @@ class TooFewHolders(StorageError):
 
 
 class TransferInterrupted(Exception):
-    """A transfer was interrupted between two chunks, and resumes later."""
+    """Background work that moves data was told to stop, and is to be continued later.
+
+    This is not a failure. It is raised between two chunks or steps of the work, for example when a
+    job is paused or the process shuts down.
+    """

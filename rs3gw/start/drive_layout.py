@@ -1,14 +1,14 @@
-"""Finds the node's folders on the drives of `rs3gw server /data{1...4}`, and exports them.
+"""Chooses the node's folders for `rs3gw server /data{1...4}`, and sets the variables for them.
 
-That command gets only a list of drives. This module examines each drive in a child process, so that
-a hanging ("silent") drive cannot block the start, and lets `core.drive_choice` choose the data
-directory, which has the index (the database of the objects' metadata). The result goes into
-environment variables, so this must run before Django reads the settings.
+Like `minio server`, that command gets only a list of drives. The node needs more: a data directory
+(RS3GW_DATA_DIR) for the index, which is the database of the objects' metadata, and the "disks"
+(RS3GW_BODY_DIRS), which are the folders for the objects' bytes. This module examines the drives,
+lets `core.drive_choice` choose the folders, and puts the result into those environment variables.
+So `use` must run before Django reads the settings.
 
-On each drive the node uses either the top folder or, if the drives have the files of a former MinIO
-server, a hidden folder beside those files. A `Drive` is the pair of these two folders. A "store" is
-one installation: the files of one node, or of one MinIO. A "disk" is a folder in which the node
-stores objects; RS3GW_BODY_DIRS lists the disks.
+Each drive is examined in a child process, so that a hanging ("silent") drive cannot block the
+start. On each drive the node uses either the top folder or, if the drives have the files of a
+former MinIO server, a hidden folder beside those files. A `Drive` is the pair of these two folders.
 """
 
 import os
@@ -31,22 +31,23 @@ def survey(drives: Sequence[Path], failed: str = "") -> Layout:
     """Examine the drives, and return which folders the node would use. Nothing is changed.
 
     Args:
-        failed: The real path of a folder whose failure has made the node restart. This folder is
-            not chosen as the data directory.
+        failed: If the node restarts because its data directory has failed, the path of that folder
+            with symbolic links resolved; otherwise "". The folder is not chosen for the index.
     """
     paths = [Path(os.path.abspath(drive)) for drive in drives]  # noqa: PTH100  (`resolve` could hang)
     # `answers` has the result of `_look_at` for each drive that has answered in time.
     answers = silent_drives.ask_each(paths, _look_at)
     answered_by_path = {drive.top.path: drive for drive, _ in answers}
     all_drives = [answered_by_path.get(str(path)) or _silent(path) for path in paths]
-    # Translate `failed` from a real path to the path by which the drives name that folder.
+    # `choose` knows the folders by their unresolved paths, so find the one that `failed` means.
     failed_folders = (
         folder.path
         for drive, real_paths in answers
         for folder, real_path in zip(drive, real_paths, strict=True)
         if real_path == failed
     )
-    # A lost index can be recovered from the drives only if the node has no external database.
+    # A lost index can be restored from its backup on another drive, but only if the node has no
+    # external database.
     may_recover = not env.is_set("RS3GW_DATABASE_URL")
     return drive_choice.choose(all_drives, may_recover=may_recover, failed=next(failed_folders, ""))
 
@@ -55,8 +56,9 @@ def use(drives: Sequence[Path], failed: str = "") -> Layout:
     """Choose the node's folders on these drives, export them as RS3GW_ variables, and return them.
 
     If no answering drive has the index and another drive hangs, this waits for the hanging drive.
-    The process exits with a message if that wait times out, or if the drives belong to different
-    stores and none has a majority. `failed` is as in `survey`.
+    The process exits with a message if that wait times out. It also exits if the drives have the
+    files of different stores (rs3gw nodes or MinIO servers), and no store has a majority of the
+    drives. `failed` is as in `survey`.
     """
     deadline = clock.monotonic() + WAIT_SECONDS_MAX
     layout = survey(drives, failed)
@@ -97,8 +99,9 @@ def use(drives: Sequence[Path], failed: str = "") -> Layout:
 def follow_data_dir_variable() -> None:
     """Resolve `RS3GW_DATA_DIR` as `rs3gw server` would, if it names a range or a drive of MinIO.
 
-    A range is MinIO's notation for several paths, such as `/data{1...4}`. This lets other commands,
-    as in `docker exec`, find the node by the argument that `server` got.
+    A range is MinIO's notation for several paths. With `RS3GW_DATA_DIR=/data{1...4}`, for example,
+    this replaces the variable by the data directory that `rs3gw server /data{1...4}` would choose.
+    So other commands, as in `docker exec`, can find the node by the argument that `server` got.
     """
     data_dir = os.environ.get("RS3GW_DATA_DIR", "")
     if not data_dir:
@@ -115,7 +118,8 @@ def listed_disks() -> list[str]:
 
 def _look_at(path: Path) -> tuple[Drive, list[str]]:
     """Examine a drive's top folder and hidden folder; also return the real paths of the two."""
-    # This changes nothing. It hangs on a frozen drive, which would still answer the reads below.
+    # A frozen file system blocks writes, but would still answer the reads below. This dummy write
+    # changes nothing, and hangs on such a drive, so that the drive counts as silent.
     silent_drives.try_writing(path)
     hidden_path = path / minio_drives.OWN_FOLDER
     drive = Drive(top=folders.look(path), hidden=folders.look(hidden_path))

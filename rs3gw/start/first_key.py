@@ -1,12 +1,14 @@
 """Creates the first S3 access key when a node is initialised.
 
-A region is one node or a cluster of nodes, which share their access keys. The first key comes from
-RS3GW_INIT_ACCESS_KEY and RS3GW_INIT_SECRET_KEY, or from MinIO's root user, or is generated. A node
-that is configured with the addresses of other nodes (its seeds) must not generate a second first
-key, so it leaves the decision to `awaited_credentials`, which asks those nodes later, and
-calls `create_awaited` if this node is chosen.
+A start that initialises a node calls `from_minio` and then `ensure`. The first key comes from
+RS3GW_INIT_ACCESS_KEY and RS3GW_INIT_SECRET_KEY, or from MinIO's root user, or is generated.
 
-Secrets are stored encrypted, and a `SealError` means that one cannot be decrypted.
+The nodes of a region (a cluster) share their access keys, so only one of them may generate the
+first key. A server that is configured with the addresses of other nodes (its *seeds*) therefore
+generates none at its start. The module `awaited_credentials` asks those nodes later, and calls
+`create_awaited` if they choose this node.
+
+Secrets are stored encrypted, and a `SealError` means that a secret cannot be decrypted.
 """
 
 import contextlib
@@ -53,10 +55,12 @@ class FirstKey:
 def from_minio() -> tuple[str, str]:
     """Return MinIO's root user and password if they are to become the first key; else ("", "").
 
-    They apply only to a new node without a cluster that is given no other key. An empty node of a
-    cluster cannot know that its region is new, because the other nodes may just be down.
+    They apply only if the node is new, is not part of a cluster, and has no RS3GW_INIT_ key in its
+    settings. Clusters are excluded because an empty node cannot know that its region is new: the
+    other nodes may just be down.
     """
-    # This file exists if the node was created without MinIO's root user, and may still take it.
+    # `rs3gw server` leaves this marker file if it creates a node while MinIO's root user is not
+    # set. The node then still counts as new, so that a later start can take that user as a key.
     awaits_root_user = (settings.RS3GW_DATA_DIR / minio_root_key.AWAITED_MARK).exists()
     # A node gets its identity file at its first start.
     is_new = awaits_root_user or not identity.path().exists()
@@ -67,16 +71,20 @@ def from_minio() -> tuple[str, str]:
 
 
 def ensure(minio_key: tuple[str, str], *, may_defer: bool) -> FirstKey:
-    """Create the first access key, unless this node or its region has one or another node makes it.
+    """Create the first access key if this node has to, and return what to tell the operator.
+
+    No key is created in three cases: the key exists already; the node belongs to a region that has
+    keys; or the key would have to be generated, and another node may be the one to do so.
 
     Args:
-        minio_key: What `from_minio` returned before the node got its identity.
+        minio_key: The result of `from_minio`. Call that function before the node's identity file
+            is written, because the node no longer counts as new afterwards.
         may_defer: Whether this start goes on to serve, and so can print a key later, after it has
             asked the other nodes.
     """
     minio_user, minio_password = minio_key
     if minio_user:
-        # The root user has come, so the node no longer waits for it.
+        # MinIO's root user is taken now, so remove the marker that lets a later start take it.
         (settings.RS3GW_DATA_DIR / minio_root_key.AWAITED_MARK).unlink(missing_ok=True)
     else:
         _note_ignored_minio_key()
@@ -94,8 +102,8 @@ def ensure(minio_key: tuple[str, str], *, may_defer: bool) -> FirstKey:
             # This only notes that the key is to be created later, and returns at once.
             first_credentials.begin_waiting(Credential.KEY)
             return FirstKey()
-        # `init-node` runs before the nodes can meet, and scripts read the key from its output. So
-        # the node with the lowest address creates the key.
+        # This is `rs3gw init-node`, which cannot defer: it runs before the nodes can meet, and
+        # scripts read the key from its output. So the node with the lowest address creates the key.
         lowest_address = min([config.advertise_addr, *config.other_seeds()])
         if lowest_address != config.advertise_addr:
             return FirstKey(
@@ -175,9 +183,10 @@ def _region_keys_message() -> str:
         more = f" and {len(usable) - KEYS_SHOWN_MAX} more" if len(usable) > KEYS_SHOWN_MAX else ""
         return f"The access keys of the region {region} work on this node too: {shown}{more}."
     # No key is known yet. In two cases the node belongs to an existing region all the same, and
-    # will get that region's keys.
+    # will get that region's keys. The join grant is the file that a join with a token leaves.
     has_joined_with_token = join_grant.exists(settings.RS3GW_DATA_DIR)
-    # Nothing in the settings sets up a new region, so the peers are known from an earlier run.
+    # Without seeds, the other nodes can only be known from an earlier run. And without a first key
+    # either, nothing in the settings sets up a new region.
     has_only_remembered_peers = not seeds and not settings.RS3GW_INIT_ACCESS_KEY
     if has_joined_with_token or has_only_remembered_peers:
         return f"The access keys of the region {region} work on this node too."
@@ -188,6 +197,7 @@ def _known_keys(seeds: Sequence[str]) -> dict[str, bool]:
     """Return whether each access key is enabled, by its ID. A node without keys asks its seeds."""
     if local_keys := dict(AccessKey.objects.values_list("access_key_id", "is_enabled")):
         return local_keys
-    # Registers are the replicated records of the region. A deleted key has the value None.
+    # Registers are the region's replicated records, and `KEY_SCOPE` selects those of access keys.
+    # A deleted key has the value None.
     registers = copy_on_join.fetch_registers(accounts_users.KEY_SCOPE, seeds)
     return {key_id: bool(value and value["is_enabled"]) for key_id, value in registers.items()}

@@ -1,15 +1,17 @@
-"""Starts a node. Every command that needs a node calls `start`, and says which `Way` it is.
+"""Starts a node: examines its folders and database, decides what to do, and does it.
 
-A start has three steps. `gathering` collects facts about the node's folders and database (the
-evidence). `core.verdict` decides from those whether to create, upgrade, recover or serve the node,
-to wait, or to refuse (the verdict). This module then locks the folders, and `carrying_out` does
-what was decided. The steps are repeated if one of them has changed the facts.
+Every `rs3gw` command that needs a node calls `start`. The `Way` that it passes names the command,
+such as `serve` or `migrate`; `way.serves` is true for the commands that run the server.
 
-A `Way` is the command that asks for the start, such as `serve` or `migrate`; `way.serves` says
-whether it opens the node's ports. A node's *folders* are its data directory and its *drives*, the
-further folders for the contents of objects. A disk marker is the file by which a node claims a
-drive. A folder's `holder` describes the process that has locked it, and is "" if none has. To
-*recover* is to rebuild the database from its backup on the drives.
+A start has three steps, which are repeated if the last step has changed the facts:
+
+1. `gathering` collects the facts about the node's folders and database: the *evidence*.
+2. `core.verdict` decides whether to create, upgrade, recover or serve the node, to wait, or to
+   refuse: the *verdict*. To recover is to rebuild the database from its backup on the drives.
+3. This module locks the folders, and `carrying_out` does what was decided.
+
+A node's *folders* are its data directory and its *drives*, the further folders for the contents of
+objects. A folder's `holder` describes the process that has locked it, and is "" if none has.
 """
 
 import logging
@@ -30,7 +32,8 @@ from rs3gw.start.core.verdict import Action, Verdict, decide
 from rs3gw.storage.core.erasure_code import CodeBroken
 
 logger = logging.getLogger(__name__)
-# The pause before a start that waits, or has lost the race for the locks, looks again.
+# The pause before the evidence is gathered again, while a start waits or after another process has
+# been quicker to lock the folders.
 POLL_SECONDS = 0.5
 # The most rounds of one start. An upgrade, a failed recovery and each lost race for the locks take
 # one more round; the limit only ends a start that would otherwise loop forever.
@@ -50,6 +53,7 @@ class Runner(Protocol):
 
 
 def _run_here[Result](work: Callable[[], Result]) -> Result:
+    """Run the work in this process. This is the default `Runner`."""
     return work()
 
 
@@ -74,6 +78,7 @@ def start(way: Way, say: Say = logger.info, run: Runner = _run_here) -> Started:
         # Some of our errors are also an `OSError`. Their own advice is better than that below.
         raise
     except CodeBroken as error:
+        # Erasure coding does not work on this machine.
         raise StartRefused(str(error)) from error
     except DatabaseError as error:
         raise StartRefused(database_checks.describe_failure(error)) from error
@@ -104,9 +109,10 @@ def _start(way: Way, say: Say, run: Runner) -> Started:
         if outcome is carrying_out.Next.RESTART:
             # This replaces the process, and never returns.
             installation.restart_process()
+        # The outcome asks for another round, as after an upgrade or a failed recovery.
         if verdict.action is Action.RECOVER:
-            # A successful recovery restarts the process, so this one has failed. Go on as
-            # `serve --init`, which never recovers by itself, so that a person decides.
+            # A successful recovery restarts the process, so this recovery has failed. Go on as
+            # `serve --init`, which never starts a recovery by itself, so that a person decides.
             way = Way.CREATE_AND_SERVE
     raise StartRefused(
         "The folders of this node cannot all be locked. Another process may keep starting on them, "
@@ -127,8 +133,8 @@ def _wait_for_verdict(way: Way, say: Say, run: Runner) -> tuple[Evidence, Verdic
     must_restart = False
     while True:
         evidence = gathering.read_files(way)
-        # Do not open the database of a running node. A second server waits for the locks, whatever
-        # the database contains.
+        # If another process has locked the folders, a server must not open that running node's
+        # database. The verdict is then to wait for the locks, whatever the database contains.
         is_second_server = way.serves and any(folder.holder for folder in evidence.own_folders)
         if not is_second_server:
             evidence = run(partial(_add_database, evidence, is_quiet=bool(wait_reason)))
@@ -153,6 +159,7 @@ def _wait_for_verdict(way: Way, say: Say, run: Runner) -> tuple[Evidence, Verdic
         # and settings (the join grant).
         if evidence.peers is Peers.AWAITED and join_grant.exists(settings.RS3GW_DATA_DIR):
             installation.restart_process()
+    # If the verdict is still to wait, the wait has timed out, and the start is refused below.
     if must_restart and verdict.action is not Action.WAIT:
         installation.restart_process()
     if verdict.action in {Action.WAIT, Action.REFUSE}:
@@ -178,7 +185,8 @@ def _take_folders(evidence: Evidence) -> bool:
     if not needs_locks:
         return True
     if data_dir.holder:
-        # The verdict was made knowing of this holder, and lets the command run beside it.
+        # The node is running already. The verdict has allowed this command to run beside it, as
+        # `init-node` may, so the command goes on without locks.
         return True
     is_restore = way is Way.RESTORE
     if not is_restore:
@@ -195,9 +203,11 @@ def _drives_to_lock(evidence: Evidence, *, is_restore: bool) -> list[str]:
     _data_dir, *drives = evidence.own_folders
     paths = []
     for drive in drives:
+        # A marker is the file by which a node claims a drive. `disk_of` is the node that it names.
         has_marker = drive.disk_of is not None
-        # If the node expects one of its drives here and finds no marker, the folder is an empty
-        # mount point, which gets no lock file. A restore locks no folder without a marker at all.
+        # `is_expected` means that one of the node's known drives belongs at this path. Without a
+        # marker, the folder is then an empty mount point, which gets no lock file. A restore locks
+        # no folder without a marker at all.
         must_stay_untouched = not has_marker and (drive.is_expected or is_restore)
         if drive.reach is Reach.PRESENT and not must_stay_untouched:
             paths.append(drive.path)

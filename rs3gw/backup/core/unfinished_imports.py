@@ -3,9 +3,10 @@
 An import copies a bucket from another S3 store or from MinIO's drives. A backup that begins during
 an import lacks the objects that were not copied yet, and the operator must be told so.
 
-The backup's manifest, its table of contents, lists those buckets under the key `IMPORTING`. A
-backup from a release before 0.6.0 lacks that key, so the buckets are derived from the backup's
-database rows: those of the tables `JOBS` and `BUCKETS`. A `Row` maps column names to values.
+The backup's manifest, its table of contents, lists those buckets in the entry `IMPORTING`, which
+`buckets_in` reads. A backup from a release before 0.6.0 lacks that entry. For such a backup,
+`buckets_by_rows` derives the buckets from the backed-up database tables `JOBS` and `BUCKETS`, and
+`ImportFinder` collects their rows while a backup file is read. A `Row` maps column names to values.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -18,7 +19,8 @@ from rs3gw.backup.core.region_format import BUCKETS, IMPORTING, Row
 
 # The name under which a backup stores the table of copy jobs, which includes the imports.
 JOBS = "replication.copyjob"
-# The states of a bucket that clients can use, as opposed to a deleted bucket.
+# The states of a bucket that clients can use, as opposed to a deleted bucket. A bucket has a
+# "delete_conflict" if it was deleted elsewhere while it was in use here.
 _SERVED_STATES = ("live", "delete_conflict")
 
 
@@ -57,8 +59,8 @@ class ImportFinder(Consumer):
     """Wraps the consumer of a node's backup file, and finds the backup's unfinished imports.
 
     A `Consumer` receives the contents of a backup through its `on_...` methods, beginning with the
-    manifest. The finder passes everything on unchanged. If the manifest lacks the key `IMPORTING`,
-    it also keeps the rows of jobs and buckets, from which `buckets` derives the imports.
+    manifest. The finder passes everything on unchanged. If the manifest lacks `IMPORTING`, the
+    finder also keeps the rows of jobs and buckets. Call `buckets` after the backup has been read.
     """
 
     def __init__(self, consumer: Consumer) -> None:
@@ -80,6 +82,6 @@ class ImportFinder(Consumer):
     def buckets(self) -> list[str]:
         """Return the buckets with an unfinished import, according to the rows read so far.
 
-        The list is empty if the manifest has the key `IMPORTING`. Use `buckets_in` in that case.
+        If the manifest has `IMPORTING`, no rows were kept and the list is empty; use `buckets_in`.
         """
         return buckets_by_rows(self._rows[JOBS], self._rows[BUCKETS])

@@ -1,10 +1,14 @@
 """Decides when one of a node's disks gets its next backup of the index.
 
-The index is the metadata of all objects, in the database. A node without enough peers keeps a
-backup of the index on several of its disks, and a journal of the later changes. The journal already
-protects each write, so a new backup is mostly needed to let the journal's older files be deleted.
-`Copy` is the node's record of the backup on one disk. A backup is written if it `is_due` and the
-node `may_try`, which spaces the attempts out.
+The index is the metadata of all objects, in the database. If too few other nodes have the index, a
+node keeps a backup of it on several of its own disks, with a journal of the later changes. The
+journal already protects each write, so a new backup is mostly needed to let the journal's older
+files be deleted.
+
+`copy_upkeep` asks this module about each of those disks, and writes a backup if both `is_due` and
+`may_try` return True. A `Copy` is the node's record of the backup on one disk: when the backup was
+made (`made_at`), when it was last attempted (`tried_at`), and how many attempts in a row have
+failed (`failures`).
 """
 
 import math
@@ -17,8 +21,9 @@ from rs3gw.storage.core.disk_states import Disk
 from rs3gw.storage.disks import unused_bodies
 from rs3gw.storage.disks.body_folders import disk_folder
 
-# A sufficient backup is not renewed before it has this age. This is also the time without changes
-# after which a node counts as quiet, and the pause between attempts on a disk that keeps failing.
+# This time has three uses. A backup that could recover the node is not renewed before it has this
+# age. A node counts as quiet after this time without changes. And a disk that has failed
+# `FAILURES_MAX` times in a row is tried again after this time.
 PAUSE_SECONDS = 60.0
 # The least time between two attempts on a disk that has failed fewer than `FAILURES_MAX` times.
 RETRY_SECONDS = 15.0
@@ -44,15 +49,17 @@ def is_due(disk: Disk, copy: Copy, *, is_sufficient: bool) -> bool:
         return False
     if _journal_bytes(disk) > JOURNAL_BYTES_MAX:
         return True
-    # A mark is a fingerprint of the index. Equal marks mean that nothing has changed.
+    # A mark is a fingerprint of the index. If the backup's mark equals the current one, nothing has
+    # changed since the backup.
     if copy.mark == index_changes.mark():
         return False
-    # Just after the node has become quiet is a good moment, because the disk has not spun down yet.
+    # The index has changed. Prefer to write the backup just after the node has become quiet, when
+    # the disk has not spun down yet.
     last_change_at = index_changes.newest_at()
     is_quiet = _seconds_since(last_change_at) >= PAUSE_SECONDS
     if is_quiet or age_seconds >= BUSY_SECONDS:
         return True
-    # A nearly full disk does not wait, because a new backup lets files be deleted.
+    # On a nearly full disk, do not wait for quiet: a new backup lets old journal files be deleted.
     return unused_bodies.is_nearly_full(disk_folder(disk))
 
 
@@ -74,7 +81,7 @@ def _journal_bytes(disk: Disk) -> int:
     Return 0 if the disk has no journal.
     """
     state = journal_state.shared()
-    # A holder is a disk that has the journal. Its `cut_bytes` is the value that `written_bytes` had
-    # when the backup began.
+    # `written_bytes` counts all bytes written to the journal. A holder is the journal's record of
+    # one disk, and its `cut_bytes` is the value of `written_bytes` when that disk's backup began.
     holder = state.holders().get(disk.id)
     return state.written_bytes - holder.cut_bytes if holder else 0

@@ -1,21 +1,21 @@
-"""Sends another node its files of some bodies, before that node gets their objects' events.
+"""Sends the bytes of new objects to another node, before that node learns of the objects.
 
-A body is the stored bytes of an object, given here as a pair of its SHA-256 and its size. Its files
-are whole copies, or pieces of an erasure code. A write in the mode `async` is acknowledged when
-only this node has the body. A member (another node of the region) also lacks the bodies that were
-written while it was down.
+The nodes of a region (a cluster) are its *members*. They tell each other of changes, such as a new
+version of an object, by *events*. The object's bytes, its *body*, travel separately, and must
+arrive first. A member may lack a body because it was down during the write, or because the write
+had the mode `async`, which is acknowledged when only this node has the body.
 
-Each member has a *lane*: the sender that delivers this node's events to the member. A lane calls
-`store_before_events` for each batch of events. Each lane sends only its own member's whole copies,
-so a slow member delays no other member. Pieces are made in one pass for all nodes, by the lane that
-comes first; this module calls that *spreading* a body.
+This node has one *lane* for each other member: the sender that delivers events to that member. The
+lane calls `place_at_member` before it sends a batch of events. A body is then handled in one of two
+ways, depending on its size:
 
-An *event* is the record of a change, such as a new version of an object. The *placement map* says
-which nodes should have each body. A `Placer` stores the files of one body, as a `Need` requires.
-The *repair queue* makes up later for any file that is not stored here.
+- As whole copies. Each lane sends only the copies that the placement map assigns to its own member,
+  so a slow member delays no other member.
+- As the pieces of an erasure code. The lane that comes first makes the pieces for all nodes in one
+  pass. This module calls that *spreading* the body.
 
-`Holdings` are the files of one body that each node has, by node ID. `WHOLE` stands for the file
-that is a node's first whole copy. Files are written in *segments* of up to `SEGMENT_BYTES`.
+Copies and pieces are both called the body's *files*. A file that cannot be stored now is left to
+the background repair queue. In the code, a `Body` is the pair of a body's SHA-256 and its size.
 """
 
 import logging
@@ -56,8 +56,9 @@ logger = logging.getLogger(__name__)
 LOCK_SECONDS = 30.0
 # How often, in seconds, a waiting lane calls `on_wait` and looks whether the process stops.
 POLL_SECONDS = 1.0
-# How many copies of one batch are sent at once: of bodies up to `MEDIUM_BYTES_MAX`, and of larger
-# bodies. Each large copy holds several segments of about 2 MiB in memory.
+# How many copies of one batch are sent at once: of "medium" bodies, up to `MEDIUM_BYTES_MAX`, and
+# of larger bodies. (Tiny bodies are kept in the database, and have no files.) Files are sent in
+# segments of about 2 MiB (`SEGMENT_BYTES`), and each large copy holds several of them in memory.
 MEDIUM_COPIES_AT_ONCE, LARGE_COPIES_AT_ONCE = 8, 2
 # A function that passes chunks on, and delays them to keep within a bandwidth limit.
 Paced = Callable[[Iterable[bytes]], Iterable[bytes]]
@@ -69,7 +70,11 @@ def place_at_member(
     """Store the copies and pieces of bodies that a member needs before it gets their events.
 
     If the events came first, the member would replace an object with a version that only this node
-    can read. `store_before_events` explains `placed_on_arrival` and the errors.
+    can read. This function adds a count of the sent bytes to `store_before_events`, which does the
+    work, and which explains `placed_on_arrival` and the errors.
+
+    Args:
+        pacing: The lane's bandwidth limit.
 
     Returns:
         The number of bytes that were sent, and whether the member has all its copies now.
@@ -85,9 +90,9 @@ def place_at_member(
         node_id,
         bodies,
         paced,
-        # A lane works in turns of limited length, under a lease. Calling `must_end` renews that
-        # lease. Its result, whether the turn is over, is ignored, because a body that stopped at
-        # the end of the turn would have to begin again.
+        # A lane works in time slices, under a lease. `must_end` is called only because it renews
+        # that lease. Its result, whether the time slice is over, is ignored, because a transfer
+        # that stopped halfway would have to begin again.
         on_wait=pacing.must_end,
         placed_on_arrival=placed_on_arrival,
     )
@@ -107,17 +112,19 @@ def store_before_events(
 
     Args:
         on_wait: Called about once a second while transfers run.
-        placed_on_arrival: The bodies that the member probably has already, because they came from
-            another region or from a `quorum` or `sync` write. The member is asked before any of
-            them is sent.
+        placed_on_arrival: The bodies that went to their nodes as soon as they reached this region:
+            those from another region, and those of writes in the modes `quorum` and `sync`. The
+            member probably has them already, so it is asked before any of them is sent.
 
     Raises:
         PeerUnreachable: The member does not answer.
         TransferInterrupted: The lane was paused, or the process stops.
     """
-    # Objects already refer to these bodies (`is_accepted`), so none is refused for lack of room. A
-    # placer fails unless two nodes have the body. The member is tried even if it has failed lately.
+    # A `Placer` stores the files of one body, and a `Need` holds the requirements for that. Here,
+    # two nodes must end up with the body. Objects already refer to these bodies (`is_accepted`), so
+    # none is refused for lack of room.
     need = planners.need_without_client(is_accepted=True, copies=2)
+    # `reachable` leaves out the nodes that have failed lately, but this member is tried anyway.
     need = replace(need, reachable={*need.reachable, node_id})
     is_complete = True
     distinct_bodies = list(dict(bodies).items())
@@ -125,8 +132,8 @@ def store_before_events(
         # Bodies that are to be erasure-coded are spread in the background.
         coded = [body for body in batch if _is_to_be_coded(body)]
         spreading = [start_spreading(body, need, paced) for body in coded if _is_here(body)]
-        # The others go to the member as whole copies: first those that can be sent without asking
-        # the member, and then the rest.
+        # The other bodies go to the member as whole copies. First send those that it probably
+        # lacks, without asking. Then ask the member about the rest, and send what is missing.
         due = _copies_due_at(node_id, [body for body in batch if body not in coded])
         probably_lacking = [body for body in due if body not in placed_on_arrival]
         sent = _send_fresh_copies(node_id, probably_lacking, paced)
@@ -145,9 +152,14 @@ def _is_to_be_coded(body: Body) -> bool:
 
 
 def _results_of[T](started: Sequence[Future[T]], on_wait: Callable[[], object]) -> list[T]:
-    """Wait for the results of futures; raise `TransferInterrupted` if the process stops."""
+    """Wait for futures and return their results, calling `on_wait` about once a second meanwhile.
+
+    Raises:
+        TransferInterrupted: The process stops before all futures are done.
+    """
     running = set(started)
     while running and not stopping.is_stopping():
+        # Do not hold a connection of the database's pool while waiting.
         database.release_connections()
         running = wait(running, POLL_SECONDS).not_done
         if running:
@@ -180,11 +192,13 @@ def _send_fresh_copies(node_id: str, bodies: Sequence[Body], paced: Paced) -> se
     """
     medium = [(sha256, size) for sha256, size in bodies if size <= MEDIUM_BYTES_MAX]
     plan = body_holders.current_plan()
-    # `factor` is the number of nodes that get a copy, so with more `copies` a node keeps several.
+    # `plan.pieces` describes the redundancy that an operator has set for the region, if any. It
+    # wants `copies` whole copies on `factor` nodes, so with more copies a node keeps several.
     has_further_copies = plan.pieces is not None and plan.pieces.copies > plan.pieces.factor
     if not medium or has_further_copies or settings.RS3GW_BODY_ENDPOINT:
         return set()
-    # A body is fresh if the last count of its files has found none on the member.
+    # This node keeps a census of which nodes have files of each body. A body is "fresh" if the
+    # census knows of no file on the member.
     counted_files = copy_counts.nodes_with([sha256 for sha256, _ in medium])
     fresh = [
         (sha256, size)
@@ -215,13 +229,18 @@ def _fitting_one_request(bodies: Sequence[Body]) -> Iterator[Sequence[Body]]:
 
 
 def _whole_copy(body: Body, paced: Paced) -> SegmentWrite | None:
-    """Read this node's copy of a body into a write of one segment; None if it cannot be read."""
+    """Build the request that stores a medium-sized body on a member as a single segment.
+
+    The bytes come from this node's copy. The result is None if that copy cannot be read.
+    """
     try:
         chunks = list(paced(_read_own_copy(body)))
     except StorageError:
         return None
     sha256, size_bytes = body
-    # Passing the hash to `cut` makes this the last segment, and `files=None` makes it the first.
+    # The segment is for the file `WHOLE`, the member's first whole copy. Passing the hash to `cut`
+    # makes it the file's last segment, and `files=None` makes it the first. The member chooses the
+    # disk by the `Terms`.
     segment = Cutter([WHOLE], sha256, size_bytes).cut(chunks, sha256)
     return SegmentWrite(segment, files=None, terms=Terms(name=sha256, file_bytes=size_bytes))
 
@@ -235,8 +254,8 @@ def _start_copies(
     """
     if not due:
         return []
-    # This returns the files that this node and the member have, and protects those files from
-    # garbage collection.
+    # For each body, get its holdings: the files that this node and the member have, by node ID. The
+    # call also protects those files from garbage collection.
     held_by_hash = member_files.keep_here_and_at(node_id, [sha256 for sha256, _ in due])
     lacking = []
     for body in due:
@@ -246,6 +265,7 @@ def _start_copies(
             lacking.append(body)
 
     def send_each(bodies: Sequence[Body]) -> bool:
+        """Send bodies one after another; return whether the member has a copy of each now."""
         # No client waits for these copies, so a placer may wait for a slow connection.
         patient_need = replace(need, is_patient=True)
         placers = {
@@ -270,10 +290,13 @@ def _start_copies(
 
 
 def _copies_of_lane(node_id: str, body: Body, held: holdings.Holdings) -> Files:
-    """Return the whole copies of a body that a member's lane is responsible for.
+    """Return the whole copies of a body that a member's lane is to store, by node ID.
 
-    Those are the member's copies. If this node has a copy, they include this node's copies too,
-    because the map may want further copies on its other disks.
+    Those are the copies that the placement map wants on the member. If this node has a copy, they
+    include those that the map wants on this node, which may be further copies on its other disks.
+
+    Args:
+        held: The files of the body that each node has already.
     """
     own_id = identity.load().node_id
     wanted_by_node = planners.copies_of(body, held)
@@ -282,14 +305,15 @@ def _copies_of_lane(node_id: str, body: Body, held: holdings.Holdings) -> Files:
 
 
 def _has_whole_copy(node_id: str, held: holdings.Holdings) -> bool:
-    """Return whether a node has its first whole copy, according to `held`."""
+    """Return whether `held` lists the file `WHOLE`, the first whole copy, for a node."""
     return WHOLE in holdings.pieces_in(held.get(node_id, ()))
 
 
 def _send_copies(node_id: str, body: Body, placer: Placer, paced: Paced) -> bool:
     """Send the missing whole copies of one body; return whether the member has a copy now."""
     sha256, _ = body
-    # `placer.own` is this node's ID, and `placer.stored` has the holdings, which it keeps current.
+    # `placer.own` is this node's ID. `placer.stored` has each node's files of the body, and grows
+    # as the placer stores more. With RS3GW_BODY_ENDPOINT, bodies are kept at an S3 endpoint.
     is_on_disk = _has_whole_copy(placer.own, placer.stored) and not settings.RS3GW_BODY_ENDPOINT
     # `read_checked` takes the body from wherever it is, and verifies its hash.
     read = _read_own_copy if is_on_disk else read_checked
@@ -298,6 +322,7 @@ def _send_copies(node_id: str, body: Body, placer: Placer, paced: Paced) -> bool
     except (OSError, StorageError) as error:
         logger.info("%s has not got the body %s: %s", node_id, sha256, error)
     finally:
+        # Enter any new files on this node's own disks in the database.
         placer.record_own_files()
     return _has_whole_copy(node_id, placer.stored)
 
@@ -305,7 +330,8 @@ def _send_copies(node_id: str, body: Body, placer: Placer, paced: Paced) -> bool
 def start_spreading(body: Body, need: Need, paced: Paced = iter) -> Future[None]:
     """Start a thread that stores all other files of a body, made from this node's whole copy.
 
-    Whatever fails is left to the repair queue. By default, `paced` does not limit the bandwidth.
+    Besides the lanes, `new_bodies` calls this for a new body that only this node has. Whatever
+    fails is left to the repair queue. By default, `paced` does not limit the bandwidth.
     """
     return peer_threads.start(("own", "SPREAD", "bodies"), partial(_spread_once, body, need, paced))
 
@@ -323,6 +349,7 @@ def _spread_once(body: Body, need: Need, paced: Paced) -> None:
     """
     sha256, size_bytes = body
     lock = NamedLock(LOCK_NAME, stored_bodies.lock_name(sha256))
+    # Do not hold a connection of the database's pool while waiting for the lock.
     database.release_connections()
     try:
         has_lock = lock.acquire(LOCK_SECONDS + size_bytes / BYTES_PER_SECOND_MIN)
@@ -353,6 +380,7 @@ def _spread(body: Body, need: Need, paced: Paced) -> None:
         placer.complete(body, lambda: paced(_read_own_copy(body)))
     finally:
         placer.record_own_files()
+    # Only if no piece existed before were all pieces made, and so verified, by this call.
     if _has_pieces(placer.stored) and not _has_pieces(held_before):
         pieces_needed_to_read = planners.code_for(size_bytes)
         checked_codes.record({sha256: pieces_needed_to_read})

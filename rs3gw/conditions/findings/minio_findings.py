@@ -1,11 +1,13 @@
 """Reports the problems of a node that shares its drives with the files of a former MinIO server.
 
 In a takeover, a node runs on MinIO's drives, and copies and checks MinIO's objects in the
-background. A finding is one occurrence of a problem that is declared in `declared`; the overview
-page, the REST API, the metrics and the alerts all show the findings.
+background. `machine_findings` calls `minio_findings` when it collects the node's current problems
+for the overview page, the REST API, the metrics and the alerts. A `Finding` is one occurrence of a
+problem, and the module `declared` defines the kinds of problems.
 
-A folder of the node is "unsafe" if it lies on one of MinIO's drives and is not hidden. A MinIO that
-is started again shows such a folder as an empty bucket, and removing that bucket erases the folder.
+A folder of the node is "unsafe" if it lies on one of MinIO's drives and is not hidden. If MinIO is
+started again, it shows such a folder as an empty bucket, and removing that bucket erases the node's
+files.
 The setting `RS3GW_MINIO_DRIVES` lists the drives that this node takes over, if any.
 """
 
@@ -25,8 +27,8 @@ from rs3gw.storage.disks import disk_list
 # How long the two cached answers below are kept, so that frequent calls rarely touch the disks.
 FRESH_SECONDS = 60.0
 # A `Slot` is a callback into a package that this module may not import; `rs3gw.wiring` connects it.
-# The first returns the findings about imported access keys that need an admin's decision, and the
-# second those about the copying and checking of the objects.
+# `key_findings` returns the findings about imported access keys that need an admin's decision.
+# `takeover_findings` returns those about the copying and checking of the objects.
 key_findings: Slot[[], list[Finding]] = Slot()
 takeover_findings: Slot[[], Iterator[Finding]] = Slot()
 

@@ -1,21 +1,20 @@
 """Stores and queries the catalog: the list of all object versions on a stopped MinIO's drives.
 
-A node that takes over these drives copies the objects in the background. The catalog lets S3
-listings be complete before that. It is an SQLite file in the data directory, which `scan` writes.
-It is only a cache: if it is lost, the next start scans the drives again. Its tables are:
+A node that takes over these drives copies the objects in the background. Until then, S3 listings
+get the objects that are not copied yet from the catalog. The catalog is an SQLite file in the data
+directory, which the module `scan` writes by reading the drives. It is only a cache: if it is lost,
+the next start scans the drives again. Its tables are:
 
 - `versions`: a row for each version. `tag` is the ETag, `is_delete` is set for a delete marker, and
   `place` orders versions with the same date. A version that cannot be read has an empty
-  `version_id`, and the name of an `Obstacle` in `obstacle`.
+  `version_id`, and its reason in `obstacle`: the name of an `Obstacle`, such as `COMPRESSED`. So
+  a key has at most one such row.
 - `remarks`: keys and files that the operator is told about.
-- `unread_folders`: the queue of a scan that has not finished.
+- `unread_folders`: the folders that an unfinished scan has yet to read.
 - `state`: one `State`, as JSON.
 
-An `Obstacle` is a reason why a version cannot be read, such as a missing encryption key. A
-*removal* deletes MinIO's files from the drives after their objects were copied.
-
-A catalog that release 0.5.0 wrote may lack versions, so a new scan replaces it. A copy of it is
-kept, which this module calls the *earlier* catalog.
+A catalog that rs3gw 0.5.0 wrote may lack versions, so a new scan replaces it. The old file is kept
+as the *earlier* catalog, because it shows which versions the imports of that release knew.
 """
 
 import os
@@ -40,7 +39,7 @@ FILE_NAME = "minio-catalog.sqlite3"
 # The format number of a catalog. A catalog of 0.5.0 has none, which is read as 0. It has the same
 # tables, but may lack versions.
 FORMAT = 1
-# The catalog that 0.5.0 has left. It shows which versions the imports of that release knew.
+# The file of the earlier catalog.
 EARLIER_FILE_NAME = "minio-catalog-0.5.0.sqlite3"
 SCHEMA = """
 CREATE TABLE versions (
@@ -54,7 +53,7 @@ CREATE TABLE state (json BLOB);
 # The three kinds of remarks.
 LEFTOVER = "leftover"  # A key with a version that is on too few drives to be read.
 OTHER_FILE = "other file"  # A file that is no part of a MinIO object.
-NOT_REMOVED = "not removed"  # A path that the removal of MinIO's files has left.
+NOT_REMOVED = "not removed"  # A path that is left after MinIO's copied files were removed.
 ADD_REMARK = "INSERT OR IGNORE INTO remarks VALUES (?, ?, ?)"
 # How many keys a message names before it only counts the rest.
 NAMED_MAX = 10
@@ -70,8 +69,8 @@ _OF_KEYS = (
     "ORDER BY key, modified_ns, place"
 )
 _ONE_VERSION = "SELECT 1 FROM versions WHERE bucket = ? AND key = ? AND version_id = ?"
-# Counts the versions, and adds up the bytes of three classes: inline objects of up to ?1 bytes,
-# small objects below ?2 bytes with ?3 bytes added to each, and large objects.
+# Counts the versions, and adds up the bytes of the three classes of `Sizes`: inline objects of up
+# to ?1 bytes, small objects below ?2 bytes with ?3 bytes added to each, and large objects.
 _SIZES = (
     "SELECT COUNT(*), TOTAL(size_bytes) FILTER (WHERE size_bytes <= ?1), "
     "TOTAL(size_bytes + ?3) FILTER (WHERE size_bytes > ?1 AND size_bytes < ?2), "
@@ -100,22 +99,24 @@ class State:
     """The facts about a scan and its import that the catalog keeps besides the versions.
 
     Attributes:
-        traces: The traces that MinIO has left: for each drive, the time of MinIO's last use in
-            nanoseconds, read at the start of the scan. If a drive shows another time later, MinIO
-            has run again.
-        scanned_ms: When the scan began.
+        traces: For each drive, the time in nanoseconds at which MinIO last used it, as read at the
+            start of the scan. If a drive shows another time later, MinIO has run again.
+        scanned_ms: When the scan began, as Unix time in milliseconds.
         format: The `FORMAT` with which the catalog was written; 0 for a catalog of 0.5.0.
-        buckets: The names of the buckets. The scan enters all that MinIO has. By the time that
-            `report` is set, only those are left that should exist in this region (this cluster).
-        outdated_buckets: The buckets whose import lacks versions. MinIO wrote to them after their
-            import had begun, and the import could not be restarted, as for a bucket deleted here.
-        report: The report on the import of buckets and users, as JSON; "" until that is complete.
-        parity: How many drives could fail under MinIO.
-        hiding_drives: The drives that were missing during the scan, and so may hide objects from
-            it. The list is empty if the missing drives were too few for that.
+        buckets: The names of the buckets. After the scan, these are all of MinIO's buckets. When
+            `report` is set, the list is narrowed to those that should exist in this cluster.
+        outdated_buckets: The buckets whose import lacks versions, because it is based on an older
+            scan and MinIO has written to them since. A bucket is listed if its import could not be
+            restarted, for example because the bucket was deleted in rs3gw.
+        report: The report on the import of the buckets' settings and the users, as JSON; "" until
+            that import is complete.
+        parity: How many drives MinIO could lose without losing data.
+        hiding_drives: The drives that were missing during the scan, if so many were missing that
+            the scan may have overlooked objects. Otherwise the list is empty.
         total_keys, total_bytes: The totals of all buckets. They are kept here because an import job
             knows its own totals only once it has begun.
-        are_files_removed: Whether a removal has deleted all removable files since this scan.
+        are_files_removed: Whether the job that deletes MinIO's files after their objects were
+            copied has deleted all files that it may delete.
     """
 
     traces: dict[str, int]
@@ -145,7 +146,14 @@ class Named:
 
 
 class Sizes(NamedTuple):
-    """The number of versions in the catalog, and their bytes by the way they will be stored."""
+    """The number of versions in the catalog, and their bytes by the way they will be stored.
+
+    Attributes:
+        inline_bytes: The bytes of the tiny objects, which rs3gw stores in its database.
+        small_bytes: The bytes of the objects that are stored as whole copies, plus `BLOCK_BYTES`
+            for each of them.
+        large_bytes: The bytes of the objects that are large enough for erasure coding.
+    """
 
     versions: int
     inline_bytes: int
@@ -256,8 +264,8 @@ def keys_from(bucket: str, first: str, count: int) -> list[list[ListedVersion]]:
 def was_listed_earlier(bucket: str, version: ListedVersion, scanned_ms: int) -> bool | None:
     """Return whether the catalog that release 0.5.0 made at `scanned_ms` lists a version.
 
-    The result is None if that catalog is lost or unreadable, or if the kept catalog is from another
-    scan.
+    None means that this is unknown: the earlier catalog is lost or unreadable, or comes from a scan
+    at another time than `scanned_ms`.
     """
     try:
         with _opened(file=earlier_path()) as database:
@@ -270,11 +278,7 @@ def was_listed_earlier(bucket: str, version: ListedVersion, scanned_ms: int) -> 
 
 
 def sizes() -> Sizes:
-    """Return the number of versions, and the bytes of inline, small and large objects.
-
-    This region stores inline objects in its database, small objects as whole copies, and large
-    objects with erasure coding. The bytes of the small objects include `BLOCK_BYTES` for each.
-    """
+    """Return the number of versions, and the bytes of inline, small and large objects."""
     parameters = (settings.RS3GW_INLINE_BODY_MAX_BYTES, CODED_BYTES_MIN, BLOCK_BYTES)
     with _opened() as database:
         return Sizes(*map(int, database.execute(_SIZES, parameters).fetchone()))
@@ -300,7 +304,7 @@ def with_obstacle(obstacle: Obstacle) -> Named:
 
 
 def with_remark(kind: str, names_max: int = NAMED_MAX) -> Named:
-    """Return the keys or paths that have a remark of this kind."""
+    """Return the keys or paths that have a remark of this kind, such as `LEFTOVER`."""
     return _named("SELECT bucket, key FROM remarks WHERE kind = ?", kind, names_max)
 
 

@@ -2,13 +2,14 @@
 
 An operator adds a disk to a node by giving the path of a folder. If the drive is not mounted there
 yet, the node would fill the file system above the folder, and a later mount would hide its files.
-`disk_changes` therefore calls `require_mounted` before it uses a folder. A *marker* is the small
-file that identifies a folder as a disk of rs3gw. The *data directory* holds the node's database.
+`disk_changes` therefore calls `require_mounted` before it uses a folder.
 
-A *plain folder* is a disk that is deliberately just a directory on a shared file system, without a
-mount of its own. A `Probe` is the result of examining a folder: its marker, its state and its file
-system. A file system is identified by its `device` number and, on ZFS, by the number of its
-`dataset`, which is 0 elsewhere.
+The check cannot simply demand a mount point, because some nodes use *plain folders* on purpose:
+disks that are just directories on a shared file system. So it judges by what else uses the folder's
+file system, and by how the node's other disks are set up.
+
+A *marker* is the small file that identifies a folder as a disk of rs3gw. A `Probe` is the result of
+examining a folder: its marker, its state and its file system.
 """
 
 import math
@@ -24,25 +25,29 @@ from rs3gw.storage.disks.body_folders import disk_folder
 from rs3gw.storage.disks.shared_space import Space, space_at
 from rs3gw.storage.errors import DiskNotMounted
 
-# By which fraction two measurements of the same file system's size may differ.
+# The fraction by which two measurements of the same file system's size may differ.
 SAME_SIZE_TOLERANCE = 0.01
 
 
 def require_mounted(path: str, old: Disk | None, *, allow_shared: bool | None) -> None:
     """Raise `DiskNotMounted` if a new folder is on a file system that has another purpose.
 
-    That is the file system of the operating system, of the data directory, of another disk, or of
-    the folder in which other disks are mounted. A folder passes if it has a marker, or if it is on
-    the file system of the disk that it replaces. An additional folder also passes if the node's
-    disks are evidently all plain folders on this file system. A folder that does not work at all is
-    not judged here.
+    That is the file system of the operating system, of the data directory (which has the node's
+    database), of another disk, or of the folder in which other disks are mounted. The new folder
+    passes all the same in these cases:
+
+    - It has a marker, and so is a disk already.
+    - It does not work at all, which is not judged here.
+    - It is on the file system of the disk that it replaces.
+    - It is an additional disk, and the node's working disks are all plain folders on this file
+      system.
 
     Args:
-        old: The disk that the folder replaces, if any.
+        old: The disk that the folder replaces; None for an additional disk.
         allow_shared: True skips the check, because the operator wants the folder in any case. False
-            applies the whole check. None comes from scripts that were written before this option
-            existed, and lets two more cases pass: a node's first disk, and an additional folder on
-            a file system where only some of the node's disks are plain folders.
+            applies the whole check. None means that the request has left the option out, as scripts
+            do that are older than the option. Two more cases then pass: a node's first disk, and an
+            additional disk on a file system where only some of the node's disks are plain folders.
     """
     if allow_shared:
         return
@@ -88,7 +93,8 @@ def _is_on_file_system_of(old: Disk, probe: Probe) -> bool:
     of a dead one.
     """
     has_same_size = math.isclose(old.total_bytes, probe.total_bytes, rel_tol=SAME_SIZE_TOLERANCE)
-    # On ZFS the dataset's number is proof enough, and its size changes as others fill the pool.
+    # On ZFS (`dataset` is not 0) the size is ignored. The dataset's number is proof enough, and a
+    # dataset's size changes as other datasets fill the pool.
     is_size_plausible = has_same_size or bool(old.dataset)
     return old.has_marker and _shares_file_system(old, probe) and is_size_plausible
 
@@ -96,7 +102,8 @@ def _is_on_file_system_of(old: Disk, probe: Probe) -> bool:
 def _shares_file_system(place: Disk | Space, probe: Probe) -> bool:
     """Return whether a disk or a folder is on the same file system as the probed folder.
 
-    A `Space`, which `space_at(path)` returns, identifies the file system of any folder.
+    A file system is identified by its `device` number and, on ZFS, by the number of its `dataset`,
+    which is 0 elsewhere. A `Space`, which `space_at(path)` returns, has both for any folder.
     """
     return (place.device, place.dataset) == (probe.device, probe.dataset)
 

@@ -1,10 +1,13 @@
 """Strips from another region's event the content hashes that this region would not verify.
 
-An event is the record of one replicated change. A body, the bytes of an object, is stored once
-under its SHA-256 hash, so an index row that names a hash gives access to those bytes. For the
-bodies of a written object, the receiver checks that the sending region really has the bytes. An
-event has other places for a hash, which nothing checks. A malicious region could use them to gain
-access to data that is not its own, so they are emptied before the event is applied.
+Regions (clusters) replicate by sending each other events, each the record of one change. A body,
+the bytes of an object, is stored once under its SHA-256 hash. So whoever can put a hash into an
+object's metadata can read those bytes, even if they belong to somebody else's object.
+
+For the bodies of a written object, the receiver therefore checks that the sending region really has
+the bytes. But an event has other fields for a hash, which nothing checks, and in which a malicious
+region could hide a reference to a body. `gate.batches` calls this module to empty those fields in
+each incoming event about an object, before the event is applied.
 """
 
 from dataclasses import replace
@@ -15,10 +18,13 @@ from replication.core.events import EventKind, ReplicationEvent
 def without_hidden_bodies(event: ReplicationEvent) -> ReplicationEvent:
     """Return the event with only those hashes that are verified when it arrives.
 
-    The verified hashes are those of a written object: its `parts` if it has any, and otherwise
-    `body_sha256`. Three things are removed: all hashes in other kinds of events, such as deletes;
-    `body_sha256` of an object that also has parts; and the `parts` inside `was`, which holds the
-    properties of the version that the event deletes or changes.
+    The verified hashes are those of a written object (`PUT_OBJECT`): the hashes of its multipart
+    `parts` if it has any, and otherwise `body_sha256`. These unverified hashes are removed:
+
+    - `body_sha256` and `parts` in all other kinds of events, such as deletes.
+    - `body_sha256` of a written object that also has parts.
+    - The `parts` inside `payload["was"]`, which describes the version that the event deletes or
+      changes.
     """
     payload, sha256 = dict(event.payload), event.body_sha256
     if event.kind != EventKind.PUT_OBJECT:

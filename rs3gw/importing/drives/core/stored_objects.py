@@ -1,17 +1,16 @@
 """Turns a version on MinIO's drives into the object that S3 clients saw, or says why it cannot.
 
-The input is a version as `xl_meta` has parsed it from MinIO's metadata file. It has the HTTP
-headers that the client sent, and MinIO's "internal" attributes, which tell whether the bytes are
-encrypted, compressed or moved to another store. `open_object` decrypts the encryption key if there
-is one. The result gives the size, entity tag, headers, tags and lock that an import stores. The
-bytes themselves are read by `version_reads`.
+When a node takes over the drives of a stopped MinIO, it reads MinIO's files directly. `xl_meta`
+parses a metadata file into versions. Each `Version` has the HTTP headers that the client sent, and
+MinIO's "internal" attributes, which tell whether the bytes are encrypted, compressed or moved to
+another store. `open_object` turns a version into an `OpenedObject`, which gives the size, entity
+tag (S3's ETag), headers, object tags and lock that the import stores. The bytes themselves are read
+by `version_reads`.
 
-An object's *key* is its name in the bucket, whereas its `object_key` encrypts its bytes. MinIO
-stores the latter *sealed*, that is, encrypted with another key: MinIO's master key (SSE-S3), a key
-that the client names (SSE-KMS), or a key that the client sends with each request (SSE-C). `PREFIX`
-begins the names of the internal attributes that concern encryption.
-
-The *entity tag* is S3's ETag, and is unrelated to an object's *tags*, which are its labels.
+In the code, `key` is an object's name in its bucket, whereas `object_key` encrypts the object's
+bytes. MinIO stores the `object_key` *sealed*, that is, encrypted with another key: MinIO's master
+key (SSE-S3), a key that the client names (SSE-KMS), or a key that the client sends with each
+request (SSE-C). The names of all internal attributes about encryption begin with `PREFIX`.
 """
 
 from dataclasses import dataclass, field
@@ -57,6 +56,7 @@ class Obstacle(StrEnum):
     COMPRESSED = "are compressed"
     IN_TIER = "are in a remote tier"
     CUSTOMER_KEY = "are encrypted with their owners' keys (SSE-C)"
+    # KES is MinIO's key server.
     OTHER_KEY = "are encrypted by KES, or with a key that is not in MINIO_KMS_SECRET_KEY"
     OLDER_FORMAT = "have the format of a MinIO before 2022"
     NOT_ALLOWED = "have a key or metadata that is too long for S3"
@@ -106,23 +106,29 @@ class OpenedObject:
 
     @property
     def has_comparable_etag(self) -> bool:
-        """Whether the entity tag looks like an MD5 over as many parts as the object has."""
+        """Whether the entity tag has a form that can be compared with an MD5 of the bytes.
+
+        The tag must look like an MD5, and must name as many parts as the object has.
+        """
+        # `listed.tag` is "" if MinIO's entity tag does not look like an MD5.
         if not self.listed.tag:
             return False
-        # The entity tag of a multipart upload ends with the number of its parts.
+        # The entity tag of a multipart upload ends with the number of its parts, as in "...-3".
+        # Any other object is stored as one part.
         parts_in_tag = part_count_of(self.listed.tag) or 1
         return parts_in_tag == len(self.part_sizes)
 
     @cached_property
     def checksum(self) -> RecordedChecksum | None:
-        """The additional checksum that the client sent, or None if it cannot verify the bytes."""
+        """The client's additional checksum, such as a CRC32; None if there is no usable one."""
         # An encrypted object's checksum is encrypted too, and the cipher verifies its bytes anyway.
         # MinIO's attribute is called "crc" whatever the algorithm is.
         packed = b"" if self.object_key else self.version.internal.get("crc", b"")
         recorded = recorded_checksums.parse(packed)
         if recorded is None:
             return None
-        # A part count of 0 means a checksum of the whole object, and not of its parts' checksums.
+        # A checksum covers either the whole object (part count 0), or the checksums of the parts.
+        # The second kind is usable only if it covers as many parts as the object has.
         return recorded if recorded.part_count in (0, len(self.part_sizes)) else None
 
     def part_key(self, number: int) -> bytes:
@@ -131,7 +137,11 @@ class OpenedObject:
         return sealed_data.part_key(self.object_key, number) if has_parts else self.object_key
 
     def describe(self) -> SourceObject:
-        """Return the object's headers, tags, lock and encryption, or raise `Unreadable`."""
+        """Return all that an import stores besides the bytes: headers, tags, lock and encryption.
+
+        Raises:
+            Unreadable: The metadata is damaged, or too large to store.
+        """
         minio_headers = self._headers
         user_metadata = {
             name.removeprefix(_METADATA_PREFIX): text
@@ -152,7 +162,8 @@ class OpenedObject:
             or DEFAULT_CONTENT_TYPE,
             metadata=metadata,
             tags=dict(parse_qsl(minio_headers.get("x-amz-tagging", ""), keep_blank_values=True)),
-            # The mark is the original's entity tag and version ID, by which its copy is recognised.
+            # The mark holds MinIO's entity tag and version ID. It is stored with the imported
+            # object, so that the import can recognise what it has copied.
             imported=self.listed.mark,
             **standard_headers,
         )
@@ -201,7 +212,10 @@ class OpenedObject:
             raise Unreadable(Obstacle.DAMAGED) from None
 
     def _lock(self) -> dict[str, str]:
-        """Return the retention and the legal hold, in the form of `ObjectHeaders.lock`."""
+        """Return the retention and the legal hold, in the form of `ObjectHeaders.lock`.
+
+        The result has "mode" and "until" if there is a retention, and "hold" if a hold was set.
+        """
         mode, until, hold = (
             self._headers.get(_LOCK_PREFIX + name, "").upper()
             for name in ("mode", "retain-until-date", "legal-hold")
@@ -232,6 +246,7 @@ def open_object(bucket: str, key: str, version: Version, master: MasterKey | Non
         raise Unreadable(Obstacle.IN_TIER)
     if "compression" in internal:
         raise Unreadable(Obstacle.COMPRESSED)
+    # Only SSE-C uses this exact attribute name.
     if f"{PREFIX}sealed-key" in internal:
         raise Unreadable(Obstacle.CUSTOMER_KEY)
     # Any encryption attribute shows that the object is encrypted, except `context`: MinIO leaves

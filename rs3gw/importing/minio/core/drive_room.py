@@ -1,13 +1,13 @@
-"""Estimates whether a copy of MinIO's objects fits on the drives beside MinIO's own files.
+"""Estimates whether rs3gw can store MinIO's objects on the drives beside MinIO's own files.
 
-A node that takes over the drives of a stopped MinIO runs this before it has a database. The node
-will store tiny ("inline") objects in its database, small objects as whole copies on several drives,
-and large objects with erasure coding. `parity` is the number of drives that may fail without a loss
-of data.
+A node that takes over the drives of a stopped MinIO copies all objects into its own format, on the
+same drives. Before that, `volume_survey` calls `fits` to find the highest `parity` for which there
+is room. `parity` is the number of drives that may fail without a loss of data.
 
-A `Scheme` is a way of storing objects: whole copies, or an erasure code. Its `cost` is the bytes on
-disk for each byte of an object. The module `schemes` plans for a cluster, so it gets this node as a
-list of one nameless `Machine`.
+The node will store tiny ("inline") objects in its database, small objects as `parity + 1` whole
+copies, and large objects with erasure coding. A `Scheme` describes whole copies or an erasure code,
+and its `cost` is the bytes on disk for each byte of an object. The module `schemes` plans for a
+cluster, so it gets this node as a list of one nameless `Machine`.
 """
 
 import math
@@ -19,7 +19,7 @@ from rs3gw.bodies.core.schemes import Machine
 
 # The estimated bytes that one object version takes in the database, including the database's log.
 ROW_BYTES = 2048
-# The estimated bytes that it takes in a backup of the database.
+# The estimated bytes that one object version takes in a backup of the database.
 BACKUP_ROW_BYTES = 512
 # Two backups of the database need room, because a new backup is written beside the last one.
 BACKUPS_ON_DISK = 2
@@ -59,7 +59,7 @@ class Objects:
 
 
 def needed_bytes(objects: Objects, drives: Drives, parity: int) -> int:
-    """Return the room that the copy needs on all drives together, including its redundancy."""
+    """Return the room that the objects and the database need on all drives, with redundancy."""
     large_scheme = _scheme_for_large_objects(drives, parity)
     database_bytes = 0 if drives.index_drive is None else objects.database_bytes
     all_copies_bytes = _bytes_of_one_copy(objects, parity) * (parity + 1)
@@ -67,10 +67,11 @@ def needed_bytes(objects: Objects, drives: Drives, parity: int) -> int:
 
 
 def fits(objects: Objects, drives: Drives, parity: int) -> bool:
-    """Return whether the copy fits on the drives if `parity` of them may fail.
+    """Return whether the objects fit on the drives if `parity` of the drives may fail.
 
-    Whole copies and coded objects each use a fraction of the capacity that the drives have for that
-    scheme. The copy fits if the two fractions add up to at most 1.
+    Comparing `needed_bytes` with the sum of the free room is not enough, because an object's copies
+    or pieces must lie on different drives. So the capacity is computed for each of the two schemes.
+    If the whole copies would fill 30% of their capacity, the large objects may fill 70% of theirs.
     """
     free = list(drives.usable_bytes)
     if drives.index_drive is not None:
@@ -93,7 +94,8 @@ def fits(objects: Objects, drives: Drives, parity: int) -> bool:
 def _bytes_of_one_copy(objects: Objects, parity: int) -> int:
     """Return the size of one copy of everything that is stored as whole copies.
 
-    That is the small objects, and also the backups of the database if any drive may fail.
+    These are the small objects and, if `parity` is not 0, the backups of the database, which the
+    node keeps on several drives so that the database survives the loss of a drive.
     """
     if not parity:
         return objects.small_bytes

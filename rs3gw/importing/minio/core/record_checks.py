@@ -1,21 +1,16 @@
 """Checks MinIO's IAM records for content that may restrict access and cannot be imported.
 
-An import must give nobody more rights than MinIO did. So each unknown field, and each case in which
-MinIO refuses a key, becomes a `Restriction`: a reason to import the affected access keys turned
-off.
+An import of MinIO's users must give nobody more rights than MinIO did. A field that rs3gw does not
+know might have limited somebody's access. So each such field, and each case in which MinIO refuses
+an access key, becomes a `Restriction`: a reason to import the affected access keys turned off. A
+restriction's scope and name say whose keys it affects, such as `Scope.GROUP` and "staff".
 
-The records describe users, groups, policies, service accounts (further keys of a user), and the
-"mappings" that attach policies. `files` has the parsed JSON files of `mc admin cluster iam export`
-by their names, and each file maps names to records. Silo is a fork of MinIO. For malformed records,
-every function may raise one of `exports.SHAPE_ERRORS`.
+`exports.parse_iam` calls this module with `files`: the parsed JSON files of
+`mc admin cluster iam export`, by their names without `.json`. Each file maps names to records. The
+records describe users, groups, policies, service accounts (further access keys of a user), and the
+"mappings" that attach policies to users and groups. They may also come from Silo, a fork of MinIO.
 
-A service account's `parent` is its user, its `sessionPolicy` is its own policy, and its `claims`
-are the fields of the token that MinIO has issued for it.
-
-A restriction's scope and name say whose keys it affects, and `is_certain` says that MinIO is known
-to have refused them. `unknown_fields` lists the fields of a record that have a value and that a
-table does not know. `restrictions_for_unknown` turns such a list into one restriction, unless it is
-empty.
+For malformed records, every function may raise one of `exports.SHAPE_ERRORS`.
 """
 
 from collections.abc import Iterator, Mapping
@@ -43,6 +38,9 @@ _KINDS_OF_POLICY = ("embedded-policy", "inherited-policy")
 
 def find_restrictions(files: Mapping[str, Any]) -> Iterator[Restriction]:
     """Yield a restriction for each record with content that is unknown, or that MinIO refuses."""
+    # `unknown_fields` lists the fields that have a value and are not in a table of known names.
+    # `restrictions_for_unknown` turns such a list into one restriction, or into none if it is
+    # empty. Its third argument is the beginning of the restriction's message.
     unknown_files = unknown_fields(known_settings.EXPORT_FILES, files)
     yield from restrictions_for_unknown(
         Scope.EVERYONE, "", "The IAM export has files", unknown_files
@@ -61,14 +59,20 @@ def find_restrictions(files: Mapping[str, Any]) -> Iterator[Restriction]:
 
 
 def _of_service_account(name: str, record: Record, files: Record) -> Iterator[Restriction]:
-    """Yield the restrictions from a service account's own policy, groups and token claims."""
+    """Yield the restrictions from a service account's own policy, groups and token claims.
+
+    In the record, `parent` is the account's user, `sessionPolicy` is its own policy, and `claims`
+    are the fields of the token that MinIO has issued for it. A restriction `is_certain` if the
+    server is known to have refused the account.
+    """
     parent = record["parent"]
     lead = f"The service account {name} has"
     unknown_elements = _unknown_elements(record.get("sessionPolicy") or {})
     yield from restrictions_for_unknown(
         Scope.KEY, name, f"{lead} policy elements", unknown_elements
     )
-    # MinIO also applies the groups that the user was in when the key was made.
+    # MinIO also applies the groups that the user was in when the account was made. So a group that
+    # the user has left since then may still deny the account something.
     for group in record.get("groups") or ():
         if group not in files["groups"]:
             continue
@@ -97,6 +101,7 @@ def _of_service_account(name: str, record: Record, files: Record) -> Iterator[Re
 
 def _may_deny(group: str, files: Record) -> bool:
     """Return whether a group is disabled, or has a policy with any effect other than Allow."""
+    # A mapping's `policy` is a comma-separated list of policy names.
     mapping = files["group_mappings"].get(group, {"policy": ""})
     policy_names = mapping["policy"].split(",")
     documents = (files["policies"].get(name.strip()) for name in policy_names)
@@ -145,9 +150,9 @@ def _unknown_elements(document: Any) -> list[str]:
 def without_unknown_elements(document: Any) -> Any:
     """Return a policy without the elements that rs3gw does not know.
 
-    An Allow statement with an unknown element is left out. A Deny statement is kept without that
-    element. The keys that have the policy arrive turned off, so the result takes effect only after
-    a person has turned the keys on.
+    An Allow statement with an unknown element is left out, because the element may have narrowed
+    what it allows. A Deny statement is kept without that element. The access keys that have the
+    policy are imported turned off, so the result takes effect only once a person turns them on.
     """
     if not _unknown_elements(document):
         return document

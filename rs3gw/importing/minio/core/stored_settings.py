@@ -4,12 +4,13 @@ A running MinIO is imported from its bucket export and its IAM export (users, gr
 keys). A stopped MinIO has the same facts in the folder `.minio.sys` on its drives, in other
 formats. After this conversion, the same import code serves both cases.
 
-`volume_settings` reads and decrypts the files; the functions here only parse bytes. For malformed
-input, each may raise one of `exports.SHAPE_ERRORS`. Silo is a fork of MinIO.
+`volume_settings` reads and decrypts the files, and calls the functions here, which only parse
+bytes. For malformed input, each may raise one of `exports.SHAPE_ERRORS`. The drives may also come
+from Silo, a fork of MinIO.
 
-What the import does not understand might have limited somebody's access. It therefore yields a
-`Restriction`: a reason to import the access keys concerned turned off. `known_settings` lists
-the fields that the import understands. A service account is an access key that belongs to a user.
+`known_settings` lists the fields and files that the import understands. Anything else might have
+limited somebody's access, and so leads to a `Restriction`: a reason to import the affected access
+keys turned off.
 """
 
 import base64
@@ -27,7 +28,7 @@ from rs3gw.importing.minio.core.known_settings import Treatment
 from rs3gw.importing.minio.core.restrictions import Restriction, Scope, restrictions_for_unknown
 from rs3gw.importing.minio.core.server_config import DEFAULT_ID, ServerConfig
 
-# The settings files that a bucket's old flag `LockEnabled` stands for.
+# `LockEnabled` is an old flag in a bucket's metadata. It means the same as these two export files.
 _WITH_LOCK = {
     "versioning.xml": b"<VersioningConfiguration><Status>Enabled</Status>"
     b"</VersioningConfiguration>",
@@ -35,7 +36,9 @@ _WITH_LOCK = {
     b"</ObjectLockConfiguration>",
 }
 # An IAM export has one file for each kind of record, whereas the drives have one for each record.
-# By kind, these patterns match such paths below `config/iam`, and capture the record's name.
+# By kind, these patterns match such paths below `config/iam`, and capture the record's name. A
+# service account ("svcaccts") is an access key that belongs to a user, and a mapping attaches
+# policies to a user or a group.
 _IAM_FILES = {
     "users": re.compile(r"users/(.+)/identity\.json"),
     "svcaccts": re.compile(r"service-accounts/(.+)/identity\.json"),
@@ -45,7 +48,8 @@ _IAM_FILES = {
     "group_mappings": re.compile(r"policydb/groups/(.+)\.json"),
     "stsuser_mappings": re.compile(r"policydb/sts-users/(.+)\.json"),
 }
-# MinIO has these policies without a file. Their rights on its admin API are left out.
+# The actions that MinIO's built-in policies allow; these policies have no file on the drives. Their
+# rights on MinIO's admin API are left out.
 _BUILT_IN_ACTIONS = {
     "consoleAdmin": ["s3:*"],
     "readwrite": ["s3:*"],
@@ -71,12 +75,14 @@ DEFAULT_PARITY_MAX = 4
 def bucket_files(data: bytes) -> dict[str, bytes]:
     """Return the files that an export would have for a bucket's `.metadata.bin`.
 
-    Each field that has a setting which the import carries over becomes the file that
-    `BUCKET_FILES` names for it. Harmless fields, such as timestamps, are dropped.
+    `.metadata.bin` has one field for each setting of the bucket, whereas an export has one file.
+    `known_settings.BUCKET_FILES` maps the fields that are imported to their file names. Fields that
+    are known to be harmless, such as timestamps, are dropped.
 
-    The import also draws conclusions from the mere names of files, so two kinds of files may be
-    empty. A file that only Silo has shows that the source is Silo. A file that is named after an
-    unknown field makes the import report that field.
+    Two kinds of files may be empty, because their mere names tell the import something:
+
+    - A file that only Silo has shows that the source is Silo.
+    - A file that is named after an unknown field makes the import report that field.
     """
     if not data.startswith(_BUCKET_HEADER):
         raise ValueError("it has a newer format than rs3gw knows")
@@ -96,7 +102,7 @@ def bucket_files(data: bytes) -> dict[str, bytes]:
 
 
 def _is_unknown_bucket_field(name: str) -> bool:
-    """Return whether a field is neither carried over nor known to be harmless."""
+    """Return whether a field is neither imported nor known to be harmless."""
     return known_settings.look_up(known_settings.BUCKET_FIELDS, name) is Treatment.UNKNOWN
 
 
@@ -129,7 +135,7 @@ def parity(config: ServerConfig, set_drives: int) -> int:
     """Return how many drives MinIO could lose in an erasure set of `set_drives` drives.
 
     An erasure set is a group of drives over which MinIO spreads each object. The storage class
-    `EC:N` lets N of them fail, but never more than half.
+    `EC:N` lets N of those drives fail, but never more than half of them.
     """
     chosen = re.fullmatch("EC:([0-9]{1,2})", config.get("storage_class", "standard"))
     wanted_parity = int(chosen.group(1)) if chosen else DEFAULT_PARITY_MAX
@@ -157,7 +163,8 @@ def iam(stored: Mapping[str, bytes], unknown_files: Iterable[str] = ()) -> expor
     records, has_deleted_records = _records_by_kind(stored)
     built_in = {name: _allow(actions) for name, actions in _BUILT_IN_ACTIONS.items()}
     custom = {name: _policy(record) for name, record in records["policies"].items()}
-    # These three kinds must be converted. The others have the same form in an export.
+    # Policies, users and service accounts must be converted. The other kinds of records have the
+    # same form in an export.
     export = dict(records)
     # A custom policy wins over a built-in one with the same name.
     export["policies"] = built_in | custom
@@ -174,10 +181,11 @@ def iam(stored: Mapping[str, bytes], unknown_files: Iterable[str] = ()) -> expor
 
 
 def _records_by_kind(stored: Mapping[str, bytes]) -> tuple[dict[str, dict[str, Any]], bool]:
-    """Parse the IAM files; return their records by kind and name, and whether any was deleted.
+    """Parse the IAM files, and leave out the records that are marked as deleted.
 
-    The kinds are the keys of `_IAM_FILES`. Only Silo leaves a record behind for a deleted entry,
-    and such records are left out.
+    Returns:
+        The records by kind (a key of `_IAM_FILES`) and name, and whether any record was marked as
+        deleted. Only Silo keeps such records, so they show that the source is Silo.
     """
     records: dict[str, dict[str, Any]] = {kind: {} for kind in _IAM_FILES}
     has_deleted_records = False
@@ -199,7 +207,7 @@ def _restrictions_for_files(unknown_files: Iterable[str]) -> Iterator[Restrictio
         for owner_scope, pattern in _OWNERS_OF_FILES.items():
             if match := pattern.fullmatch(name):
                 scope, owner = owner_scope, match.group(1)
-        # The text begins the restriction's reason: "MinIO has files that rs3gw does not know, ...".
+        # This builds one restriction, with the reason "MinIO has files that rs3gw does not know".
         [restriction] = restrictions_for_unknown(
             scope, owner, "MinIO has files", [f"config/{name}"]
         )
@@ -225,9 +233,9 @@ def _allow(actions: list[str]) -> dict[str, Any]:
 
 
 def _flattened(record: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the fields of an `identity.json` and of its credentials in one record.
+    """Return an `identity.json` with the fields of its nested `credentials` moved to the top.
 
-    If both have a field, the credentials win.
+    If a field exists on both levels, the value from `credentials` wins.
     """
     outer = {name: value for name, value in record.items() if name != "credentials"}
     return {**outer, **record["credentials"]}
@@ -237,7 +245,7 @@ def _user(record: Mapping[str, Any]) -> dict[str, Any]:
     """Convert a user's `identity.json` into the record that an IAM export would have."""
     fields = _flattened(record)
     is_on = fields.get("status", "") in ("", "on", "enabled")
-    # The empty secret is only a default, whereas the status is always replaced.
+    # `fields` overrides the default secret "". The status is always put into an export's words.
     return {"secretKey": "", **fields, "status": "enabled" if is_on else "disabled"}
 
 
@@ -247,12 +255,12 @@ def _service_account(record: Mapping[str, Any]) -> dict[str, Any]:
     On the drives, the account's own policy is a claim in its session token, which is a JWT.
     """
     fields = _flattened(record)
-    # A JWT is `header.claims.signature`, in URL-safe Base64 without the padding, so add that.
+    # A JWT is `header.claims.signature`, in URL-safe Base64. The "==" restores the padding.
     encoded_claims = fields["sessionToken"].split(".")[1]
     claims = json.loads(url_base64.decode(encoded_claims + "=="))
     # Within the claims, the policy is JSON in standard Base64. An account may have none.
     policy_json = base64.b64decode(claims.get("sessionPolicy", ""))
     policy = json.loads(policy_json) if policy_json else None
     parent = fields["parentUser"]
-    # "on" is only the default status.
+    # `fields` overrides the default status "on".
     return {"status": "on", **fields, "parent": parent, "claims": claims, "sessionPolicy": policy}
