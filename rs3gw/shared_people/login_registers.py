@@ -32,6 +32,7 @@ from replication.log import registers
 from replication.log.errors import WriteRefused
 from replication.log.writes import write_modes
 from replication.log.writes.register_writes import write_register
+from replication.regions.agreed import region_instance
 from rs3gw.common import clock, identity, node_confirmation
 from rs3gw.common.logs import audit_trail
 from rs3gw.common.releases import Level
@@ -146,9 +147,12 @@ def _restored_ms() -> float:
     # `mark.since` is a Unix time in seconds.
     mark = node_confirmation.unconfirmed_mark()
     node_restored_ms = 1000 * mark.since if mark else 0
-    # The time of a whole region's restore is kept with the list of its removed members.
+    # The confirmation removes that mark. Unless running members will tell the node of the later
+    # logouts, the confirmation also begins a new instance of the region, which all nodes learn of.
+    confirmed_ms = region_instance.own().begun_ms
+    # If a whole region was restored as one node, that time is kept with its removed members.
     region_restored_ms = cluster.snapshot().removals.restored_ms
-    return max(region_restored_ms, node_restored_ms)
+    return max(node_restored_ms, confirmed_ms, region_restored_ms)
 
 
 def update(name: str, record: LoginRecord) -> None:

@@ -13,6 +13,7 @@ from django.test import Client
 from cluster import selectors as cluster
 from replication.models import ReplicationEventRecord
 from replication.models.register import Register
+from rs3gw.backup import confirming
 from rs3gw.common import clock, node_confirmation
 from rs3gw.django_settings import cookie_suffix
 from rs3gw.people import browser_sessions, passwords, services
@@ -117,6 +118,14 @@ def test_logout_at_a_node_that_has_not_heard_of_the_login_ends_it(visit, vera):
 def test_restored_node_knows_no_earlier_login(visit, vera):
     browser = log_in()
     node_confirmation.mark_unconfirmed(cause="restore", reason="It was restored.")
+    assert who(browser) == ""
+    assert who(log_in()) == "vera"
+
+
+def test_confirming_a_restored_node_brings_no_earlier_login_back(visit, vera):
+    browser = log_in()
+    node_confirmation.mark_unconfirmed()
+    confirming.confirm(author="root")
     assert who(browser) == ""
     assert who(log_in()) == "vera"
 
