@@ -29,6 +29,7 @@ in the data directory.
 
 import json
 import math
+import os
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
@@ -122,18 +123,16 @@ def observe() -> None:
         # A node without other members keeps no record.
         _path().unlink(missing_ok=True)
         return
-    # `record` is None if there is no valid file. That differs from a stored empty `Testimony()`,
-    # which is truthy, and says that this member has stopped vouching or has not begun to.
     record = _load()
     if not _all_writes_wait():
         updated = Testimony()
     elif record and record.since_ms is not None:
         updated = _with_updated_gaps(record)
     elif cluster.self_info().has_all_writes:
-        # This member has all writes from before it joined, so it becomes a witness now. A stored
-        # empty record shows that the node has restarted, or that some writes did not wait until
-        # just now. Only then does the margin apply.
-        margin_ms = MARGIN_MS if record else 0
+        # This member has all writes from before it joined, so it becomes a witness now. If the
+        # file exists already, the node has restarted, or some writes did not wait until just now.
+        # Only then does the margin apply.
+        margin_ms = MARGIN_MS if _path().exists() else 0
         updated = _with_updated_gaps(Testimony(since_ms=clock.now_ms() + margin_ms))
     else:
         # This member still lacks writes from before it joined, so it cannot be a witness yet.
@@ -292,13 +291,15 @@ def _load() -> Testimony | None:
 
 
 def _store(record: Testimony) -> None:
-    """Write the record durably. If that fails, delete the former record."""
+    """Write the record durably. If that fails, erase the former record."""
     text = json.dumps({"actor": identity.load().actor, **asdict(record)})
     try:
         write_durably(_path(), text, mode=0o644)
     except OSError:
-        # On a full disk, no record is better than an outdated one.
-        _path().unlink(missing_ok=True)
+        # On a full disk, no record is better than an outdated one. The empty file needs no space,
+        # and tells `observe` that this member's testimony was interrupted.
+        with suppress(FileNotFoundError):
+            os.truncate(_path(), 0)
 
 
 def _path() -> Path:

@@ -1,8 +1,10 @@
 """Healthy disks are enough: a member takes those of a dead one, or its own with a new index."""
 
+import errno
 import json
 
 import pytest
+from django.conf import settings
 
 from cluster import selectors as cluster
 from replication.models import DeletedBody
@@ -218,6 +220,22 @@ def test_files_from_the_time_of_quorum_writes_go_and_earlier_ones_stay(region_wi
     pass_grace_periods(region)
     assert of_async_write.exists() and not never_acknowledged.exists()
     region.require_readable()
+
+
+def test_member_that_restarts_on_a_full_disk_does_not_vouch_at_once(region_with_disks, monkeypatch):
+    def fail_for_lack_of_space(*_, **__):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    region = coded(region_with_disks(2, 2, 2))
+    switch_to_quorum(region)
+    with region.nodes[0].entered():
+        with monkeypatch.context() as full_disk:
+            full_disk.setattr(majority_writes, "write_durably", fail_for_lack_of_space)
+            majority_writes.begin_anew()
+        restarted_ms = clock.now_ms()
+        majority_writes.observe()
+        record = json.loads((settings.RS3GW_DATA_DIR / majority_writes.FILE_NAME).read_text())
+    assert record["since_ms"] >= restarted_ms + majority_writes.MARGIN_MS
 
 
 @pytest.mark.parametrize("doubt", ["a majority is lost", "a bucket is async"])
