@@ -24,16 +24,16 @@ def option_columns() -> dict[str, models.Field[Any, Any]]:
 
 def _column(name: str, option: Option) -> models.Field[Any, Any]:
     """Return the model field for one option. The type of the option's default selects the class."""
-    # `default` is the stored form of `option.default`: a tuple becomes a list, a filter a dict, and
-    # an enum its text.
+    # `default` is `option.default` as the column stores it: a tuple becomes a list, a rule's filter
+    # of objects becomes a dict, and a member of an enum becomes its text.
     default = option.to_json(option.default)
     if isinstance(default, StrEnum):
         default = default.value
     shared_kwargs: dict[str, Any] = {"verbose_name": option.label, "help_text": option.help_text}
-    # `since` is "" for the options of release 0.5.0, and otherwise the release that added the
-    # option. During an upgrade, code from before that release inserts rows without the column, so
-    # the database must fill the column in. The option `read_through` has no `since`, but its
-    # migration has such a default too, and the model must match that migration.
+    # `since` names the release that added the option, and is "" for the options of release 0.5.0.
+    # During an upgrade, older code inserts rows without a newer column, so the database itself must
+    # supply the default (`db_default`). The option `read_through` has no `since`, but its migration
+    # gave its column a `db_default` too, and the model must match that migration.
     if option.since or name == "read_through":
         shared_kwargs["db_default"] = default
     if isinstance(default, dict | list):

@@ -1,17 +1,18 @@
 """Remembers the bodies whose erasure-coded pieces were just verified, to avoid a second read.
 
-A body is the stored bytes of an object. With an erasure code it is kept as pieces, of which any `k`
-restore it. So `k` also identifies the code. A body may have *other forms* too: whole copies, or
-pieces with another `k`. Before a node deletes such a form, it must know that the new pieces really
-restore the body. Reading all pieces back for that is costly, so it happens at most once in the
-region (the cluster of nodes):
+A *body* is the stored bytes of an object. With an erasure code it is stored as pieces, of which any
+`k` restore it. In this module, a *code* is just that number `k`.
 
-- The pieces of a new write are verified in memory while they are made.
-- The pieces of a stored body are read back by the first node that deletes another form of the
-  body. That node then tells the other nodes (`PIECES_CHECKED`).
+When a body is converted to a code, nodes still have its *other forms*: whole copies, or pieces with
+another `k`. Before a node deletes such a form, the node must know that the new pieces really
+restore the body. Reading all pieces back for that is costly, so `file_proofs` first asks `among`
+whether the pieces were verified lately. A verification is recorded in two cases:
 
-The table `CheckedCode` has the hash, the `k` and the time of each such verification. `commit.run`
-calls a function in a database transaction, or in the transaction that is already open.
+- This node has made the pieces of a new write, and has verified them in memory.
+- Another node has read the pieces back before it deleted its own other form, and has told this node
+  (`PIECES_CHECKED`).
+
+The table `CheckedCode` has the hash, the `k` and the time of each such verification.
 """
 
 from collections.abc import Collection, Mapping
@@ -60,6 +61,7 @@ def record(codes: Mapping[str, int]) -> None:
         database.execute_many(_SAVE, [(sha256, k, now_ms) for sha256, k in sorted(codes.items())])
 
     if codes:
+        # `commit.run` calls a function in a transaction, or in the one that is already open.
         commit.run(save)
 
 
@@ -74,9 +76,9 @@ def among(hashes: Collection[str]) -> dict[str, int]:
 
 
 def forget(hashes: Collection[str]) -> None:
-    """Delete the records of these bodies, after their other forms were deleted.
+    """Delete the records of these bodies, once this node has tried to delete their other forms.
 
-    A verification justifies only one deletion.
+    A verification is thus used for one attempt only, and a later attempt needs a new verification.
     """
     if hashes:
         commit.run(CheckedCode.objects.filter(pk__in=hashes).delete)
@@ -91,7 +93,8 @@ def handle_checked_notice(_: Caller, codes: dict[str, int]) -> None:
 
     Args:
         codes: The `k` of the verified pieces, by the body's hash. Keys that are no hashes are
-            ignored, and so is everything beyond the limit of 400 bodies (`BATCH_ROWS`).
+            ignored, and so is everything beyond the limit of 400 bodies (`BATCH_ROWS`). An
+            implausible `k` is not recorded.
     """
     hashes = list(filter(is_hash, codes))[: body_queue.BATCH_ROWS]
     waiting_deletions = HealingItem.objects.filter(sha256__in=hashes, kind=ItemKind.DROP)

@@ -8,14 +8,10 @@ Some resources, such as disks, are "node-owned": each node of the region (the cl
 For those, `run` first chooses one node, or collects the answers of all nodes. The *answering node*
 is the one that the command connects to; it forwards (relays) requests that are for another node.
 
-The arguments of a command come from these attributes of its `Operation`, each a text with names
-separated by spaces: `needs` (required arguments), `optional` (an optional last argument), `takes`
-(options with a value), `switches` (boolean options) and `files` (options that name a file to read).
-An operation with `columns` returns a list, which is printed as a table; `rows` names the field of
-the response that has this list.
-
-The module `invocation` knows the running command: its connection to the API, and whether a person
-or a script reads the output. A *view* is a function that formats a response as lines.
+An operation with `columns` returns a list, which is printed as a table; its `rows` names the field
+of the response that has this list. A *view* is a function that formats a response as lines of text.
+A person at a terminal and a script get different views. The module `invocation` knows which of them
+reads the output of the running command, and has that command's connection to the API.
 """
 
 import base64
@@ -53,6 +49,7 @@ CHECKS: Mapping[str, Callable[[Any], bool]] = {
     "sync": lambda response: all(link["is_in_sync"] for link in response["links"]),
     "regions test": lambda test: test["verdict"] != "failed",
 }
+# The commands that take a new disk into use; see `_send_new_disk`.
 _NEW_DISK_COMMANDS = frozenset({"disks add", "disks replace"})
 _CHECK = flag("--check", "Exit with status 1 unless all is well.")
 # For these commands, a function yields the warnings that a script gets on standard error.
@@ -63,7 +60,17 @@ _WARNINGS: dict[str, terminal_views.View] = {
 
 
 def params_of(operation: Operation) -> list[click.Parameter]:
-    """Return the click arguments and options of an operation's command."""
+    """Return the click arguments and options of an operation's command.
+
+    The placeholders in the operation's path become the first arguments. The rest comes from these
+    attributes of the operation, each of which is a text with names separated by spaces:
+
+    - `needs`: required arguments.
+    - `optional`: an optional last argument.
+    - `takes`: options with a value. `option=field` sends an option as a field of another name.
+    - `switches`: boolean options.
+    - `files`: options that name a file to read.
+    """
 
     def option(option_class: type[click.Option], name: str, **more: Any) -> click.Option:
         return option_class([_flag(name)], help=option_help.of(operation.command, name), **more)
@@ -72,7 +79,7 @@ def params_of(operation: Operation) -> list[click.Parameter]:
     path_placeholders = operation.in_path()
     params += map(_argument, [*path_placeholders, *operation.needs.split()])
     params += [click.Argument([field], required=False) for field in operation.optional.split()]
-    # `options()` has the options that are declared in `takes`.
+    # `options()` maps each option in `takes` to the request's field.
     params += [option(click.Option, name, metavar="VALUE") for name in operation.options()]
     params += [option(Switch, name, metavar="[yes|no]") for name in operation.switches.split()]
     # These commands may ask a question, which `--yes` answers in advance.
@@ -121,10 +128,12 @@ def run(operation: Operation, /, **params: Any) -> None:
     invocation.show(response, _piped_view(operation), for_people=terminal_views.of(operation))
     _warn_scripts(operation, response)
     if operation.command == "regions pair" and not _is_read_by_person():
-        # `show` tells the next step only to a person. `is_warning` sends it to standard error.
+        # `show` has told the next step only if a person reads the output. A script gets the step
+        # here, and `is_warning` sends the text to standard error.
         add_rule = f"rs3gw rules create NAME BUCKET {response['name']}"
         invocation.tell([f"Next: add a rule with `{add_rule}`."], is_warning=True)
-    # When a command in CHECKS is called by its former name, it behaves as if `--check` were given.
+    # A command in CHECKS that is called by its former name, such as `sync_status` for `sync`,
+    # behaves as if `--check` were given.
     is_check_implied = (
         operation.command in CHECKS and invocation.command_name() != operation.command
     )
@@ -152,7 +161,8 @@ def _choose_nodes(operation: Operation, fields: dict[str, Any]) -> bool:
     if operation.command == "tasks" and _asks_older_node_for_another():
         fields["node"] = node_choice.given_node()
     elif operation.method == "GET":
-        # Both return whether to show all nodes, and choose the single node if they return False.
+        # `lists_region` decides for a list, and `shows_each` for any other response. Each returns
+        # True to ask all nodes, or else chooses the single node and returns False.
         return node_choice.lists_region() if operation.columns else node_answers.shows_each()
     elif operation.path.startswith("/api/disks/{id}"):
         owners.choose_for_disk(fields["id"])
@@ -165,8 +175,8 @@ def _choose_nodes(operation: Operation, fields: dict[str, Any]) -> bool:
 def _asks_older_node_for_another() -> bool:
     """Return whether `--node` names a node while the answering node cannot forward requests.
 
-    A node of release 0.5.0 forwards nothing in general, but does accept `?node=` for the list of
-    tasks.
+    A node of release 0.5.0 cannot forward requests, but does accept `?node=` for the list of tasks.
+    `@fallback_for` changes nothing: it labels code that exists only for nodes of that release.
     """
     names_one_node = node_choice.given_node() not in ("", node_choice.ALL)
     return names_one_node and not node_choice.region().has_relay
@@ -212,9 +222,10 @@ def _send_new_disk(operation: Operation, fields: dict[str, Any], *, is_confirmed
     `--yes` was given (`is_confirmed`). The request is then repeated with `allow_shared`.
     """
     can_ask = sys.stdin.isatty() and _is_read_by_person()
-    # `allow_shared: False` makes the node refuse a folder at which no disk is mounted. It is sent
-    # only to the local node, because a node at another address may run a release that rejects the
-    # field.
+    # The node refuses a folder that shares its file system with the system or another disk.
+    # `allow_shared: False` asks for the strict form of that check; without the field, the node lets
+    # more folders pass. False is sent only to the local node, because a node at another address may
+    # run a release that rejects the field.
     first_try_fields = dict(fields)
     if can_ask and invocation.is_local():
         first_try_fields["allow_shared"] = False
@@ -272,7 +283,10 @@ def _fill_path(operation: Operation, fields: dict[str, Any]) -> tuple[str, list[
 
 
 def _listing_of(operation: Operation) -> str:
-    """Return the command that lists the collection in an operation's path, or "" if none does."""
+    """Return the command that lists the collection in an operation's path, or "" if none does.
+
+    For the path `/api/disks/{id}/drain/`, that is `disks`, which sends a GET for `/api/disks/`.
+    """
     before_placeholder, _, _ = operation.path.partition("{")
     collection_path = before_placeholder.rstrip("/")
     for candidate in OPERATIONS:

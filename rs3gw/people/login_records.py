@@ -1,12 +1,13 @@
 """Stores the server-side record of a browser's login, without which its cookie is worthless.
 
-The session cookie (`browser_sessions`) holds the name of a record and a random secret. The record
-holds no secret, only a proof: the HMAC of the person's password hash under the cookie's secret. So
-no key of a node or a region is enough to forge a cookie, and a new password ends the login.
+`browser_sessions` creates a record at each login, checks it when a request brings the cookie, and
+ends it at the logout. The cookie holds the record's name (its ID) and a random secret. The record
+holds only a *proof*: the HMAC of the user's password hash, with that secret as the key. So no key
+of the servers is enough to forge a cookie, and a new password ends the login.
 
-If possible, a record is stored as a register, a small value that is replicated to all nodes of the
-region (the cluster). Otherwise it is a `LocalRow`, a row in Django's session table on this node.
-The name of a replicated record contains a slash, and the name of a local record does not.
+If possible, a record is replicated to all nodes of the region (the cluster), so that the login
+works on each of them. Otherwise the record is *local*: a row in Django's session table on this node
+(`LocalRow`). The name of a replicated record contains a slash, and that of a local record does not.
 """
 
 import hmac
@@ -23,11 +24,11 @@ class LoginRecord(TypedDict):
     """The stored facts about one login.
 
     Attributes:
-        sign_on_id: The person's ID from single sign-on, or "" for a person with a password.
-        proof: The HMAC of the person's password hash under the secret in the cookie.
+        sign_on_id: The user's ID from single sign-on, or "" for a user with a password.
+        proof: The HMAC of the user's password hash under the secret in the cookie.
         is_complete: False while the code of the second factor is still missing.
-        overflow: Usually "", because the cookie itself carries the session's data. If they are too
-            large for the cookie, they are here, encrypted with the cookie's secret.
+        overflow: The session's data, encrypted with the cookie's secret, if the data are too large
+            for the cookie. Usually the cookie itself carries the data, and this is "".
     """
 
     username: str
@@ -37,8 +38,9 @@ class LoginRecord(TypedDict):
     overflow: str
 
 
-# The replicated records are kept by code that this module may not import. So each operation is a
-# `Slot`, a callback that `rs3gw.wiring` connects to that code; its type is `[arguments], result`.
+# `login_registers` stores the replicated records, but this module may not import it. So each of its
+# functions is called through a `Slot[[argument types], result type]`, a callback that
+# `rs3gw.wiring` connects.
 # `create_in_region` returns the name of the new record, or "" if the region cannot store it now.
 create_in_region: Slot[[LoginRecord], str] = Slot()
 # The first argument of these callbacks is the name of a record.

@@ -1,20 +1,24 @@
 """Verifies another region's claim that a protected object version has wrong bytes here.
 
-An import from MinIO's drives may have stored a version with wrong bytes, and replicated it here.
-When the importing region finds that out, it sends a correction: an event that writes the same
-version again, with the right bytes or only with a mark that the bytes are wrong.
+Regions are clusters of nodes that replicate objects to each other. Another region may have imported
+a version from MinIO's drives with wrong bytes, and replicated it here. When that region finds the
+error, it sends a *correction*: an event that writes the same version again. The event either brings
+the right bytes, or keeps the bytes and adds the mark `WRONG_BYTES`, so that they are not served.
 
-A version is *protected* if an object lock or its bucket's history of past versions forbids deleting
-it. No other region may change the bytes of such a version, so this region does not trust the
-sender. It reads its own copy and the new bytes, and accepts the correction only if its own copy
-does not match the version's entity tag (ETag, made from MD5s) and the new bytes do. A change that
-only marks the version as wrong needs just the first of these two proofs. `gate.batches` calls
-`is_proven` for the events that arrive from other regions.
+A version is *protected* if it has an S3 Object Lock, or if its bucket keeps old versions for a set
+time that has not passed. Other regions may not normally change the bytes of such a version. So
+`gate.batches`, which checks incoming events, calls `is_proven` for each event. The proof uses the
+version's entity tag (ETag, made from MD5s):
 
-A region is a cluster of nodes, and a *paired* region is one that replicates with this region. An
-`Entry` is the metadata of one object version, and a *body* is its stored bytes. Below, `old` is the
-entry that is stored here, and `new` is the entry that the event would write. An import leaves its
-marks, such as `WRONG_BYTES`, in the entry's `headers.imported`.
+1. The bytes that are stored here must not match the entity tag.
+2. If the event brings new bytes, these must match the entity tag.
+
+The module also serves `ACCEPTS_CORRECTIONS`, with which a sender asks whether this region runs a
+release that accepts corrections.
+
+An `Entry` is the metadata of one object version, and a *body* is the stored bytes of the version or
+of one of its parts. Below, `old` is the entry that is stored here, and `new` is the entry that the
+event would write. An import leaves its marks, such as `WRONG_BYTES`, in `headers.imported`.
 """
 
 from collections.abc import Mapping
@@ -45,8 +49,8 @@ WAIT_SECONDS_MAX = 5.0
 # The most background comparisons that are remembered, which bounds the memory of `_comparisons`.
 COMPARISONS_MAX = 1000
 _comparing_threads = ThreadPoolExecutor(max_workers=2, thread_name_prefix="corrected-versions")
-# The running and finished background comparisons. The key identifies the stored version and its
-# correction, each by the ID of its writer (actor) and its sequence number.
+# The running and finished background comparisons, by `_comparison_key`. A retried event finds its
+# result here. `resettable` only lets tests clear the dict.
 _comparisons: dict[tuple[int, ...], Future[bool]] = process_state.resettable({})
 
 
@@ -63,7 +67,7 @@ ACCEPTS_CORRECTIONS = Endpoint(
 
 @serve(ACCEPTS_CORRECTIONS)
 def handle_corrections_query(_: Caller, __: None) -> dict[str, bool]:
-    """Tell a paired region whether every node here runs a release that accepts corrections."""
+    """Tell another region whether every node here runs 0.6.0 or later, as corrections need."""
     outdated_nodes = cluster_selectors.nodes_below(Level.V0_6_0)
     return {"accepts": not outdated_nodes}
 
@@ -81,7 +85,7 @@ def is_proven(
         arriving: The bodies (objects' bytes) that came with the event's batch, by their SHA-256.
         may_wait: Whether to wait up to `WAIT_SECONDS_MAX` for the comparison of a large version.
     """
-    # An imported version has `MODIFIED_MS`, the date that it had at its source.
+    # An imported version has `MODIFIED_MS`, the date that it had at the import's source.
     imported = event.payload.get("headers", {}).get("imported", {})
     if event.kind != EventKind.PUT_OBJECT or MODIFIED_MS not in imported:
         return False
@@ -96,7 +100,8 @@ def is_proven(
     if not is_protected:
         return False
     new = entry_conversion.entry_from_event(event, bucket)
-    # Newly marking the bytes as wrong counts as a change, because readers no longer get them.
+    # `has_same_content` is also False if `new` only adds the mark `WRONG_BYTES`, because readers
+    # then no longer get the bytes.
     is_unchanged_for_readers = lock_and_history_checks.has_same_content(old, new)
     if is_unchanged_for_readers or not _may_be_correction(old, new):
         return False
@@ -111,7 +116,10 @@ def is_proven(
 
 
 def _comparison_key(old: Entry, new: Entry) -> tuple[int, ...]:
-    """Return the key of a comparison in `_comparisons`."""
+    """Return the key in `_comparisons` for a stored version and its correction.
+
+    A write is identified by the ID of its writer (`actor`) and that writer's sequence number.
+    """
     return old.actor, old.seq, new.actor, new.seq
 
 
@@ -165,16 +173,17 @@ def _may_be_correction(old: Entry, new: Entry) -> bool:
     """
     if (old.etag, old.size_bytes) != (new.etag, new.size_bytes):
         return False
-    # `headers.source` marks a copy whose bytes were changed on their way from another region.
+    # `headers.source` is set if a replication rule has transformed the bytes on their way here.
     if old.headers.source:
         return False
     if _has_same_bodies(old, new):
-        # The bytes stay, so only the mark `WRONG_BYTES` can change. That mark stops the version
-        # from being served, so it must not be set by mistake. It is refused for an unverified or
-        # encrypted version, whose bytes may be right although they do not match the entity tag.
+        # The event keeps the bytes and marks them as wrong, which stops them from being served.
+        # Refuse that if the bytes may be right without matching the entity tag: for an encrypted
+        # version, and for an `UNVERIFIED` one, whose source had recorded nothing to verify it by.
         return UNVERIFIED not in old.headers.imported and not old.headers.encryption
-    # The entity tag of an object that was encrypted here may be the digest of other bytes. So an
-    # encrypted version qualifies only if it still has the entity tag that it had at its source.
+    # The event brings new bytes. If the version is encrypted here, its entity tag may not be made
+    # from the MD5s of its content. So such a version qualifies only if it still has the entity tag
+    # that it had at the import's source.
     return not old.headers.encryption or old.headers.imported.get("etag") == old.etag
 
 

@@ -1,17 +1,20 @@
-"""Writes the messages about a change of scheme that waits for room, or that a join would cause.
+"""Tells the operator why a change of the storage scheme waits, and what a new node would change.
 
-The *scheme* is the erasure code, or the whole copies, in which the region keeps large objects. A
-new node or a new protection goal can call for another scheme. `scheme_changes` holds such a change
-back until it fits on the disks, and this module explains that to the operator.
+The *scheme* is the erasure code, or the whole copies, in which the region (the cluster) keeps large
+objects. It follows from the nodes and from the *protection goal*, the operator's setting of how
+many disks and nodes may fail. So a new node or a new goal can call for another scheme. The module
+`scheme_changes` holds such a change back until it fits on the disks. This module only writes texts:
 
-`PlanInputs` has all that a placement plan is computed from, and its `piece_plan()` computes the
-plan. A plan survives the loss of `copies - 1` disks, or of `node_copies - 1` nodes. The *protection
-goal* is the operator's setting of how many disks and nodes may fail. `plan_texts.form` names a
-plan's scheme in words, and `plan_texts.failures` names the losses that the plan survives.
+- `held_back` explains a waiting change, for the region's status and warnings.
+- `for_join` and `for_any_join` preview the effect of a new node, before the node joins.
 
-A node gets data only after the region has *admitted* it, that is, has found room for the change
-that the node causes. Until then the node is one of the `waiting_nodes`. The inputs' `admitted`
-records the admitted nodes. It is None until the region first decides, and no node waits until then.
+The texts compare *plans*. A `PiecePlan` has a scheme and the nodes that store data (`machines`).
+Under a plan, `copies - 1` disks or `node_copies - 1` nodes may fail, also with an erasure code.
+`PlanInputs` has the nodes, the goal and the region's earlier decisions, and its `piece_plan()`
+computes the plan. To preview a change, the code alters a copy of the inputs.
+
+A new node gets data only after the region has *admitted* it, that is, has found room for the change
+that the node causes. Until then the node is in the inputs' `waiting_nodes`.
 """
 
 from collections.abc import Mapping
@@ -40,9 +43,10 @@ def held_back(inputs: PlanInputs | None = None, rooms: NewRooms = None) -> str:
 
     Args:
         inputs: The inputs to judge; by default, the region's present inputs.
-        rooms: The space of nodes that have not joined yet, by node ID.
+        rooms: The space of nodes that have not joined yet, by node ID; None without such nodes.
     """
     inputs = inputs or body_holders.current_inputs()
+    # `admitted` is None until the region first decides on its nodes. Until then, nothing waits.
     if inputs.admitted is None:
         return ""
     # The inputs with all nodes and the best scheme, whether or not there is room for that.
@@ -54,6 +58,7 @@ def held_back(inputs: PlanInputs | None = None, rooms: NewRooms = None) -> str:
         return ""
     present_plan, new_plan = inputs.piece_plan(), wanted_inputs.piece_plan()
     waiting_names = ", ".join(inputs.waiting_nodes)
+    # `plan_texts.form` names a plan's scheme in words.
     sentences = [
         f"The change to {_aim(present_plan, new_plan)} waits for room, and then begins by itself.",
         why_no_room,
@@ -64,8 +69,9 @@ def held_back(inputs: PlanInputs | None = None, rooms: NewRooms = None) -> str:
     if survives_more_failed_nodes:
         if offer := _offer_present_protection(inputs, rooms):
             sentences.append(offer)
-        # A change that begins by itself must leave spare room for new objects, which `before`
-        # asks for above. A goal that a person sets may begin without it, so offer to set one.
+        # A change that begins by itself must leave spare room for new objects. `lack_of_room`
+        # demands that room only if it gets `before`, as above. A change to a goal that a person
+        # sets needs no spare room, so offer that command if the change would then fit.
         fits_without_spare_room = not plan_room.lack_of_room(after=wanted_inputs, rooms=rooms)
         if fits_without_spare_room:
             command = _command_for(new_plan)
@@ -74,7 +80,11 @@ def held_back(inputs: PlanInputs | None = None, rooms: NewRooms = None) -> str:
 
 
 def _aim(present_plan: PiecePlan, new_plan: PiecePlan) -> str:
-    """Return the words that complete "The change to ...", naming what the change would alter."""
+    """Return the words that complete "The change to ...".
+
+    The words name the new scheme. They add the failures that the new plan survives, if these
+    change. If neither the scheme nor the failures change, they add the nodes that would store data.
+    """
     if plan_texts.failures(present_plan) != plan_texts.failures(new_plan):
         return f"{plan_texts.form(new_plan)}, to survive {plan_texts.failures(new_plan)},"
     if plan_texts.form(present_plan) != plan_texts.form(new_plan):
@@ -84,12 +94,14 @@ def _aim(present_plan: PiecePlan, new_plan: PiecePlan) -> str:
 
 
 def _offer_present_protection(inputs: PlanInputs, rooms: NewRooms) -> str:
-    """Return a sentence with the command that uses all nodes at the present protection.
+    """Return a sentence that offers to admit the waiting nodes without raising the protection.
 
-    Return "" if some node would have to wait for room even then.
+    The sentence has the command that sets the goal to what the present plan survives. Return "" if
+    some node would have to wait for room even with that goal.
     """
     present_plan = inputs.piece_plan()
-    # The command needs no `--disks`, because a number that is left out stays as it is.
+    # The goal that the command would set. The command has no `--disks`, and so leaves the number of
+    # disks that may fail as it is.
     goal = replace(
         present_plan.goal, disks=present_plan.copies - 1, nodes=present_plan.node_copies - 1
     )
@@ -126,6 +138,7 @@ def for_join(node_id: str, labels: Mapping[str, str]) -> str:
         return ""
     # The label has the size of each disk, negated if the disk has failed.
     disk_sizes = tuple(map(abs, disk_labels.parse(labels.get(LABEL_DISKS, ""))))
+    # A node's weight sets its share of the data. Without the label, its size sets that share.
     node = NodeView(
         node_id=node_id,
         weight=parse_weight(labels.get(LABEL_WEIGHT, "")),
@@ -134,12 +147,13 @@ def for_join(node_id: str, labels: Mapping[str, str]) -> str:
         size_bytes=sum(disk_sizes),
         disks=disk_sizes,
     )
+    # The disks are empty, so all is free except for the reserve that each disk must keep.
     free_bytes = sum(size - int(disk_reserve.reserve_bytes(size)) for size in disk_sizes)
     # A node that announces no disks is assumed to have enough room.
     rooms = {node_id: Room(free_bytes, total_bytes=sum(disk_sizes)) if disk_sizes else UNLIMITED}
     joined_inputs = _with_node(inputs, node)
     if joined_inputs.admitted is not None:
-        # The new node waits, unless there is room for the change that it causes.
+        # The region admits nodes, so the new node waits unless the change that it causes fits.
         joined_inputs = _after_fitting_change(joined_inputs, rooms)
     change = _change_and_room(inputs.piece_plan(), joined_inputs.piece_plan())
     text = f"{change} {held_back(joined_inputs, rooms)}".strip()
@@ -159,7 +173,8 @@ def for_any_join() -> str:
     if not ids_largest_first:
         return ""
     largest = next(node for node in inputs.nodes if node.node_id == ids_largest_first[0])
-    # The imagined node has a placeholder as its name. Its disks all work, so no size is negated.
+    # "+" is a placeholder for the imagined node's name. A negative size in `disks` marks a failed
+    # disk, so `abs` gives that node only working disks.
     twin = NodeView(
         node_id="+", size_bytes=largest.size_bytes, disks=tuple(map(abs, largest.disks))
     )

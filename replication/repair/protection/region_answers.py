@@ -1,13 +1,15 @@
-"""Gives the two summaries of a region's safety: what may fail, and how much room is left.
+"""Answers two questions about a region (a cluster): what may still fail, and how much room is left.
 
 The admin, the REST API and the command line all get these answers here, so that they agree. This
-module collects the facts from the counts of copies, the disks' reports and the membership. The pure
-modules `core.may_fail_answer` and `core.failure_margins` compute the figures and the sentences.
+module only collects the facts. `may_fail_answer` and `failure_margins` compute the figures and the
+sentences.
 
-A region is a cluster of nodes. A *disk* is a storage folder of a node, and a *drive* is the
-hardware beneath it. A `PiecePlan` is the wanted protection with the nodes (`machines`) that provide
-it. An object is stored as whole copies, or as the *pieces* of an erasure code. It is *degraded* if
-it has fewer of them than the plan wants. A *write mode* says how many nodes must confirm a write.
+`may_fail` describes the objects as they are stored now. `expected_margin` and `expected_text`
+describe the time when all objects are stored as a plan wants. A plan (`PiecePlan`) has the wanted
+number of whole copies or erasure-coded pieces, and the nodes (`machines`) that are to store them.
+An object with fewer copies or pieces than that is *degraded*.
+
+A *disk* is a storage folder of a node, and a *drive* is the hardware beneath it.
 """
 
 from typing import TypedDict
@@ -25,9 +27,9 @@ from rs3gw.bodies.core.piece_plans import PiecePlan
 from rs3gw.common.slots import Slot
 from rs3gw.storage.core.disk_states import DiskState
 
-# Returns how much room the region has left. A `Slot` is a callback that `rs3gw.wiring` connects.
-# This one takes no arguments, and runs `rs3gw.usage.room_left.current`. That asks the other nodes
-# for their space, and waits briefly for their answers.
+# `room_left()` returns how much room the region has left. It asks the other nodes for their space,
+# and waits briefly for their answers. A `Slot` is a callback that is connected at startup:
+# `rs3gw.wiring` connects this one to `rs3gw.usage.room_left.current`.
 room_left: Slot[[], RoomLeft] = Slot()
 
 
@@ -41,7 +43,9 @@ class Answers(TypedDict):
 def current(protection: CountedProtection | None = None) -> Answers:
     """Return what may fail and how much room is left.
 
-    A caller that has already counted the `protection` passes it, so that it is not counted again.
+    Args:
+        protection: The result of `protection_status.current()`, which counts the degraded and the
+            unreadable objects. A caller that already has it passes it, to save a second count.
     """
     return {"may_fail": may_fail(protection), "room_left": room_left()}
 
@@ -50,7 +54,7 @@ def may_fail(protection: CountedProtection | None = None) -> MayFail:
     """Return how many further disks and nodes may fail now, without asking any other node.
 
     Args:
-        protection: The present counts of degraded and unreadable objects, if the caller has them.
+        protection: The result of `protection_status.current()`, if the caller already has it.
     """
     protection = protection or protection_status.current()
     disk_problems = [
@@ -59,11 +63,12 @@ def may_fail(protection: CountedProtection | None = None) -> MayFail:
         for problem in problems
     ]
     has_failed_disks = any(problem["has_failed"] for _, problem in disk_problems)
-    # The nodes that count towards majorities, but cannot be sent requests now.
+    # A node is silent if it counts towards the region's majorities (`is_counted`), but cannot be
+    # sent requests now.
     silent_nodes = frozenset(
         node.node_id for node in cluster.peers() if node.is_counted and not node.is_routable
     )
-    # A disk is silent if it hangs, or `is_being_read`: its node still scans it to learn its files.
+    # A disk is silent if it hangs, or if its node still scans it for its files (`is_being_read`).
     nodes_with_silent_disks = frozenset(
         node_id
         for node_id, problem in disk_problems
@@ -75,7 +80,7 @@ def may_fail(protection: CountedProtection | None = None) -> MayFail:
         plan=goal_status.current_plan(),
         # Which nodes share a machine or a drive, and so fail together.
         sharing=member_drives.current(),
-        # What the write modes in use promise, and how many nodes are down.
+        # How many nodes must confirm a write, and how many nodes are down.
         durability=durability_report.current(),
         has_failures=has_failed_disks or bool(protection.degraded_objects),
         # The number is None while the objects have not been counted.

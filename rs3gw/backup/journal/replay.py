@@ -1,16 +1,17 @@
 """Applies the journal to a restored backup, so that a recovery also gets the latest changes.
 
-A node without enough peers keeps a backup of its database on some of its object disks, and on the
-same disks a journal. Each record of the journal has the rows that changed between two positions,
-which are numbers that only grow. When the database is lost, `FoundJournal` reads the records from
-all disks that are left, works out how far they continue each backup without a gap, and loads their
-rows on top of the restored backup.
+A node that has too few other nodes in its cluster backs its database up to some of the disks that
+store its objects. On the same disks it keeps a *journal*, an encrypted log of the rows that have
+changed since. When the database is lost, `disk_recovery` restores a backup. It uses `FoundJournal`
+to find out how far the journal on the remaining disks continues each backup without a gap, and to
+load the journal's rows on top of the restored backup.
 
-The database goes on changing while a backup is written. So a backup names two positions in its
-`JournalLink`: it has all changes up to `after`, and may have some up to `until`. A record's `span`
-gives the positions that the record covers, up to and including `span.last`. Records are encrypted,
-and are stored in files called segments. Small objects are stored in the database itself, in the
-table `SMALL_BODIES`, so the journal has their bytes too.
+Each change of a row has a *position*, a number that only grows. A *record* of the journal has the
+rows that changed in a range of positions, its `span`, which ends with `span.last`. The module
+`segments` reads the records from the journal's files.
+
+Small objects are stored in the database itself, in the table `SMALL_BODIES`, so the journal has
+their bytes too.
 """
 
 import json
@@ -45,8 +46,8 @@ class Continuation:
     Attributes:
         records: The records to replay, the oldest first.
         end: The position that backup and records reach together; 0 if the backup has no position.
-        doubt: A message that says why the node may have acknowledged changes after `end`; "" if it
-            provably has not.
+        doubt: A warning that says why changes after `end` may have been acknowledged to clients,
+            and are now lost; "" if there provably were no such changes.
     """
 
     records: Sequence[Record] = ()
@@ -85,7 +86,10 @@ class FoundJournal:
     def continuation(self, link: JournalLink) -> Continuation:
         """Return the records that continue a backup, and whether later changes may be lost.
 
-        `link` has the positions of the backup.
+        Args:
+            link: The backup's positions. The database goes on changing while a backup is written,
+                so the backup has all changes up to `link.after`, and may have some changes up to
+                `link.until`. Both are 0 for a backup that was made without a journal.
         """
         after, until = link.after, link.until
         if not after:
@@ -100,7 +104,8 @@ class FoundJournal:
             # rows with those, so nothing is replayed.
             return Continuation(end=after, doubt=self._describe_gap(after))
         # Look for proof of later changes: a newer backup, or a later record that lies beyond a gap
-        # or cannot be decrypted.
+        # or cannot be decrypted. A later record that the chain does reach is no such proof: it
+        # belongs to a large change whose last record is not there.
         has_newer_backup = max(self._backed_up.values()) > end
         has_later_changes = has_newer_backup or any(
             not chains.reaches(record.span.last) or not self._can_decrypt(record)
@@ -114,7 +119,11 @@ class FoundJournal:
         return segments.key_id_of(record) in self._keys
 
     def _doubt_about_end(self, end: int) -> str:
-        """Return "" if a disk proves that the journal really ends at `end`; else a warning."""
+        """Return "" if a disk proves that the journal really ends at `end`; else a warning.
+
+        A disk proves that if its backup or its records get as far as `end`, and nothing suggests
+        that the disk has missed later records.
+        """
         for disk, on_disk in self._on_disks.items():
             has_end = self._backed_up.get(disk) == end or on_disk.last_position() >= end
             # `may_lack_end`: the journal went on without this disk, or a file is unreadable.
@@ -139,13 +148,15 @@ class FoundJournal:
     def replay(
         self, records: Sequence[Record], loader: tables.Loader, columns: Mapping[str, list[str]]
     ) -> None:
-        """Give each row that the records mention its last state, through `loader`.
+        """Update the restored database, so that each row in the records has its newest state.
 
         All those rows are deleted first, and then only their final states are inserted. Applying
         the records one by one could break a unique constraint, because the backup has some rows
         that are newer than the first records.
 
         Args:
+            records: The records of a `Continuation`, the oldest first.
+            loader: Deletes and inserts rows in the database into which the backup was restored.
             columns: The names of each table's columns, as the backup lists them.
 
         Raises:
@@ -175,10 +186,11 @@ class FoundJournal:
         pending: Mapping[str, set[Any]],
         readers: Mapping[str, _RowReader],
     ) -> Iterator[tuple[str, list[Any]]]:
-        """Yield table and values for the newest state of each pending row, unless it was deleted.
+        """Yield the table and the newest values of each changed row, except for deleted rows.
 
-        `pending` has the primary keys of each table. A key is removed from it once its newest
-        record has been seen.
+        Args:
+            pending: For each table, the primary keys of the rows whose newest state is still to be
+                found. This method removes each key once it has seen that state.
         """
         for table, changes in self._newest_first(records):
             pending_keys, reader = pending[table], readers[table]

@@ -1,18 +1,21 @@
 """Reads what the database knows about many bodies at once, as input for the census.
 
-A body is the stored bytes of an object, named by their SHA-256. It is kept as files: whole copies,
-or pieces of an erasure code. The census is the background task that counts which members (the nodes
-of this region) have these files, and queues repairs. `read` gives it, with one query for each batch
-of hashes:
+A *body* is the stored bytes of an object, named by their SHA-256. It is stored as files: whole
+copies, or pieces of an erasure code. Only a small body is stored *inline*, which means in the
+database. The *census* is the background task that finds out which members (the nodes of this
+cluster, or region) have each body's files, and queues repairs. Its stored result for one body is
+called a *count*, although it is a row of several facts and not a number.
 
-- whether an object or an upload still uses the body,
-- the files of the body on this node,
-- the result of the previous count (`Count`),
+The census calls `read` with a list of hashes, and learns for each body:
+
+- whether an object or an upload still uses the body (`Use`),
+- which files of the body this node has,
+- the body's previous count (`Count`),
 - the body's entry in the repair queue (`Item`).
 
-A small body is stored "inline", which means in the database and not in a file. A storage class is
-an external S3 endpoint to which bodies can move. A body is "kept" if something refers to it, but
-wants no files of it on the nodes.
+A body is *needed* if an object or an upload wants its files on the nodes. It is only *kept* if
+something refers to it but wants no such files. An example is a body that has moved to a *storage
+class*, which is an external S3 endpoint.
 """
 
 from collections.abc import Mapping, Sequence
@@ -31,8 +34,8 @@ from rs3gw.storage.core.pieces import WHOLE, Piece
 from rs3gw.storage.disks import body_locations
 from rs3gw.storage.disks.blobs import EMPTY_SHA256
 
-# The changes that members have reported to this node: by the body's hash, and then by the member's
-# name, the files that the member now has of the body.
+# The files that members have newly reported to this node. `reported[sha256][member]` describes all
+# files that this member now has of this body.
 Reported = Mapping[str, Mapping[str, holdings.Report]]
 # For how many milliseconds a body with too few copies counts as a new write whose copies are still
 # on their way. After these ten minutes a missing copy counts as lost, even if this node never saw
@@ -44,14 +47,15 @@ class Count(NamedTuple):
     """The result of counting a body: its row of `RegionBody`, without its hash, size and time.
 
     Attributes:
-        nodes: The files that count towards the body's protection, as text with one node's name for
-            each file.
-        holdings: The exact files of each node, as text; "" if no node has more than one whole copy.
+        nodes: Which nodes have files that protect the body, as text with one word for each file. If
+            each of them has one whole copy, the words are simply the nodes' names.
+        holdings: The exact files of each node, as text; "" if `nodes` already says everything.
         is_needed: Whether an object or an upload needs the body on the region's disks.
         is_settled: Whether the body needs no repair and no move.
         has_right_count: Whether the body has the right number of files, even if some of them are
-            on a node that stands in for a full node.
-        was_protected: Whether the body has ever had all its copies or pieces.
+            on a substitute node, because the node on which they belong has no room.
+        was_protected: Whether the body has ever had all its copies or pieces, or is too old to be a
+            new write that still waits for them.
         had_object: Whether an object has ever referred to the body.
     """
 
@@ -75,7 +79,8 @@ class Item(NamedTuple):
     Attributes:
         kind: The step to carry out, such as "fetch" or "drop".
         is_requested: Whether an error or a job asked for the step, and not the census itself.
-        disk: The disk, or the source of a fetch, whose worker thread carries out the step.
+        disk: Selects the worker thread that carries out the step. It names a disk, or the source
+            of a fetch.
         job: The ID of the `HealingJob` that the step belongs to; 0 for none.
         live_copies: How many copies the body has left. Items with fewer copies run first.
         damaged_files: The names of this node's files that a check has found damaged, separated by
@@ -107,7 +112,7 @@ class Facts(NamedTuple):
         was_protected: Whether the body has had all its copies, or is too old to be a new write.
         disks: This node's files of the body, each with the ID of its disk.
         reported: The members that have newly reported on the body, each with its files.
-        last_count: The result of the previous count; None if the census has no row for the body.
+        last_count: The previous count; None if the census has stored none for the body.
         item: The body's entry in the repair queue; None if it has no entry.
     """
 
@@ -129,7 +134,8 @@ class Body(NamedTuple):
     Attributes:
         size_bytes: The best known size of the body; 0 if no source gives a size.
         counted_bytes: The size that the previous count recorded; 0 without a previous count.
-        since_ms: Since when the previous count has applied, in Unix milliseconds; 0 without one.
+        since_ms: Since when the body has been in the condition that the previous count found, such
+            as unused or short of copies. It is in Unix milliseconds; 0 without a previous count.
     """
 
     sha256: str
@@ -146,15 +152,15 @@ class _BodyColumns(NamedTuple):
         object_bytes: The size of an object with this body; 0 if the body is a part of an object,
             and None if no object refers to the body.
         has_upload: Whether the body is a part of an unfinished multipart upload.
-        is_kept: Whether the body is listed as kept, although it may have no object.
+        is_kept: Whether the table `KeptBody` lists the body, as for an object in quarantine.
         is_marked: Whether a file of the body on this node is marked as about to be deleted.
         has_classes: Whether the region has any storage class, to which bodies can move.
         inline_bytes: The body's size if it is stored in this node's database.
         disk: The disk of this node's first whole copy, if it has one.
         file_bytes: The size of that copy.
         has_further_files: Whether this node has files of the body besides that copy.
-        counted_bytes: The size in the census's row; None if the census has no row.
-        since_ms: Since when that row has applied, in Unix milliseconds; None without a row.
+        counted_bytes: The size that the previous count recorded; None without a previous count.
+        since_ms: As in `Body`, but None without a previous count.
     """
 
     sha256: str
@@ -297,7 +303,8 @@ def _body_of(
         reports: By the member's name, the files that the member has newly reported for this body.
         all_disks: The disk of each file of the body on this node. It is None if this node has at
             most one whole copy, whose disk the row itself names.
-        old_before_ms: A body whose count dates from before this time is not a new write.
+        old_before_ms: A needed body whose `since_ms` is before this time is no longer a new write.
+            It gets `was_protected`, so that its missing copies count as lost.
     """
     body, count = row.body, row.last_count
     was_protected = count is not None and bool(
@@ -311,6 +318,7 @@ def _body_of(
         reported.append((node, holding))
         reported_bytes = max(reported_bytes, bytes_in_report)
 
+    # Take the size from the first source that knows it.
     size_bytes = body.file_bytes or body.inline_bytes or reported_bytes or body.counted_bytes or 0
     if all_disks is not None:
         disks = tuple(all_disks.items())

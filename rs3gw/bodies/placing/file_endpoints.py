@@ -1,27 +1,24 @@
-"""Defines the requests with which a node has another node store files of a body.
+"""Defines the requests with which one node stores the files of an object on another node.
 
-A body is the stored bytes of an object. Its files are whole copies, or pieces of an erasure code.
-A `Piece` names one file of either kind. Its `k` is the number of files that are needed to restore
-the body, so whole copies have `k` = 1.
+A *body* is the stored bytes of an object. Its files are whole copies, or pieces of an erasure code.
+Despite its name, a `Piece` identifies one file of either kind. Its `k` is the number of files that
+are needed to restore the body, so whole copies have `k` = 1.
 
-Files are written in *segments* of about 2 MiB into temporary files. A segment has the next bytes of
-each file, as a list of buffers (`Block`). The last segment has an `Ending` with the body's hash,
-and makes the receiver move the files into place.
+There are three endpoints, which `member_files` calls and `own_files` serves:
 
-This module has the three endpoints, and the wire format of `WRITE_FILES`. `member_files` is the
-client of these endpoints, and `own_files` serves them.
+- `WRITE_FILES` writes the files. Most of this module encodes and decodes its request.
+- `DISCARD_FILES` deletes the temporary files of a write that is given up.
+- `KEEP_FILES` asks which files a node has already, and keeps them for a new object.
 
-A request to `WRITE_FILES` is a series of segments. Each consists of the length of its head in four
-bytes, the head in JSON, and then the data bytes of each file. The head has one checksum in `sums`
-for each file whose bytes are sent, and each file gets `size` bytes. These fields of the head carry
-the `Terms`, which tell the receiver how to store the files:
+Files are sent in *segments* of about 2 MiB. A segment has the next bytes of each of the receiver's
+files, as a list of buffers (`Block`). The first segment creates temporary files. The last segment
+has an `Ending` with the body's hash, and makes the receiver move the files into place.
 
-- `name`: a text that equal bodies share, such as their hash, so that they get the same disks.
-- `file_size`: the final size of each file; 0 if it is not known.
-- `purpose`: whether the files are for a client's write, for a repair, or soon to be deleted.
-- `apart_from`: files that the node has already, and whose disks must get no new one.
-- `kept_share`: the fraction of each disk that must stay free for clients.
-- `may_lose`: how many of the files may be given up because their disks are slow.
+A request to `WRITE_FILES` has one or more segments, each of a different body and laid out like so:
+
+1. The length of the head, in four bytes.
+2. The head, in JSON. `_encode_one` explains its fields.
+3. The data of each file, one file after the other. The data of whole copies is sent only once.
 """
 
 import json
@@ -52,8 +49,8 @@ class SegmentWrite:
 
     Attributes:
         files: The temporary files to write to. None for the first segment, which creates them.
-        terms: How the node is to choose its disks: for example, which disks to avoid, and how much
-            of each disk must stay free.
+        terms: The options for storing the files: for example, which disks to avoid, and how much of
+            each disk must stay free.
         is_background: Whether the write gives way to the disk accesses of clients.
     """
 
@@ -78,9 +75,11 @@ class WriteAnswer(TypedDict):
     """A node's answer to one segment.
 
     Attributes:
-        files: The temporary files that have taken the segment: by piece, the disk and the name.
+        files: The temporary files to which the segment was written. The key is a `Piece` as text,
+            and the value is the file's disk and name.
         full_disks: How many disks had no room.
-        holding: After the last segment, all files that the node has of the body.
+        holding: After the last segment, all files that the node has of the body, in the compact
+            form that `holdings.from_report` parses.
     """
 
     files: dict[str, tuple[str, str]]
@@ -104,15 +103,22 @@ def _encode_one(write: SegmentWrite) -> list[Block]:
     sent_pieces = write.sent_pieces
     head = {
         "pieces": list(map(str, sorted(segment.data))),
+        # Each file gets `size` bytes at `offset`. `sums` has one CRC-64 for each file that is sent.
         "offset": segment.offset,
         "size": segment.size_bytes,
         "sums": [_sum_of(segment.data[piece]) for piece in sent_pieces],
         "files": {str(piece): file for piece, file in write.files.items()} if write.files else None,
+        # A text that equal bodies share, such as their hash, so that they get the same disks.
         "name": terms.name,
+        # The final size of each file; 0 if it is not known.
         "file_size": terms.file_bytes,
+        # Whether the files are for a client's write, for a repair, or only buffer an upload.
         "purpose": terms.purpose.value,
+        # Files that the receiver has already, and whose disks must get no new file.
         "apart_from": list(map(str, terms.apart_from)),
+        # The fraction of each disk that must stay free for the writes of clients.
         "kept_share": terms.kept_share,
+        # How many of the files may be given up because their disks are slow.
         "may_lose": terms.may_lose,
         "background": write.is_background,
         "end": _encode_ending(ending) if ending else None,
@@ -125,8 +131,9 @@ def _encode_one(write: SegmentWrite) -> list[Block]:
 def _encode_ending(ending: Ending) -> dict[str, object]:
     """Return the JSON form of the ending that comes with a body's last segment.
 
-    `headers` are the final headers of pieces, which overwrite provisional ones. Unlike in the head,
-    `sums` are the checksums to store with a whole copy; "" for pieces, which contain their own.
+    A coded piece may have been written with a provisional header, which its entry in `headers`
+    overwrites. The head's `sums` check the transfer, but these `sums` are the block checksums to
+    store with a whole copy. They are "" for coded pieces, which contain their own.
     """
     return {
         "sha256": ending.sha256,
@@ -202,7 +209,7 @@ def _decode_ending(fields: Mapping[str, Any], file_bytes: int) -> Ending:
 
 
 def _parse_piece(text: str) -> Piece:
-    """Parse a piece's `k` and number, such as "4.2"; raise `ValueError` if no code has it."""
+    """Parse a piece's `k` and number, such as "4.2"; raise `ValueError` if they are invalid."""
     piece = Piece.parse(text)
     # A piece is valid if it gives a valid file name. Any hash will do for that test.
     if not pieces.is_file_name(piece.file_name("0" * pieces.HASH_CHARS)):

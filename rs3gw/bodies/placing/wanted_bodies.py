@@ -1,8 +1,11 @@
-"""Decides whether this node needs an object's bytes before it applies the object's event.
+"""Decides whether another node must send this node an object's bytes, and not only its metadata.
 
-The bytes are called the body, and the event is the record of the write. The question arises when a
-member, another node of this region, sends an event without having placed the body's files first. A
-holder is a node that the region's placement map names for a body.
+Each write is replicated to the other nodes of the cluster, its *members*, as an *event* with the
+object's metadata. The object's bytes, the *body*, belong only on the few nodes that the placement
+map names for that body, its *holders*.
+
+`from_member` is called when a member offers bodies to this node, and when a member's event arrives
+although the member has not yet stored the body on the holders.
 """
 
 from rs3gw.bodies import body_holders, coded_counts
@@ -12,12 +15,20 @@ from rs3gw.storage.disks import incoming_files
 
 
 def from_member(sha256: str, size_bytes: int) -> bool:
-    """Return whether the sending member has to bring this node a whole copy before the event.
+    """Return whether this node wants a whole copy of a body before it applies the body's event.
 
-    That is so if this node is a holder that lacks the body and has room for it. A holder without
-    room takes the event alone, and the next member with room later fetches the body. A body that is
-    to be erasure-coded needs no whole copy, because the sender stores its pieces.
+    All of these conditions must hold, in the order of the code:
+
+    1. This node is a holder of the body.
+    2. A body of this size is stored as whole copies, for which `code_for` returns 1. For a body
+       that is to be erasure-coded, the sender stores the pieces itself.
+    3. This node does not have the body yet.
+    4. The cluster cannot already read the body from erasure-coded pieces. `groups_of` is empty
+       unless such pieces exist, and "as safe as 1" copy means that reliable nodes can restore it.
+    5. This node has room. A holder without room applies the event without the body, and the next
+       member with room later fetches the body.
     """
+    # The functions of `coded_counts` take a list of bodies.
     body = [(sha256, size_bytes)]
     return (
         identity.load().node_id in body_holders.holder_ids(sha256)

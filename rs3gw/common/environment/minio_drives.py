@@ -1,8 +1,9 @@
-"""Names the folders and variables that a node uses on drives which MinIO has, or had.
+"""Helps a node to run on MinIO's drives, and to read MinIO's arguments and environment variables.
 
 A node that takes over from MinIO runs on the same drives, and keeps its own files in a hidden
-folder beside MinIO's. These helpers are used before Django's settings are read, so this module must
-not need the settings.
+folder beside MinIO's files. This module names and creates that folder, and warns of folders that
+MinIO could erase. It also expands MinIO's ranges of drives, and reads MinIO's variables.
+These helpers are used before Django's settings are read, so they must not need the settings.
 
 A *drive* is a folder that was given to MinIO, usually a mount point. A *disk* is the folder in
 which the node stores objects: either the drive itself, or the hidden folder on it.
@@ -23,7 +24,7 @@ SYSTEM_FOLDER = ".minio.sys"
 # The node's folder on such a drive. MinIO takes every folder for a bucket, unless its name begins
 # with a dot.
 OWN_FOLDER = ".rs3gw"
-# The setting that lists the drives to take over.
+# The name of the node's setting that lists the drives to take over.
 SETTING = "RS3GW_MINIO_DRIVES"
 # MinIO's variables for the name and the password of its root user.
 ROOT_KEY_VARIABLES = ("MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD")
@@ -72,7 +73,7 @@ def has_minio_or_own_folder(drive: Path) -> bool:
 
 
 def disk_paths_for(name: str) -> tuple[str, str]:
-    """Return the two paths that a disk on the drive `name` may have: its top and hidden folder."""
+    """Return the two paths that a disk on a drive may have, such as /mnt/a and /mnt/a/.rs3gw."""
     return str(Path(name)), str(Path(name, OWN_FOLDER))
 
 
@@ -81,15 +82,19 @@ def make_own_folder(folder: Path) -> None:
 
     Errors are ignored, because the code that uses the folder reports them.
     """
-    # Check first, because on a frozen file system even the creation of an existing folder would
-    # hang.
+    # Check first whether the folder exists. On a frozen file system (as after `fsfreeze`), `mkdir`
+    # would hang even for an existing folder.
     if folder.name == OWN_FOLDER and not os.access(folder, os.F_OK):
         with suppress(OSError):
             folder.mkdir(mode=0o700)
 
 
 def why_unsafe(folder: str | Path) -> str:
-    """Return a warning if MinIO would take this folder for a bucket and could erase it; else ""."""
+    """Return a warning if MinIO could erase the node's files in this folder; else "".
+
+    MinIO takes each folder at the top of its drives for a bucket, unless the name begins with a
+    dot. So /mnt/a and /mnt/a/data are unsafe on the drive /mnt/a, and /mnt/a/.rs3gw is safe.
+    """
     path = Path(os.path.realpath(folder))
     drives = (top for top in (path, *path.parents) if os.access(top / SYSTEM_FOLDER, os.F_OK))
     drive = next(drives, None)

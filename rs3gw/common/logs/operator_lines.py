@@ -1,8 +1,8 @@
 """Prints what a starting node tells its operator, as plain text or as lines of the JSON log.
 
-These lines bypass `logging`. They must appear at any log level, some are printed before the
-settings are read, and the first password must not leave the machine. (A new node prints its first
-admin's password, and `logging` may export its records to a collector of OpenTelemetry.)
+These lines bypass `logging`, for three reasons. They must appear at any log level. Some are printed
+before the settings are read. And a new node prints its first admin's password, which must not leave
+the machine, whereas `logging` may export its records to an OpenTelemetry collector.
 
 For a JSON log, the module also routes Python's own warnings and crash reports into `logging`, so
 that no plain text gets between the JSON lines.
@@ -23,7 +23,7 @@ logger = logging.getLogger("rs3gw")
 
 
 def formatted(text: str) -> str:
-    """Return a text unchanged, or as one JSON object if the node's log is JSON."""
+    """Return a text as a line of the JSON log, or unchanged if the node's log is plain text."""
     if not _is_json():
         return text
     now_utc = clock.from_ms(int(clock.now() * 1000))
@@ -34,7 +34,7 @@ def formatted(text: str) -> str:
 
 
 def note(text: str) -> None:
-    """Print a note on standard error; as plain text, it begins with the program's name."""
+    """Print a text on standard error, as a line of the JSON log or with the prefix "rs3gw: "."""
     line = formatted(text) if _is_json() else f"rs3gw: {text}"
     sys.stderr.write(f"{line}\n")
 
@@ -69,6 +69,7 @@ def _is_json() -> bool:
 
     if settings.configured:
         return bool(settings.RS3GW_LOG_FORMAT == "json")
+    # Django has not read the settings yet, so look the value up in the environment.
     try:
         value = env.raw_value(FORMAT_SETTING)
         if not value:
@@ -77,6 +78,7 @@ def _is_json() -> bool:
             if settings_file:
                 value = env_file.read(settings_file).get(FORMAT_SETTING)
     except SettingError:
-        # A file cannot be used. That error is reported later, when the settings are read.
+        # The settings file or a variable cannot be used. That error is reported later, when the
+        # settings are read.
         return False
     return (value or "").strip().lower() == "json"

@@ -1,8 +1,9 @@
 """Maps the header of an SQLite database's WAL index, the `-shm` file, into memory.
 
 SQLite changes that header with each commit of any process. So reading the mapped header shows,
-without a query or a system call, whether anything was committed since the last look. See
-https://www.sqlite.org/walformat.html for the layout.
+without a query or a system call, whether anything was committed since the last look.
+`commit_detection` reads the whole header for that purpose, and `wal_sync` reads only its checksum.
+See https://www.sqlite.org/walformat.html for the layout.
 """
 
 import mmap
@@ -19,15 +20,17 @@ _CHECKSUM = slice(40, 48)
 class WalIndex:
     """The mapped `header` of one database's `-shm` file.
 
-    The constructor takes the path of the database itself.
+    Create instances only through `open_once`. The descriptor of the `-shm` file must never be
+    closed, because closing any descriptor of a file releases all POSIX locks that this process has
+    on the file, including SQLite's.
 
-    The file is never closed, because closing any descriptor of a file releases all POSIX locks that
-    this process has on the file, including SQLite's.
+    Args:
+        path: The path of the database itself, without `-shm`.
     """
 
     def __init__(self, path: str) -> None:
-        # This connection is kept only to stay open. While it is, SQLite neither deletes nor
-        # truncates the file.
+        # This connection is kept only to stay open. While a connection is open, SQLite neither
+        # deletes nor truncates the `-shm` file.
         self._connection = sqlite3.connect(path, check_same_thread=False)
         try:
             # Any read makes SQLite create the `-shm` file if it is missing.
@@ -40,8 +43,8 @@ class WalIndex:
         self.header = mmap.mmap(descriptor, _HEADER_BYTES, access=mmap.ACCESS_READ)
 
 
-# Keeps two threads from mapping the same header. The spare mapping would be closed when it is
-# dropped, and so release the locks.
+# Keeps two threads from mapping the same header. The spare mapping would be garbage-collected,
+# which closes its descriptor and so releases SQLite's locks.
 _opening = threading.Lock()
 # The headers that this process has mapped, by the path of their database.
 opened: dict[str, WalIndex] = {}
@@ -55,7 +58,10 @@ def open_once(path: str) -> None:
 
 
 def checksum(path: str) -> int:
-    """Return the header's checksum, which changes with each commit; 0 if it is not mapped."""
+    """Return the checksum in a database's header, which changes with each commit.
+
+    The result is 0 until `open_once` has mapped the header of the database at `path`.
+    """
     index = opened.get(path)
     # The number is signed, so that callers can store it as a signed 64-bit integer.
     return int.from_bytes(index.header[_CHECKSUM], signed=True) if index else 0

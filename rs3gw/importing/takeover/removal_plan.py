@@ -1,13 +1,18 @@
-"""Previews the removal of MinIO's files, and says why the removal cannot run now.
+"""Previews the removal of MinIO's files after a takeover, and says what prevents the removal.
 
-A takeover copies the objects on the drives of a stopped MinIO into this region ("here"), and gives
-each version a `TakenVersion` record. The removal then deletes the files of those keys whose
-versions are all "settled": verified, repaired, or replaced by a client. The catalog
-(`minio_catalog`) lists what is on the drives, and MinIO's "traces" are file times that show whether
-it has run again.
+In a *takeover*, a node copies the objects from the drives of a stopped MinIO into its own cluster
+("here"). Afterwards the operator can start a job, `file_removal`, that deletes MinIO's files. The
+takeover's page and REST API show the preview (`current`), and the job asks `why_not_now` before
+each step. This module deletes nothing.
 
-A region is a cluster of nodes, and a key is the name of an object. `minio_catalog.state()` has the
-catalog's general facts, and is None if there is no usable catalog.
+The takeover has a `TakenVersion` record for each object version. A version is *settled* if MinIO's
+files of it are no longer needed: its copy here was verified or repaired, or a client has deleted or
+overwritten it. The removal deletes the files of a key (an object's name) only if all versions of
+the key are settled.
+
+The *catalog* (`minio_catalog`) is the list of what a scan has found on the drives.
+`minio_catalog.state()` has its general facts, such as the buckets, and is None without a usable
+catalog.
 """
 
 from dataclasses import dataclass
@@ -29,7 +34,7 @@ from rs3gw.importing.drives import (
 )
 from rs3gw.importing.takeover import file_deletion
 
-# How many of the remaining files a report names.
+# The most paths that `files_left` returns.
 LEFT_NAMED_MAX = 1000
 NO_FILES = "This node has no files of MinIO."
 _NO_RIGHT = (
@@ -76,8 +81,10 @@ def current() -> RemovalPlan:
             bucket=OuterRef("bucket"), key=OuterRef("key")
         )
         records = records.exclude(Exists(unsettled_of_same_key))
-    # These two states are unsettled, and mean that no copy of the version is here.
+    # These two unsettled states mean that no copy of the version is here. The loop misses such
+    # records if a client has deleted their bucket, because `in_state` then leaves them out.
     never_here = (TakenState.MISSING, TakenState.UNEXPLAINED)
+    # The removal visits only the buckets that have an import job.
     imported_buckets = [job.bucket for job in takeover_status.jobs()]
     totals = (
         records.filter(bucket__in=imported_buckets)
@@ -98,7 +105,8 @@ def why_not_now() -> str:
     """Return the reason why MinIO's files may not be removed now; "" if they may."""
     takeover = takeover_status.current()
     catalog = minio_catalog.state()
-    # The status may be a few seconds old, so the drives are read again for traces of MinIO. There
+    # `takeover` may be a few seconds old, so read MinIO's "traces" afresh. These are the times at
+    # which MinIO last used each drive, and `catalog.traces` has the times that the scan saw. There
     # are no traces if no drive that answers has MinIO's files.
     present_traces = traces.read(open_drives.answering())
     if takeover is None or not present_traces:
@@ -107,7 +115,8 @@ def why_not_now() -> str:
         return "MinIO has run on these drives. Stop it, and restart the node."
     if catalog is None or not takeover.may_remove:
         return f"{takeover.headline}. {takeover.advice}"
-    # The number is None while the objects' copies are not counted yet, which is an obstacle too.
+    # A degraded object has fewer copies or pieces here than it should. Their number is None until
+    # they are counted, which is an obstacle too.
     if protection_status.current().degraded_objects != 0:
         return "Some objects lack their protection. The page Protection says what is missing."
     return ""

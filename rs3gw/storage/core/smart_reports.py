@@ -1,12 +1,14 @@
 """Reads from the output of `smartctl --json` whether a drive is about to fail.
 
-A *report* is that output, parsed. ATA, SCSI and NVMe drives each fill in different keys of it.
+`smart_checks` runs smartctl, and passes the parsed output, the *report*, to `warning_in`. ATA, SCSI
+and NVMe drives each fill in different keys of the report.
 """
 
 from collections.abc import Iterator
 from typing import Any
 
-# For the ID of an ATA attribute: the lowest count that gives a warning, and what is counted.
+# An ATA drive reports numbered counters, its SMART attributes. This maps the IDs of three of them
+# to the lowest count that gives a warning, and to the words for what is counted.
 # Healthy drives replace a few sectors over the years, but have none that they cannot read.
 _SECTOR_COUNTS = {
     5: (100, "reallocated sectors"),
@@ -25,7 +27,8 @@ WORN_OUT_PERCENT = 100
 def warning_in(report: Any) -> str | None:
     """Return a sentence that names the signs of failure in a report; "" for a healthy drive.
 
-    The result is None if the report is malformed, or has neither such signs nor a health status.
+    None means that the drive's health is unknown: the report is malformed, or has neither signs of
+    failure nor the result of the drive's own health check (`smart_status`).
     """
     try:
         if signs := list(_signs_of_failure(report)):
@@ -43,7 +46,7 @@ def _signs_of_failure(report: Any) -> Iterator[str]:
         counts_defects = any(word in attribute.get("name", "") for word in _DEFECT_WORDS)
         if attribute["id"] in _SECTOR_COUNTS and counts_defects:
             count_min, description = _SECTOR_COUNTS[attribute["id"]]
-            # Some drives keep other counters in the upper bytes.
+            # Use only the lowest 16 bits, because some drives keep other counters above them.
             sector_count = attribute["raw"]["value"] & 0xFFFF
             if sector_count >= count_min:
                 yield f"{description} ({sector_count})"

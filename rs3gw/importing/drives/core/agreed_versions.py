@@ -1,13 +1,15 @@
-"""Decides which versions a key has, although MinIO's drives are missing, outdated or damaged.
+"""Decides which versions of an object exist, when MinIO's drives are missing or disagree.
+
+The import from MinIO's drives calls `agree` for each key (object name) that it reads there.
 
 MinIO spreads each object over an "erasure set" of drives, one shard on each, and any `data_shards`
-of the shards give the object. Each drive keeps its own list of the key's versions (`Record`s, from
-its file `xl.meta`), and these lists can differ. A drive's "place" is its position in the set. A
-"healing" drive is a replacement that MinIO had not finished filling.
+of the shards give the object. Each drive keeps its own list of the key's versions, in its file
+`xl.meta`, with one `Record` for each version. These lists can differ. A drive's "place" is its
+position in the set. A "healing" drive is a replacement that MinIO had not finished filling.
 
 As in MinIO, an object exists if at least `data_shards` drives have it, and a delete marker exists
-if half of the drives have it. A version on fewer drives counts as deleted only if the drives that
-are missing or healing cannot explain that.
+if at least half of the drives have it. A version on fewer drives is "doubtful" if unreadable or
+healing drives can explain the shortage. Otherwise it is a "leftover" of a delete or a failed write.
 """
 
 from collections import defaultdict
@@ -18,8 +20,8 @@ from typing import NamedTuple
 from rs3gw.importing.core import xl_meta
 from rs3gw.importing.core.xl_meta import Record, Version
 
-# One drive's records of a key: empty if the drive lacks the key, and None if the drive cannot be
-# read.
+# One drive's copy of a key's list of versions. It is empty if the drive lacks the key, and None if
+# the drive cannot be read.
 Copy = Sequence[Record] | None
 
 
@@ -42,11 +44,12 @@ class Held(NamedTuple):
 
 @dataclass(slots=True)
 class Agreement:
-    """The versions of a key on which the drives agree, the oldest first.
+    """What the drives of an erasure set, taken together, say about the versions of a key.
 
     Attributes:
-        doubtful: The versions that too few drives have to be read, but that missing drives may
-            have too, or that healing drives may have had.
+        versions: The versions that are on enough drives to be read, the oldest first.
+        doubtful: The versions that are on too few drives to be read, but may not have been deleted:
+            unreadable drives may have them, or drives that were replaced may have had them.
         has_leftovers: Whether some drives have a version that was deleted, or never completed.
     """
 
@@ -71,7 +74,7 @@ def agree(copies: Sequence[Copy], healing: Collection[int] = ()) -> Agreement:
     decided_ids = set()
     writes = sorted(by_write, key=_time_of)
     # Take the newest write first. In a bucket without versioning every write has the version id
-    # `null`, and only the newest write that counts is kept.
+    # `null`. So once a write is found readable or doubtful, older writes with its id are skipped.
     for version_id, modified_ns in reversed(writes):
         if version_id in decided_ids:
             continue
@@ -82,11 +85,14 @@ def agree(copies: Sequence[Copy], healing: Collection[int] = ()) -> Agreement:
         version = xl_meta.parse_version(next(iter(largest_group.values())))
         read_quorum, write_quorum = _quorums(version, len(copies))
         if version.is_deleted:
-            # This is no delete marker, but a record that MinIO hides from clients.
+            # This is no delete marker. The version is deleted, and MinIO keeps its record only
+            # until a replica or the data in a remote tier is deleted too.
             continue
         # The number of readable healing drives that lack this version. The drives that they replace
         # may have had it.
         unhealed = sum(place not in holders and copies[place] is not None for place in healing)
+        # In the best case the unreadable drives have the version too. Unhealed drives cannot help
+        # to read the version, but their predecessors may have helped to acknowledge its write.
         might_be_readable = len(holders) + unreadable >= read_quorum
         might_have_been_acknowledged = len(holders) + unreadable + unhealed >= write_quorum
         if len(holders) >= read_quorum:
@@ -94,7 +100,7 @@ def agree(copies: Sequence[Copy], healing: Collection[int] = ()) -> Agreement:
         elif might_be_readable or might_have_been_acknowledged:
             agreement.doubtful.append(version)
         else:
-            # This write does not count, so an older write with the same id may still count.
+            # This write is a leftover, so an older write with the same id may still be the version.
             agreement.has_leftovers = True
             continue
         decided_ids.add(version_id)
@@ -109,11 +115,11 @@ def _time_of(write: tuple[str, int]) -> int:
 
 
 def _group_by_write(copies: Sequence[Copy]) -> dict[tuple[str, int], list[dict[int, Record]]]:
-    """Sort the drives' records by the write that made them, named by version id and time.
+    """Group the drives' records by the write that made them, named by version id and time.
 
-    Each write has a list of groups. A group has the records with the same header, by their drives'
-    places. A write can have several groups, because a drive that has missed a change of tags or
-    locks has another header. The shards on such a drive are still good.
+    Each write maps to a list of groups. A group has the records whose `header`, MinIO's summary of
+    the version, is identical, by their drives' places. Usually a write has one group. A drive that
+    has missed a change of tags or locks has another header, but its shard is still good.
     """
     by_header: dict[bytes, dict[int, Record]] = defaultdict(dict)
     for place, records in enumerate(copies):
@@ -128,9 +134,10 @@ def _group_by_write(copies: Sequence[Copy]) -> dict[tuple[str, int], list[dict[i
 
 
 def is_unknown(copies: Sequence[Copy], healing: Collection[int] = ()) -> bool:
-    """Return whether over half of the drives are unreadable or healing.
+    """Return whether too few drives are reliable to prove that a key does not exist.
 
-    Those drives may then have a key of which the other drives know nothing.
+    That is so if over half of the drives are unreadable or healing. A key may then have been
+    written to those drives alone. The arguments are those of `agree`.
     """
     unreliable = sum(copy is None or place in healing for place, copy in enumerate(copies))
     return 2 * unreliable > len(copies)
@@ -138,6 +145,9 @@ def is_unknown(copies: Sequence[Copy], healing: Collection[int] = ()) -> bool:
 
 def is_bucket(holders: int, lacking: int, drives: int) -> bool:
     """Return whether a folder is a bucket, rather than a deleted bucket on an outdated drive.
+
+    The folder counts as deleted only if at least half of all drives lack it, and more drives lack
+    it than have it.
 
     Args:
         holders: How many drives of the set have the folder.
@@ -151,8 +161,8 @@ def is_bucket(holders: int, lacking: int, drives: int) -> bool:
 def _quorums(version: Version, drives: int) -> tuple[int, int]:
     """Return a version's read quorum and write quorum, as numbers of drives.
 
-    The read quorum is needed to read the version. The write quorum had the version when MinIO
-    acknowledged the write, and is always more than half of the drives.
+    The read quorum is how many drives must have the version for it to be read. The write quorum is
+    how many had to store it before MinIO acknowledged the write, always more than half of them.
     """
     stored = version.stored
     if stored is None:
