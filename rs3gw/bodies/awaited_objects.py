@@ -1,20 +1,19 @@
-"""Finds the files that look unused on this node, but that another running node still needs.
+"""Keeps this node from deleting files that look unused here, but that another node still needs.
 
-A *body* is the stored bytes of an object, named by their SHA-256. The *members* are the nodes of
-this region (cluster), and each has an *index*, its database of objects. A body may be stored here
-long before the replicated change that creates its object arrives, and may have no other copy until
-then. So before this node deletes a body that nothing refers to, it asks the other members.
+A *body* is the stored bytes of an object, named by their SHA-256. Before this node deletes bodies
+that nothing in its *index* (its database of objects) refers to, `steps.deletes` asks the *members*,
+the other nodes of the cluster, through this module. There are three reasons to ask:
 
-The pieces of an erasure-coded body are of use only together, so all of them stay while any member
-or its backup needs the body. A running backup *holds* the files that it needs, which keeps them
-from being deleted. The module `absent_writers` does this module's job for members that are down.
+- A body may be stored here long before the replicated change that creates its object arrives, and
+  may have no other copy until then. See `among`.
+- The *pieces* of an erasure-coded body are of use only together, so all of them must stay while
+  any member has the object. `among` covers this too.
+- A backup of a member's index contains no bodies. Instead it *holds* the files that it refers to,
+  which keeps that member from deleting them. A held piece is of use only if the pieces on other
+  nodes stay too. See `needed_by_backups`.
 
-The table `RegionBody` has one row for each body. Its column `had_object` says whether an object on
-this node has ever referred to the body, and `is_needed` whether an object or an upload does so now.
-`nodes` lists who stores the body: a node's ID stands for a whole copy, and a word with a "/" for a
-piece or for a further copy on the same node.
-
-A *file name* is the body's hash for a whole copy, and the hash with a suffix for a piece.
+`handle_reference_request` answers these questions on the other side. Only running members are
+asked; the module `absent_writers` deals with members that are down.
 """
 
 from collections.abc import Collection, Sequence
@@ -42,12 +41,17 @@ REFERENCED_BODIES = Endpoint(
     answer=json_of(list[str]),
     timeout_seconds=10.0,
 )
-# Selects the bodies whose objects were all deleted. `fetch_where_in` appends the list of hashes.
+# The table `RegionBody` has one row for each body, with the hash as its primary key. `had_object`
+# says whether an object on this node has ever referred to the body, and `is_needed` whether an
+# object or an upload does so now.
+# This selects the bodies whose objects were all deleted. `fetch_where_in` appends the hashes.
 _DELETED = (
     "SELECT sha256 FROM replication_regionbody WHERE had_object AND NOT is_needed AND sha256 IN"
 )
 # These querysets select hashes. They are lazy, and each use narrows them and queries anew.
 _NEVER_USED = RegionBody.objects.filter(had_object=False).values_list("pk", flat=True)
+# The column `nodes` has a word for each file of the body. A whole copy is just its node's ID. The
+# word has a "/" for a piece, and for a second or later copy on the same node.
 _WITH_PIECES_OR_FURTHER_COPIES = RegionBody.objects.filter(nodes__contains="/").values_list(
     "pk", flat=True
 )
@@ -59,6 +63,7 @@ class BackupNeeds(NamedTuple):
     """The bodies that the backups of other members may need.
 
     Attributes:
+        hashes: The bodies that must not be deleted yet.
         is_certain: False if a member has not answered. `hashes` then has all bodies asked about.
     """
 
@@ -67,10 +72,11 @@ class BackupNeeds(NamedTuple):
 
 
 def among(names: Collection[str]) -> set[str]:
-    """Return the hashes of those unused bodies that a running member needs, or may need.
+    """Return the hashes, among `names`, of the bodies that a running member's index refers to.
 
     `names` are the hashes of bodies that nothing on this node refers to. The members are asked only
-    about those in `_ASKED_ABOUT`. If any member does not answer, all of those count as needed.
+    about a body that has never had an object here, or that has pieces or several copies on one
+    node. If any member does not answer, all the bodies that were asked about are returned.
     """
     peers = body_requests.reachable_peers()
     if not peers:
@@ -85,11 +91,12 @@ def among(names: Collection[str]) -> set[str]:
 def needed_by_backups(hashes: Sequence[str]) -> BackupNeeds:
     """Return the unused bodies whose pieces the backup of a running member may need.
 
-    Call this after `among` has shown that no member has the object. Until then, a member could
-    still begin a backup that needs the body. A body with a file on a nearly full disk is not kept
-    for the backups of others.
+    Pass only hashes that `among` has not returned, because a member that still has the object could
+    begin a backup after it was asked. A body is left out if one of its files is on a nearly full
+    disk of this node.
     """
-    # A region uses erasure coding only if its operator has set a protection goal.
+    # There is a plan for pieces only if the operator has set how many disks or nodes may fail.
+    # Without that setting, the cluster uses no erasure coding.
     piece_plan = body_holders.current_plan().pieces
     peers = body_requests.reachable_peers() if piece_plan else []
     if not peers:
@@ -101,10 +108,15 @@ def needed_by_backups(hashes: Sequence[str]) -> BackupNeeds:
 
 
 def _pieces_to_ask_about(hashes: Sequence[str]) -> list[str]:
-    """Return the file name of one piece of each body that could be kept for others' backups."""
+    """Return the file name of one piece of each body that could be kept for others' backups.
+
+    A piece's file name is the body's hash with a suffix. One piece stands for the whole body,
+    because a backup holds all files of a body together.
+    """
     full_disk_ids = {disk.id for disk in working_folders() if unused_bodies.is_nearly_full(disk)}
     piece_names = []
     for sha256, disk_id_by_file in body_locations.file_names(hashes).items():
+        # This is "" if this node has only whole copies of the body.
         piece_name = next(filter(pieces.is_coded, disk_id_by_file), "")
         has_room = full_disk_ids.isdisjoint(disk_id_by_file.values())
         # A body that this node's own backup holds stays anyway, so there is no need to ask yet. Its
@@ -115,13 +127,16 @@ def _pieces_to_ask_about(hashes: Sequence[str]) -> list[str]:
 
 
 def _claimed_by(peers: Sequence[NodeInfo], names: list[str]) -> set[str] | None:
-    """Return the names that any of these members needs; None if a member has not answered."""
+    """Return the hashes or piece names that any member needs; None if one has not answered."""
     replies = call_many(peers, REFERENCED_BODIES, names)
     return None if replies.errors else set[str]().union(*replies.answers.values())
 
 
 def is_any_only_here() -> bool:
-    """Return whether this node has the only copy of an unused body that a member may need."""
+    """Return whether this node has the only copy of an unused body that a member may need.
+
+    A node that is leaving the cluster asks this, because it may yet have to hand such a body over.
+    """
     # An item of this kind is a queued task to delete an unused body.
     queued_for_delete = HealingItem.objects.filter(kind=ItemKind.DELETE).values("sha256")
     own_node_id = identity.load().node_id
@@ -130,22 +145,25 @@ def is_any_only_here() -> bool:
 
 
 def expect(names: Collection[str]) -> None:
-    """Record that new objects will use these bodies, even if deleted objects had the same bytes.
+    """Record that new objects will refer to the bodies with these hashes.
 
-    This resets `had_object`, so that `among` asks the members before the bodies are deleted.
+    This matters if a deleted object had the same bytes: its body has `had_object` set, and could be
+    deleted without asking. Resetting `had_object` makes `among` ask the members about that body.
     """
     deleted = [sha256 for (sha256,) in database.fetch_where_in(_DELETED, (), list(names))]
     if deleted:
         rows = RegionBody.objects.filter(pk__in=deleted, is_needed=False)
+        # `commit.run` calls the function in a database transaction.
         commit.run(partial(rows.update, had_object=False))
 
 
 @serve(REFERENCED_BODIES)
 def handle_reference_request(_: Caller, names: list[str]) -> list[str]:
-    """Return those of the names that this node needs.
+    """Answer a member's `REFERENCED_BODIES` request: return the names that this node needs.
 
-    A plain hash asks whether the index refers to the body. The name of a piece asks whether a
-    backup needs that piece. Invalid names, and those beyond the size of a batch, are ignored.
+    A plain hash asks whether the index refers to the body. The file name of a piece (the hash with
+    a suffix) asks whether a backup holds the body. Invalid names are ignored, and so are all names
+    after the first `BATCH_ROWS`.
     """
     names = list(filter(pieces.is_file_name, names[: body_queue.BATCH_ROWS]))
     # A backup first pauses all deletes, then records the files that it holds, and then ends the

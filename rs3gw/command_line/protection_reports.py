@@ -1,10 +1,12 @@
-"""Formats the output of `rs3gw protection` and `rs3gw protection set`.
+"""Formats the output of the commands `rs3gw protection` and `rs3gw protection set`.
 
 The "protection" of a region (a cluster) is the number of disks or nodes that may fail without the
-loss of an object. The nodes achieve it with copies or with erasure coding. An object is in its
-"final form" once it has exactly the copies or coded pieces that the setting asks for. A `Report` is
-a decoded REST response, and `wanted` is its part that describes one setting and the space that this
-setting needs.
+loss of an object. An operator sets it, and the nodes achieve it with copies or with erasure coding.
+An object is in its "final form" once it has exactly the copies or coded pieces that the setting
+asks for.
+
+A `Report` is a decoded REST response, or a part of one. A parameter named `wanted` is the part that
+describes one setting and the space that it needs (`WantedProtection` on the server).
 """
 
 from collections.abc import Iterator
@@ -17,17 +19,21 @@ from rs3gw.common.units import format_bytes, format_duration
 def status(report: Report) -> Iterator[str]:
     """Yield the wanted and the actual protection, the space in use, and advice on failed disks."""
     wanted = report["wanted"]
-    # The guide is the advice on the disks. It is None for a user who may not see the nodes.
+    # The guide has a headline on the state of the disks, and the steps that the operator should
+    # take. It is None for a user who may not see the nodes.
     guide = report.get("guide")
     if "may_fail" in report:
         # These lines say how many disks and nodes may fail now, and how much room is left.
         yield from shared_reports.answers(report)
     elif guide:
+        # The response of a node with an older release lacks `may_fail`.
         yield f"{guide['headline']}."
     yield f"Wanted:   {_summary(wanted)}"
+    # "Counted" is the protection that the stored objects really have.
     actual_protection = " ".join(shared_reports.protection(report))
     yield f"Counted:  {actual_protection}"
     if report.get("uncoded_bytes"):
+        # This much data of large objects is not yet in the code that the setting asks for.
         yield f"To code:  {format_bytes(report['uncoded_bytes'])}"
     yield from _space(wanted)
     if wanted["shortfall"]:
@@ -43,7 +49,7 @@ def status(report: Report) -> Iterator[str]:
 
 
 def change(report: Report) -> Iterator[str]:
-    """Yield the preview of a new setting: the old and new protection, space and duration."""
+    """Yield the preview that `protection set` prints: old and new setting, space and duration."""
     old_setting = report["before"]
     yield f"Wanted:   {_summary(old_setting)}"
     if not report["is_change"]:
@@ -76,11 +82,13 @@ def progress(report: Report) -> str:
 
 
 def _summary(wanted: Report) -> str:
+    """Return one line that says what may fail under a setting, and how objects are stored."""
     return f"{wanted['headline']}. {wanted['detail']}"
 
 
 def _space(wanted: Report) -> Iterator[str]:
     """Yield how much disk space the objects take now, and will take in their final form."""
+    # Small objects are always kept as copies, and only large ones can be erasure-coded.
     # `object_size` counts each object once. `used` and `final` include all copies and pieces.
     object_size = format_bytes(wanted["small_bytes"] + wanted["large_bytes"])
     used, final = format_bytes(wanted["used_bytes"]), format_bytes(wanted["final_bytes"])
@@ -93,7 +101,7 @@ def _space(wanted: Report) -> Iterator[str]:
 
 
 def _held_back(wanted: Report) -> Iterator[str]:
-    """Yield the reason why the setting is not being applied yet, if the node gives one."""
+    """Yield the node's message about a change that has to wait for free space, if any."""
     if text := wanted.get("held_back"):
         yield f"Waiting:  {text}"
 

@@ -1,12 +1,12 @@
 """Passes the identity of a request's sender to another node, which then answers as that person.
 
-A request for data that belongs to one node is relayed there by whichever node received it
-(`cluster.relay`). The receiving node checks the password, API token or session, and calls
-`describe`. The owning node calls `admit` with that description. No password, token or cookie
-travels between the nodes.
+Some admin pages and REST requests concern the state of one particular node. The node that the
+client has contacted relays such a request to the node concerned (`cluster.relay`). The first node
+checks the password, API token or session, and calls `describe`. The second node calls `admit` with
+that description. No password, cookie or secret of a token travels between the nodes.
 
-A *login* is a person's account. The *staff* are the people who may see the state of nodes. A region
-is a cluster of nodes. Two regions can be paired, so that one is the standby of the other.
+A *login* is a person's account, a Django `User`. The *staff* (`is_staff`) are the people who may
+see the state of nodes. A person's rights come from a *role*, or else from individual permissions.
 """
 
 from dataclasses import dataclass, field
@@ -33,8 +33,8 @@ class RelayedToken:
     Attributes:
         digest: The hash by which the token is stored.
         role: The role to which the token limits its user.
-        sources: The IDs of the login and the tokens from which this token was made. The token is
-            invalid once any of them has been ended, for example by revoking it.
+        sources: What this token was made from, such as the ID of the login and the hashes of other
+            tokens. The token is invalid once any of them has *ended*, for example by a revocation.
     """
 
     digest: str
@@ -50,9 +50,11 @@ class RelayedLogin:
     Attributes:
         name: The person's user name; for a command, the user of the operating system.
         role: The person's role. It is empty for a person with individual `permissions`.
-        is_shared: Whether the login is replicated between paired regions. A standby region allows
-            such a login less than its own logins.
-        is_command: Whether the sender is a command, which needs no login and has all rights.
+        permissions: The person's Django permissions. It is empty for a person with a role.
+        is_shared: Whether the login is replicated between two paired regions (clusters). A region
+            that is the other's standby gives such a login fewer rights than its own logins.
+        is_command: Whether the sender is an `rs3gw` command, which needs no login and has all
+            rights. `cluster.relay` handles such a sender without `describe` and `admit`.
         token: The API token with which the person has authenticated, if any.
     """
 
@@ -100,21 +102,23 @@ def _individual_permissions(user: User) -> list[str]:
 def admit(login: RelayedLogin) -> tuple[User, ApiToken | None]:
     """Return this node's user for a relayed login, and the API token that limits the request.
 
-    The token is an unsaved copy, or None if the person has used none. Both nodes must agree on the
-    person's rights. So nobody gains rights by going through another node, not even while a demotion
-    is still being replicated, or where two different people have the same name.
+    The token is an unsaved `ApiToken`, or None if the person has used no token.
+
+    The person is admitted only if both nodes know them with the same rights. So nobody gains rights
+    by going through another node, not even while a demotion is still being replicated, or where two
+    different people have the same name.
 
     Raises:
         LoginUnknown: The person is unknown or blocked here, has other rights here, or has used a
-            token that has been ended. The message has no subject, because it is shown after this
-            node's name.
+            token that has been ended. The message, such as "does not know the login of ...",
+            is shown after this node's name.
     """
     user = User.objects.filter(username=login.name, is_active=True, is_staff=True).first()
     token = login.token
     if user is None or (token and sources.has_ended([token.digest, *token.sources])):
         raise LoginUnknown(f"does not know the login of {login.name}, or has seen it end")
     # A login that is replicated between regions must not act as a local login of the same name,
-    # which may be allowed more.
+    # which may have more rights. The reverse case gains no rights, and is therefore allowed.
     is_local_only_here = login.is_shared and not services.is_shared_with_regions(user)
     rights_here = (services.role_of(user) or "", _individual_permissions(user))
     relayed_rights = (login.role, login.permissions)

@@ -1,11 +1,15 @@
 """Lets S3 requests reach objects that an import has not copied into their bucket yet.
 
-An import copies objects from a *source*: another S3 store, or the drives of a stopped MinIO. It is
-*open* until it has been finished or cancelled. An `Entry` describes one version of an object.
+An import copies objects from a *source*: another S3 store, or the drives of a stopped MinIO.
+Clients may already use the bucket while the import is *open*, that is, not finished or cancelled.
+The S3 handlers then use this module to read and list the objects that are still at the source.
 
-The code of imports, `rs3gw.importing`, depends on this package, so this package must not depend on
-it. This module therefore declares what S3 needs as protocols and as `Slot`s, which are callbacks
-that `rs3gw.wiring` connects. A `Slot[[Argument], Result]` is called like a function.
+This module only declares the interface. The implementation is in `rs3gw.importing`, which depends
+on this package and so cannot be imported here. Each `Slot` below is a placeholder for a function,
+which `rs3gw.wiring` fills in. A `Slot[[Argument], Result]` is called like that function, as in
+`source_reads().find_at_source(...)`.
+
+An `Entry` is the metadata of one version of an object.
 """
 
 from collections.abc import Iterator
@@ -33,8 +37,9 @@ class SourceReads(Protocol):
         """Look for an object at the source, and return the version that a client should get.
 
         Args:
-            is_stored: Whether to copy the object into the bucket first. If False, the result may
-                describe an object that exists only at the source (see `is_at_source`).
+            is_stored: True asks to copy the object into the bucket before returning, as a request
+                that changes the object needs. With False, the result may describe an object that
+                exists only at the source (see `is_at_source`).
             version_id: The version to look for; None for the current one.
             held: The imported version that the caller has already found in the bucket, if any. The
                 source may have a newer one.
@@ -45,10 +50,10 @@ class SourceReads(Protocol):
         """
 
     def import_on_demand(self, bucket: Bucket, entry: Entry) -> Entry:
-        """Copy an object from the source into the bucket, and return its current entry.
+        """Copy an object that `is_at_source` into the bucket, and return its entry there.
 
-        A large object stays at the source, and so does any object of an import that copies all
-        versions. `entry` is then returned unchanged.
+        A large object is not copied. Neither is any object of an import that copies all versions,
+        because the older versions must be imported first. `entry` is then returned unchanged.
         """
 
     def open_at_source(
@@ -95,11 +100,13 @@ merged_listings: Slot[[], MergedListings] = Slot()
 # Whether the bucket is being imported from MinIO's drives, so that it needs `merged_listings`.
 is_imported_from_drives: Slot[[Bucket], bool] = Slot()
 # Whether the bucket with this name has an open "exact" import, which keeps the version ids and
-# dates that the objects have at the source.
+# dates that the objects have at the source. Lifecycle rules wait for such an import, because an old
+# version may look like the current one until all versions have arrived.
 is_exact_import_open: Slot[[str], bool] = Slot()
 
 
 def is_at_source(entry: Entry) -> bool:
     """Return whether an object exists only at the source of an import."""
-    # Such an entry has no row in the database, and `headers.imported` describes its origin.
+    # Such an entry has no row in the database. `headers.imported` has the import's notes on the
+    # object's origin. Copied objects can have those notes too, so they alone do not tell.
     return entry.row_id is None and bool(entry.headers.imported)

@@ -1,13 +1,16 @@
-"""Announces this node's hardware to the region, and works out which hardware the nodes share.
+"""Announces this node's hardware to the cluster, and works out which hardware the nodes share.
 
-Several members (nodes of the region) may run on one machine and use the same drives. Their copies
-of an object then fail together. Each node therefore publishes a *label* by gossip, with short names
-for its machine, its file systems and its drives. `own_label` builds this node's label. `current`
-compares the labels of all members, with the help of `core.drive_sharing`.
+Several nodes of a cluster (its *members*) may run on one machine and use the same drives. Their
+copies of an object then fail together, and their free space exists only once. The reports on what
+may fail and on the room left call `current` to take that into account.
+
+Each node publishes a *label* by gossip: a short text, built by `own_label`, with hashed names for
+the node's machine, file systems and drives. `current` compares the labels of all members.
 
 A *disk* is a folder in which a node stores objects, and a *drive* is the hardware beneath it. A
-`Hardware` has the names of the file systems and drives beneath one folder. A `NodeHardware` is the
-content of a label: the machine's name, and the `Hardware` of the data directory and of each disk.
+`Hardware` has the names of the file systems and drives beneath one folder. A `NodeHardware` is a
+parsed label: the machine's name, and the `Hardware` of each disk and of the *data directory*, where
+the node has its database.
 """
 
 import socket
@@ -32,9 +35,10 @@ from rs3gw.storage.disks.shared_space import Space, space_at
 def current() -> Sharing:
     """Return which machines and drives the members share, without a request or a disk read.
 
-    Releases before 0.6.0 publish no label. The hardware of such a member is guessed from a "twin",
-    which is another member that looks alike (see `_hardware_of_twin`), and the member is reported
-    as `assumed`. The label of a member that is down may be replaced by a twin's too.
+    Releases before 0.6.0 publish no label. Such a member is assumed to have the hardware of its
+    *twin*, another member with the same host address and the same total size of disks. The result
+    lists the members without a label in `assumed`. A member that is down may get the hardware of
+    its twin too, because its label may be out of date.
     """
     own_hardware = _own_hardware()
     members = (cluster.self_info(), *cluster.peers())
@@ -64,7 +68,8 @@ def own_label() -> str:
 def _own_hardware() -> NodeHardware | None:
     """Return this node's hardware as the other nodes read it from its label.
 
-    A label may be shortened. Reading it back lets all nodes come to the same result.
+    A label has a limited length, and leaves out the disks and drives that do not fit. Using the
+    label instead of the full facts lets this node come to the same result as the others.
     """
     return drive_labels.parse(own_label())
 
@@ -79,9 +84,11 @@ def _hardware_while_down(
 ) -> NodeHardware:
     """Return the best guess at the hardware of a node that is down.
 
-    The name of a machine changes when it restarts, so the node's last label may be out of date. The
-    label is used if a running node has the same machine. Otherwise the hardware of a running twin
-    is preferred.
+    A machine's name is a hash of its boot ID. After a reboot, the running nodes on a machine
+    announce a new name, while the label of a node that is still down has the old name.
+
+    So the node's last label is trusted if a running node announces the same machine. Otherwise the
+    result is the hardware of a running twin, or the last label if there is no such twin.
     """
     announced = known[node.node_id]
     running = [
@@ -101,7 +108,7 @@ def _hardware_of_twin(
     assumed to share their drives.
     """
     if not node.size_bytes:
-        # Two nodes that report no size do not look alike for that reason.
+        # The node reports no size. That must not match another node that reports none either.
         return None
     for other in sorted(members, key=lambda member: member.node_id):
         is_alike = _host_of(other) == _host_of(node) and other.size_bytes == node.size_bytes
@@ -110,9 +117,11 @@ def _hardware_of_twin(
     return None
 
 
+# The decorator only marks code that exists for the sake of nodes that still run release 0.5.0.
 @fallback_for(Level.V0_5_0)
 def _unshared_hardware(node: NodeInfo) -> NodeHardware:
     """Return made-up hardware that shares nothing, for a node without a label or a twin."""
+    # Any name will do for the file system, because no other node has this made-up machine.
     disk = Hardware(frozenset({"assumed"}))
     return NodeHardware(f"machine of {node.node_id}", disk, (disk,))
 
@@ -123,7 +132,7 @@ def _host_of(node: NodeInfo) -> str:
 
 
 def _unshortened_hardware() -> NodeHardware:
-    """Return this node's machine, and the hardware of its data directory and of each disk."""
+    """Return this node's hardware in full, before it is cut to the length of a label."""
     machine, data_directory = _machine_and_data_directory(str(settings.RS3GW_DATA_DIR))
     if settings.RS3GW_BODY_STORE == "s3":
         # The objects are at an S3 endpoint, so the node has no disks for them.
@@ -132,12 +141,14 @@ def _unshortened_hardware() -> NodeHardware:
     if not disks:
         # A node without listed disks keeps its objects in its data directory.
         return NodeHardware(machine, data_directory, (data_directory,))
+    # A drained disk has been emptied, and stores no objects any more.
     working = [disk for disk in disks if disk.is_working and disk.use != DiskUse.DRAINED]
     # `by_drive` groups the disks that fail together, and each group is announced as one disk.
     disk_hardware = tuple(_hardware_of(group) for group in by_drive(working))
     return NodeHardware(machine, data_directory, disk_hardware)
 
 
+# `resettable` registers the cache, so that a reset of the process's state clears it too.
 @process_state.resettable
 @lru_cache(maxsize=8)
 def _machine_and_data_directory(path: str) -> tuple[str, Hardware]:

@@ -1,19 +1,16 @@
 """Builds a cache key that is equal for bodies that get the same repair `Decision`.
 
-A body is the stored bytes of an object, and a decision says what repair it needs. The census, which
-counts the files of all bodies, caches its decisions, so that it need not decide anew for each
-write. Its cache key has two parts. The caller supplies the first: the facts about a body, such as
-where its files are. This module builds the second, from the body's size and from the order in which
-the nodes are ranked for storing it. The first nodes of that order are the body's *holders*, and the
-later nodes *stand in* for a holder that is full.
+A *body* is the stored bytes of an object, and a `Decision` says what repair a body needs. Deciding
+anew for each written body would be slow, so `census.verdicts` caches the decisions. Its cache key
+consists of the facts about a body, such as where its files are, and of the result of `Likeness.of`.
 
-The members are the nodes of the region. `region.factor` is the replication factor, which is the
-number of holders that a body should have. `region.copies` is the number of copies that the operator
-has asked for; it can be larger, because a node can keep copies on several disks.
+`Likeness.of` covers the two inputs that differ for almost every body: its size, and its ranking of
+the nodes. The first nodes of that ranking are the body's *holders*, which should store it. The
+later nodes are *stand-ins*, which store it in place of a holder that is full.
 
-A decision compares the size only with free space, and turns to the stand-ins only if a holder lacks
-space. So neither the size nor the stand-ins matter for a body that is kept as whole copies and fits
-everywhere. This module decides nothing; it only leaves those two facts out of the key.
+A decision uses the size only to test for free space, and the stand-ins only if a holder lacks
+space. So if a body is kept as whole copies and fits everywhere, its holders alone can be the key.
+For example, all small bodies with the holders A and B get the key `frozenset({"A", "B"})`.
 """
 
 from collections.abc import Hashable, Sequence
@@ -22,30 +19,37 @@ from rs3gw.bodies.core.body_facts import RegionState
 
 
 class Likeness:
-    """Builds cache keys for bodies that are kept as whole copies, in one state of the region."""
+    """Builds cache keys for bodies that are kept as whole copies, in one state of the cluster.
+
+    Args:
+        region: That state. Its `members` are the nodes. Its `factor` is the replication factor: how
+            many holders a body should have, or 0 for all nodes. Its `copies` is the number of
+            copies that the operator has asked for, or 0 if that is not set. `copies` can exceed
+            `factor`, because a node can keep copies on several disks.
+    """
 
     def __init__(self, region: RegionState) -> None:
         self._region = region
-        # `certain_bytes` is a cautious estimate of a member's `rebuild_bytes`, which is the free
-        # space that repairs may use. `devices` are the file systems of this node.
+        # `rebuild_bytes` is the free space that repairs may use. `certain_bytes` is that space
+        # rounded down, because nodes do not report small changes to each other.
         room_per_member_disk = [
             member.room.certain_bytes // max(1, member.working_disks)
             for member in region.members.values()
         ]
+        # `devices` are the file systems of this node.
         room_per_own_device = [room.rebuild_bytes for room in region.devices.values()]
         # The least room on any member (per disk) and on any file system of this node. A body that
         # is smaller than this passes every test of room that a decision makes.
         self._ample_bytes = min([*room_per_member_disk, *room_per_own_device])
 
     def of(self, size_bytes: int, holders: Sequence[str]) -> Hashable | None:
-        """Return the part of the cache key that stands for a body's size and its order of nodes.
+        """Return the part of the cache key that stands for a body's size and ranking of nodes.
 
         Return None if the exact size or the stand-ins may matter, so that the body needs a decision
         of its own.
 
         Args:
-            holders: The first nodes in the body's order, as many as the replication factor says;
-                all nodes if the factor is 0.
+            holders: The IDs of the body's holders, in the order of its ranking.
         """
         may_lack_room = size_bytes >= self._ample_bytes
         has_too_few_holders = len(holders) < self._region.factor

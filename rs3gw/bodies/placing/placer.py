@@ -1,21 +1,19 @@
 """Stores the files of one body on their nodes, and works around the nodes and disks that fail.
 
-A body is the stored bytes of an object, given here as a pair of its SHA-256 and its size. Its files
-are whole copies (`k` = 1), or pieces of an erasure code of which any `k` restore it. The files that
-the placement map asks for are its *final form*.
+A *body* is the stored bytes of an object; the type `Body` is a pair of its SHA-256 and its size.
+Its files are whole copies (`k` = 1), or *pieces* of an erasure code of which any `k` restore it.
+The files that the body should have in the *region* (the cluster) are its *final form*. A write is
+*safe* once enough files are stored to acknowledge it to the client, which can be fewer.
 
-The `Placer` works in rounds. It gets a plan from a `WritePlanner`, sends the files through a
-`FileStream`, and learns from the nodes' answers. In a healthy region the first round stores all
-files. A further round reads the body again, and gives the files of a failed node or disk to others.
+The code that writes a body creates a `Placer` for it, and usually calls `complete`. That method
+works in *rounds* of three steps:
 
-`Files` is a plan that lists the files of each node, and a `Holding` has the files that one node
-has, grouped by disk. A stream has a `Share` for each node, with the files that the node was `asked`
-to write, those that it is still writing (`pieces`), and its last answer (`result`). The `Terms` of
-a share tell the node how to choose its disks. A stream sends a body in parts, its *segments*.
+1. A `WritePlanner` makes a plan (`Files`), which lists the files that each node should have.
+2. A `FileStream` reads the body, and sends the missing files to their nodes, segment by segment.
+3. `learn` records which files were stored, and which nodes or disks have failed.
 
-A *region* is the cluster of nodes. A write is *safe* once enough files are stored to acknowledge it
-to the client, which can be fewer than the final form. A body's `name` is its SHA-256, or a
-temporary name while the hash is not known yet.
+In a healthy region the first round stores all files. A further round reads the body again, and
+gives the files of a failed node or disk to others.
 """
 
 import hashlib
@@ -64,7 +62,8 @@ class Placer:
     Attributes:
         need: What the write requires: how many nodes must have the body, and which can be reached.
         own: The ID of this node.
-        stored: The files that each node has synced to its disks so far.
+        stored: By node ID, the files that the node has safely on disk so far. A `Holding` groups a
+            node's files by disk. The caller may pass in the files that exist already.
     """
 
     def __init__(self, need: Need, stored: holdings.Holdings | None = None) -> None:
@@ -79,10 +78,14 @@ class Placer:
         self._own_error: OSError | BodyStoreDown | None = None
         # When the nodes last stored or confirmed their files; see `_renew_if_due`.
         self._renewed_at = clock.monotonic()
+        # False once erasure coding has failed on this node.
         self._can_code = True
 
     def planner(self, name: str, size_bytes: int) -> WritePlanner:
-        """Return a planner that knows the region's state, and the failures of this write so far."""
+        """Return a planner that knows the region's state, and the failures of this write so far.
+
+        `name` is the body's SHA-256, or a temporary name while the hash is not known yet.
+        """
         planner = planners.for_body(name, size_bytes, self.need, self._obstacles)
         if not self._can_code:
             planner.k = 1
@@ -97,7 +100,9 @@ class Placer:
         self._can_code = False
 
     def next_files(self, planner: WritePlanner) -> Files:
-        """Return the set of files to complete in the next round; empty if no more can be stored.
+        """Return the plan for the next round; empty if no more files can or need be stored.
+
+        The plan may include files that are stored already.
 
         Raises:
             RegionFull: The region has no room for the body's final form.
@@ -112,7 +117,11 @@ class Placer:
             ) from None
 
     def _may_keep_here(self, planner: WritePlanner) -> bool:
-        """Return whether one copy on this node is enough for now, as for an asynchronous write."""
+        """Return whether one copy on this node is enough for now.
+
+        That is so only for an asynchronous write, whose other files are stored later, and only
+        while this node can take the copy and the region has plenty of room for those other files.
+        """
         must_wait_for_other_nodes = self.need.waits
         if must_wait_for_other_nodes or not planner.takes_copy(self.own):
             return False
@@ -124,6 +133,8 @@ class Placer:
 
     def complete(self, body: Body, read: Read) -> None:
         """Store the missing files of a body, and raise an error unless the write is then safe.
+
+        `read` is called once in each round that sends files.
 
         Raises:
             RegionFull: The region has no room for the final form.
@@ -144,8 +155,8 @@ class Placer:
             except BodyMissing:
                 # The body cannot be read again, so the files stored so far have to be enough.
                 break
-            # After a long round, the nodes may have deleted files again. One more round then asks
-            # them what they still have.
+            # After a long round, a nearly full node may already have deleted its files as garbage.
+            # The loop then runs once more, so that `_renew_if_due` asks what the nodes still have.
             if is_complete and clock.monotonic() - self._renewed_at < RENEW_SECONDS:
                 break
             planner = self.planner(sha256, size_bytes)
@@ -195,21 +206,25 @@ class Placer:
         is_named: bool = True,
         can_read_again: bool = True,
     ) -> FileStream:
-        """Return a stream that writes the missing ones of these files. Some must be missing.
+        """Return a stream that writes those of the planned files that are not stored yet.
 
-        It first commits the database rows of the files that this node has stored so far.
+        Pass the stream to `learn` once it has been sent. This method first commits the database
+        rows of the files that this node has stored so far, because the choice of disks reads them.
 
         Args:
+            files: The plan. At least one of its files must be missing.
             may_lose: How many files a node may abandon because their disks are slow.
             is_named: Whether `planner.name` is the body's real hash.
-            can_read_again: False if these files will be the only source for a further round. The
-                stream then waits for slow nodes as long as it needs them to restore the body.
+            can_read_again: False if the body arrives only once, so that a further round has to
+                restore it from the files of this stream. The stream then drops slow nodes only if
+                at least `k` files remain.
         """
         self.record_own_files()
         missing = file_sets.missing_from(files, self.stored)
         # All files of a plan have the same `k`, and therefore the same size.
         any_file, *_ = next(iter(missing.values()))
         file_bytes = Stripes(any_file.k, planner.size_bytes).file_bytes
+        # The `Terms` tell each node how to choose the disks for its new files.
         terms = {
             node: Terms(
                 name=planner.name,
@@ -238,10 +253,15 @@ class Placer:
         return stream
 
     def learn(self, stream: FileStream) -> None:
-        """Record which files a stream has stored, and which nodes were too slow or have failed."""
+        """Record which files a stream has stored, and which nodes were too slow or have failed.
+
+        The stream has a `Share` for each node. `asked` are the files that the node was asked to
+        write, `pieces` are those that it is still writing, and `result` is its last answer.
+        """
         if not self.stored:
-            # Count the time until the renewal from the stream's last segment, not from now, because
-            # the first node may have had its files long before the last one answered.
+            # These are the first files, so start the timer of `_renew_if_due`. Start it at the
+            # stream's last segment and not now, because a fast node may have had its files long
+            # before the slowest node answered.
             self._renewed_at = stream.ended_at
         for share in stream.shares:
             if share.is_overdue:
@@ -252,7 +272,7 @@ class Placer:
                 self._learn_from(share, stream.k)
 
     def _learn_from(self, share: Share, k: int) -> None:
-        """Record which files a node has stored, and why it has taken fewer than it was asked to."""
+        """Record which files a node has stored, and add an obstacle if it has taken too few."""
         node, result = share.node_id, share.result
         # `apart_from` has the planned files that the node had before this stream.
         planned_count = len(share.asked) + len(share.terms.apart_from)
@@ -272,11 +292,13 @@ class Placer:
         is_peer_without_files = node != self.own and not taken_count
         if result.full_disks:
             self._obstacles.full_disks[node, k] = result.full_disks
-            # The two `record_` calls warn later writes too.
+            # `_obstacles` lasts only for this write. The two `record_` calls warn later writes too.
             planners.record_full_disk(node)
             if is_peer_without_files:
+                # `file_bytes` is 0 if the body's size is not known yet.
                 write_room.record_refusal(node, size_bytes=max(1, share.terms.file_bytes))
         elif is_peer_without_files:
+            # Another node has taken nothing although no disk was full, so treat it as down.
             self._obstacles.down.add(node)
 
     def _renewing(self, sha256: str, chunks: Iterable[bytes]) -> Iterator[bytes]:
@@ -298,7 +320,7 @@ class Placer:
             self._renewed_at = clock.monotonic()
 
     def read_stored(self, body: Body) -> Iterator[bytes]:
-        """Yield a body from the files that the region has; raise `BodyMissing` if that fails."""
+        """Read a body back from its stored files; raise `BodyMissing` if that fails."""
         self.record_own_files()
         try:
             yield from read_checked(body)
@@ -308,7 +330,9 @@ class Placer:
     def refusal(self, planner: WritePlanner) -> StorageError:
         """Return the error that best tells the client why the write could not be made safe."""
         # This node's own error explains the failure only if the write needed no second node.
+        # `rule.copies` is the number of nodes that must have the body.
         needs_one_node = not cluster_selectors.registered_peers() or self.need.rule.copies == 1
+        # `BodyStoreDown` comes from a node that keeps its bodies at an S3 endpoint.
         if needs_one_node and isinstance(self._own_error, BodyStoreDown):
             return self._own_error
         would_lack_room_with_all_nodes_up = planner.is_kept_out_by_room()

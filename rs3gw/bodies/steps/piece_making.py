@@ -1,14 +1,15 @@
-"""Makes the missing pieces, and the missing additional copies, of a stored body in one pass.
+"""Makes the missing files of a stored body: its erasure-coded pieces, or its additional copies.
 
-A body is the stored bytes of an object, given here as a pair of its SHA-256 and its size. Its files
-are whole copies (`k` = 1), or pieces of an erasure code of which any `k` restore it. Each file goes
-to a separate disk. The repair queue calls this module after a disk was lost, and when a body is
-converted to another code. A `Piece` names a file of either kind, and `Terms` are the instructions
-by which a node chooses the disks for its new files.
+A *body* is the stored bytes of an object; the type `Body` is a pair of its SHA-256 and its size.
+Its files are whole copies (`k` = 1), or pieces of an erasure code of which any `k` restore it. The
+type `Piece` names a file of either kind. Each file goes to a separate disk.
 
-If other nodes have all the missing pieces, the pieces are copied from there. Otherwise the files
-are computed from the body, wherever that can be read, and are stored only if the bytes that were
-read match the body's hash.
+The repair queue calls `make` after a disk was lost, and when a body is converted to another code.
+It calls `rewrite` for a piece that is damaged.
+
+There are two ways to make files. If other nodes have all the pieces that this node lacks, `_copy`
+fetches them as they are. Otherwise `_compute` reads the body from wherever it is stored, and
+encodes it. Computed files are stored only if the bytes that were read match the body's hash.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -44,10 +45,8 @@ def make(body: Body, decision: Decision, paced: Paced) -> None:
     When the body has to be encoded, the missing pieces of other nodes may be made in the same pass.
 
     Args:
-        decision: `to_make` has the files that this node lacks, and `to_make_for_others` those of
-            other nodes. `present.here` are this node's existing files, and `wanted` says which
-            files each node should have (`wanted.own` for this node, `wanted.files` by node). An
-            existing file that is not wanted is *spare*, and will be deleted later.
+        decision: Says what repair the body needs. Its `to_make` has the files that this node lacks,
+            and must not be empty. Its `to_make_for_others` has the files that other nodes lack.
         paced: Passes chunks on within the bandwidth limit for repairs.
 
     Raises:
@@ -56,7 +55,7 @@ def make(body: Body, decision: Decision, paced: Paced) -> None:
     sha256, _ = body
     own_node = identity.load().node_id
     missing = decision.to_make
-    # All missing files belong to one code.
+    # All missing files have the same `k`.
     k = missing[0].k
     own_terms = _terms(body, k, _own_files_to_avoid(decision), decision.room.kept_share(k))
     # Copy the pieces if the census (the periodic count of all files) has seen them on other nodes.
@@ -66,11 +65,13 @@ def make(body: Body, decision: Decision, paced: Paced) -> None:
         with suppress(BodyMissing):
             _copy(body, [source_of[piece] for piece in missing], own_terms, paced)
             return
-    # Otherwise, or if the copy has not found them, compute the files from the body.
+    # Otherwise, or if those nodes have not delivered the pieces, compute the files from the body.
     for_others = decision.to_make_for_others
     terms = {own_node: own_terms}
     for node, missing_there in for_others.items():
+        # `wanted.files` has all files that each node should have, so these exist there already.
         staying = [piece for piece in decision.wanted.files[node] if piece not in missing_there]
+        # `CLIENT_SHARE` is the usual fraction of a disk that repairs leave free for clients.
         terms[node] = _terms(body, k, apart_from=staying, kept_share=CLIENT_SHARE)
     _compute(body, {own_node: missing, **for_others}, terms, paced)
 
@@ -78,8 +79,9 @@ def make(body: Body, decision: Decision, paced: Paced) -> None:
 def _own_files_to_avoid(decision: Decision) -> list[Piece]:
     """Return this node's existing files whose disks must not get one of the new files.
 
-    These are all existing files if there are enough unused disks. Otherwise they are only the
-    wanted files, so that a new file may share a disk with a spare file.
+    Of the existing files (`present.here`), this node should keep those in `wanted.own`. The others
+    are *spare*, and will be deleted later. All existing files are avoided if enough disks have no
+    file of this code yet. Otherwise a new file may share a disk with a spare file.
     """
     # A device is a group of disks that fail together, and counts as one disk.
     unused_devices, _devices_with_spare_files = decision.devices_for(decision.to_make[0])
@@ -91,10 +93,11 @@ def _own_files_to_avoid(decision: Decision) -> list[Piece]:
 def rewrite(body: Body, piece: Piece) -> None:
     """Compute a damaged piece anew, and replace its file; raise the same errors as `make`.
 
-    The damaged file stays in place until then, because its intact blocks may be needed to restore
-    the body.
+    The damaged file stays in place until the new file is complete, because its intact blocks may be
+    needed to restore the body.
     """
     own_node = identity.load().node_id
+    # No disk is ruled out, and the new file may use the space that is kept free for clients.
     terms = _terms(body, piece.k, apart_from=(), kept_share=0.0)
     # `iter` passes the chunks on without a bandwidth limit.
     _compute(body, {own_node: [piece]}, {own_node: terms}, paced=iter)
@@ -125,8 +128,8 @@ def _compute(body: Body, files: Files, terms: Mapping[str, Terms], paced: Paced)
     that fails makes its pieces itself later.
     """
     sha256, body_bytes = body
-    # `is_named` says that the body's hash is known in advance. `may_give_up` answers whether the
-    # write can do without certain nodes, and a repair never says so.
+    # `is_named` says that the body's hash is known in advance. The stream calls `may_give_up` to
+    # ask whether it may drop nodes for being slow, which a repair never allows.
     stream = FileStream(
         files, terms, expected_bytes=body_bytes, is_named=True, may_give_up=lambda _: False
     )
@@ -142,8 +145,9 @@ def _copy(body: Body, sources: Sequence[StoredPiece], terms: Terms, paced: Paced
     try:
         # A segment is the next bytes of each of the files.
         for segment in _copied_segments(body, sources, paced):
-            # `result.files` are the open temporary files, and None asks for new ones. The result
-            # has none after the last segment, or if all writes have failed.
+            # `result.files` are the temporary files to append to. For the first segment there are
+            # none yet, and passing None creates them. `result.files` is empty again after the last
+            # segment, or if all writes have failed.
             result = own_files.write(SegmentWrite(segment, result.files or None, terms))
             if not result.files:
                 break

@@ -1,13 +1,13 @@
-"""Sends bodies to another region, after asking which of them it needs.
+"""Sends bodies to another region (cluster), after asking which of them that region needs.
 
-A *body* is the stored bytes of an object, named by their SHA-256. An *offer* is a request that
-lists the hashes and sizes of bodies. The peer answers which of them it wants, and which ranges it
-still lacks after an interrupted transfer. A `Push` then sends the bytes. Bodies that were just
-written are pushed without an offer, which saves a round trip.
+A *body* is the stored bytes of an object; the type `Body` is a pair of its SHA-256 and its size.
+Replication calls `send_bodies` for the bodies of the changed objects that it is about to send.
 
-The type `Body` is a pair of a body's hash and its size. The *peer* is the node of the other region
-that is asked. A `Pacing` has the bandwidth limit of a transfer, and says when it must end. The
-peer may name other nodes of its region as the *receivers* of some bodies.
+An *offer* is a request that lists bodies. It goes to the *peer*, one node of the other region. The
+peer answers which bodies it wants, and which byte ranges it still lacks after an interrupted
+transfer. It may also name other nodes of its region as the *receivers* of some bodies. A `Push`
+then sends the bytes to one node. Bodies that were just written are pushed without an offer, which
+saves a round trip.
 """
 
 import contextlib
@@ -60,18 +60,21 @@ def send_bodies(
     later, when it is sent an event (a change of an object) that refers to that body.
 
     Args:
+        client: The connection to the peer.
         offered: The bodies. Small ones, which are stored in the database, are not sent from here.
+        pacing: Has the bandwidth limit, and `must_end`, which says when the transfer has to stop.
         coding: How the bytes are encoded on the way.
         are_new: Whether the bodies were just written. They are then sent without an offer, and only
             the bodies that the peer has not stored after that are offered.
         carried: The batch of events that refers to these bodies, to be sent along with them. If
-            the peer applies the batch, the results are stored in this object.
+            the peer applies the batch, the results are stored in `carried`.
 
     Raises:
-        PeerError: The peer does not answer, or refuses them.
+        PeerError: The peer does not answer, or refuses the bodies.
         TransferInterrupted: The transfer had to end. The peer keeps what it has got.
     """
     files, sent = _distinct_files(offered), SentBytes()
+    # A single body needs no repeated offer, because it does not wait at the peer for later bodies.
     pacing = _renewing(client, files, pacing) if len(files) > 1 else pacing
     new_push = partial(Push, coding=coding, carried=carried)
     if are_new:
@@ -128,7 +131,8 @@ def _renewing(client: PeerClient, files: Sequence[Body], pacing: Pacing) -> Paci
 def _offers(files: Sequence[Body]) -> list[tuple[Sequence[Body], tuple[int, int]]]:
     """Split bodies into groups that fit into one offer each.
 
-    Each group comes with the total bytes of the groups before it, and of the groups after it.
+    Each group comes with its `other_bytes`: the total size of the groups before it, and that of the
+    groups after it. The peer needs both to choose receivers that have room for the whole transfer.
     """
     groups = _groups(files, OFFERED_MAX)
     totals = [sum(size_bytes for _, size_bytes in group) for group in groups]
@@ -139,10 +143,11 @@ def _offer_group(
     client: PeerClient, group: Sequence[Body], other_bytes: tuple[int, int]
 ) -> WantedBodies:
     """Send one offer, and return the peer's answer. `other_bytes` comes from `_offers`."""
+    # `take` would list the bodies that the peer must store itself; see `offer`.
     question = OfferedBodies(bodies=list(group), take=[])
     if any(other_bytes):
         question["other_bytes"] = other_bytes
-    # The question may wait behind bodies on a slow line.
+    # The timeout is long, because on a slow line the offer may queue behind bodies being sent.
     return call(client, WANTED_BODIES, question, timeout_seconds=OFFER_SECONDS)
 
 
@@ -155,8 +160,8 @@ def _offer_and_push(
 ) -> SentBytes:
     """Offer one group of bodies, and send those that the peer wants.
 
-    A body that another transfer is sending to the same peer is left for a later round of the loop.
-    If all remaining bodies are such, `claim` waits a moment, so the loop does not spin.
+    A body that another transfer is sending to the same peer is offered only after that transfer
+    has ended. While only such bodies remain, `claim` waits a moment, so the loop does not spin.
     """
     peer_key, sent = _peer_key(client, pacing), SentBytes()
     while offered:
@@ -179,9 +184,10 @@ def _without_proven(
 ) -> WantedBodies:
     """Return the peer's answer without the bodies for which the peer accepts a proof.
 
-    If the peer already stores a body, a digest that proves that this region has the bytes too can
-    replace the transfer. A transfer that has begun continues without a proof, because the proof may
-    have failed in another process.
+    The peer marks a wanted body as `provable` if its region stores those bytes already, and only
+    needs evidence that this region has them too. This function sends that *proof*, a digest of the
+    bytes, in place of the body. No proof is tried for a body that is partly transferred, because
+    another process may have begun that transfer after a proof had failed.
     """
     # The answer lists the missing ranges of each begun body: in `missing` for the peer itself, and
     # in `missing_at` for the other nodes of its region.
@@ -229,8 +235,11 @@ def offer(
 ) -> WantedBodies:
     """Ask a peer which of these bodies it wants, without sending any.
 
+    Unlike `send_bodies`, this is used within the region, to learn where a large transfer resumes.
+
     Args:
-        must_take: The hashes of the bodies that the peer has to keep itself.
+        must_take: The hashes of the bodies that the peer must store itself, even if they are
+            assigned to other nodes.
     """
     question = OfferedBodies(bodies=list(offered), take=sorted(must_take))
     return call(client, WANTED_BODIES, question)

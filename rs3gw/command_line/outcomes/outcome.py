@@ -15,8 +15,8 @@ from rs3gw.command_line.for_people import cell
 from rs3gw.command_line.printing import format_cell
 
 # The values for placeholders: the command's arguments and options, and the fields of its REST
-# response. If both have the same name, the response wins. Each argument is also there as
-# `given_NAME`, which the response does not hide.
+# response. A field of the response overrides an argument of the same name. So each argument is
+# also available under a second name: `name` as `given_name`, for example.
 Facts = Mapping[str, Any]
 _PLACEHOLDER = re.compile(r"{(?P<name>\w+)}")
 
@@ -28,10 +28,11 @@ class Outcome:
     `sentence` and `next_step` are templates, in which `{name}` stands for the fact of that name.
 
     Attributes:
-        sentence: What is true now. Work that has only begun must not be called done.
-        next_step: The words after "Next:".
+        sentence: Says what the command has done. If the work goes on in the background, the
+            sentence must say that it has begun, not that it is done.
+        next_step: Says what the user can do next. It is printed after "Next:".
         to_copy: Lines that follow the next step, such as a command with a token.
-        details: Lines that follow the sentence, such as a key that is shown only once.
+        details: Lines that follow the sentence, such as a secret key that is shown only once.
         warnings: The warnings from the node's response. Empty texts are left out.
         more_facts: Further values for placeholders. They override facts of the same name.
     """
@@ -59,8 +60,8 @@ class Outcome:
 
 
 # Maps a command, such as "buckets create", to its outcome, or to a function that builds the outcome
-# from the facts. The function returns None if the command has changed nothing. The command then
-# prints its ordinary output.
+# from the facts. The function returns None if the command has changed nothing, and the command
+# then prints its ordinary output instead of an outcome.
 Outcomes = Mapping[str, Outcome | Callable[[Facts], Outcome | None]]
 
 

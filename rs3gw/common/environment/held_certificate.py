@@ -1,9 +1,12 @@
 """Keeps the TLS certificate and its key readable after the node has dropped root's rights.
 
-In a container, the node starts as root and then runs itself again as an ordinary user. MinIO, which
-the node may replace, ran as root, so its private key is often readable by root alone. The node
-therefore calls `read_as_root` before it changes its user, and `hold` afterwards. The new process
-finds the copies with `path_of`.
+In a container, the node (the server) starts as root, changes to an ordinary user, and starts itself
+again with `exec`. MinIO, which the node may replace, ran as root, so its private key is often
+readable by root alone. The node therefore makes copies of both files, in three steps:
+
+1. `read_as_root` reads the files before the user is changed.
+2. `hold` makes the copies after the user is changed, and before the `exec`.
+3. `path_of` finds a copy after the `exec`.
 
 The copies are anonymous files in memory, which outlast `exec` and are gone with the node's
 processes. So no key is written to a disk, and the original keeps its owner and its mode.
@@ -24,9 +27,10 @@ _OPEN_FILES = Path("/proc/self/fd")
 
 
 def named_file(setting: str) -> str:
-    """Return the path in the setting `CERT` or `KEY`, without Django's settings; "" if unset.
+    """Return the path that is configured in the setting `CERT` or `KEY`; "" if it is unset.
 
-    The environment comes first, and then the file of settings that the environment names.
+    This works before Django's settings are loaded. It looks at the environment variable first, and
+    then into the file of settings that the variable `RS3GW_ENV_FILE` names.
     """
     # If the file of settings cannot be used, that is reported later, when the settings are read.
     with suppress(SettingError):
@@ -38,7 +42,7 @@ def named_file(setting: str) -> str:
 
 
 def read_as_root() -> dict[str, bytes]:
-    """Return the contents of both files by their setting; nothing unless both can be read."""
+    """Return the contents of both files, keyed by `CERT` and `KEY`; {} unless both can be read."""
     # An unset setting gives the path "", the current folder, and reading that raises `OSError` too.
     try:
         return {setting: Path(named_file(setting)).read_bytes() for setting in (CERT, KEY)}
@@ -47,7 +51,10 @@ def read_as_root() -> dict[str, bytes]:
 
 
 def hold(contents: Mapping[str, bytes]) -> None:
-    """Put the result of `read_as_root` into anonymous files, unless the originals are readable."""
+    """Copy the result of `read_as_root` into anonymous files.
+
+    No copies are made if the current user, who is no longer root, can read both originals.
+    """
     if all(os.access(named_file(setting), os.R_OK) for setting in contents):
         return
     for setting, data in contents.items():
@@ -71,7 +78,7 @@ def _create_anonymous_file(name: str) -> int:
 
 
 def path_of(setting: str) -> str:
-    """Return the path at which this process reads its copy of a file; "" if it holds none."""
+    """Return the path of this process's copy of the file `CERT` or `KEY`; "" if it has none."""
     # The system may have no /proc.
     with suppress(OSError):
         for link in _OPEN_FILES.iterdir():

@@ -1,16 +1,9 @@
-"""Reports the things that wait for a person's decision, each with a button to the page for it.
+"""Reports the things that wait for an operator's decision, each with a button to the page for it.
 
-A finding is one occurrence of a problem that is declared in `declared`; the overview page, the REST
-API, the metrics and the alerts all show the findings. The first argument of `finding` is the
-headline. The declared advice is appended to its `detail`, and `value` is the number for metrics.
-
-A held delete has come from another region (cluster), and is not applied until a person approves it.
-A quarantined object is set aside, and looks deleted until a person decides about it. A conflict is
-two writes of one object key, of which neither knew the other.
-
-`format_waiting_count` gives the subject and verb of a headline, such as "3 objects wait".
-`changelist_button` links to the admin's list of a table, with an optional filter. Both kinds of
-button take their label first.
+A `Finding` is a problem that exists now. `assessment` collects the findings for the overview page,
+the REST API, the metrics and the alerts. The module `declared` has each kind of problem, with its
+standard advice. `declared.KIND.finding(headline, ...)` makes a finding of that kind: `detail` is
+shown before the advice, and `value` is the number for the metrics.
 """
 
 from collections.abc import Iterator
@@ -27,20 +20,25 @@ from rs3gw.conditions.findings.core.headline_and_findings import format_waiting_
 
 def decision_findings() -> Iterator[Finding]:
     """Yield findings for held deletes, quarantined objects, open conflicts and waiting nodes."""
+    # A held delete has come from another region (cluster), and is applied only after approval.
     if count := failures.held_deletes():
         yield declared.HELD_DELETES.finding(
             f"{count:,} deletes from another region wait for your decision",
+            # The button links to the Django admin's list of this model, with this filter.
             buttons=[changelist_button("Decide", "replication_deletehold", "?state__exact=held")],
             value=count,
         )
+    # A quarantined object is set aside, and looks deleted until an operator decides about it.
     if count := failures.quarantined_count():
         yield declared.QUARANTINED.finding(
+            # `format_waiting_count` gives a subject and verb, such as "3 objects wait".
             f"{format_waiting_count(count, 'object')} in quarantine for your decision",
             detail="This node still had them after it was down for a long time, and no other node "
             "has a record of them.",
             buttons=[changelist_button("Decide", "replication_quarantinedversion")],
             value=count,
         )
+    # A conflict is two writes of one object key, each made without knowledge of the other.
     conflicts = failures.open_conflicts()
     # `oldest_at` is when the oldest open conflict was detected, and None if there is no conflict.
     if conflicts.oldest_at is not None:

@@ -1,9 +1,11 @@
-"""Gives a running node a briefly cached view of MinIO's drives, without the drives that hang.
+"""Gives a running node access to MinIO's drives, leaving out the drives that hang.
 
-A node that has taken over from a stopped MinIO reads the objects that are not copied yet from
-MinIO's drives. It keeps its own data on the same drives, in a folder `.rs3gw`, so its disk checks
-also tell which of these drives hang. `volume()` returns the cached `Volume`, which groups the
-drives as MinIO did.
+A node that replaces a stopped MinIO reads objects directly from MinIO's drives, the folders in the
+setting `RS3GW_MINIO_DRIVES`. The code that does so calls `volume()`. The result is a briefly cached
+`Volume`, which groups the drives into erasure sets as MinIO did, and can look up a key on them.
+
+The node keeps its own data on the same drives, in a folder `.rs3gw` on each. Those folders are the
+node's *disks*. So the node's health checks of its disks also tell which of MinIO's drives hang.
 """
 
 from django.conf import settings
@@ -14,7 +16,7 @@ from rs3gw.importing.drives.volume import Volume, open_volume
 from rs3gw.storage.core.disk_states import DiskState
 from rs3gw.storage.disks import disk_list
 
-# How long the view is cached. A drive that fails or returns is noticed after this time.
+# How long the `Volume` is cached. A drive that fails or returns is noticed after this time.
 VOLUME_SECONDS = 5.0
 
 
@@ -26,4 +28,5 @@ def answering() -> list[str]:
 
 
 _volume: Expiring[Volume] = Expiring(lambda: open_volume(answering()), VOLUME_SECONDS)
+# `volume()` returns the cached `Volume`, and opens the drives anew once the cache has expired.
 volume = _volume.get

@@ -1,25 +1,24 @@
-"""Runs the "check": the job that verifies and repairs the objects taken over from MinIO's drives.
+"""Runs the *check*: the job that verifies and repairs the objects taken over from MinIO's drives.
 
-Release 0.5.0 copied MinIO's versions without keeping a `TakenVersion` record of each. The job
-compares these copies with the checksums that MinIO recorded, and fetches wrong or missing versions
-again. The "catalog" lists all versions on the drives. A record is "settled" once MinIO's files of
-its version are no longer needed.
+In a takeover, a node imports the object versions from the drives of a stopped MinIO. An import
+verifies each copy, and stores the outcome as a *record* (`TakenVersion`). Release 0.5.0 did
+neither. The check makes up for that, in three steps:
 
-Each bucket has a `TakenBucket` row with a stage. It is `UNCHECKED` until the job has walked its
-keys, then `WALKED`, and `CHECKED` once the job has also searched all buckets for clients' copies of
-wrong objects. A worker runs the job in time slices called "turns".
+1. It *walks* the keys of each imported bucket. It compares the copies with MinIO's checksums, and
+   fetches wrong or missing versions again. The *catalog*, a list of all versions on the drives,
+   says what should exist. The bucket's `TakenBucket` row goes from `UNCHECKED` to `WALKED`.
+2. It searches all buckets for copies that S3 clients have made of wrong objects (`client_copies`).
+3. It sends the repaired versions again to the other *regions* (clusters) to which this one
+   replicates, if they may have refused them while they ran 0.5.0 (`older_regions`). All walked
+   buckets then become `CHECKED`.
 
-The job belongs to this node and not to the region, because no other node can read the drives. On a
-node in a cluster, where no import from the drives can run, the job also fetches the versions that
-become readable when a missing drive returns.
+The node calls `adopt_unrecorded_imports` and `start_if_needed` when it starts. A worker then calls
+`work` for one time slice (`Turn`) after another. The check is a `HealingJob` of the kind `RECHECK`,
+whereas a `CopyJob` is the import of one bucket.
 
-Two kinds of job occur here. A `CopyJob` is the import of one bucket, and a `HealingJob` of the kind
-`RECHECK` is the check. `commit.run` calls a function in a database transaction. `older_regions`
-deals with other clusters to which this one replicates: while they run 0.5.0 they may refuse a
-repaired version, which must then be sent again after their upgrade.
-
-The "index" is this node's database of objects. A `HealingJob` calls its counters `..._bodies`, but
-the check counts keys in `done_bodies`.
+The check belongs to this node and not to the region, because no other node can read the drives.
+Once the node is in a cluster, no import from the drives can run. The check then also fetches the
+versions that become readable when a missing drive returns.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -67,6 +66,7 @@ from rs3gw.storage.models import Bucket, ObjectVersion
 
 # Why the job runs, as the list of jobs shows it.
 REASON = "the objects were not verified when they were taken over"
+# The job's error if MinIO's files are there, but the catalog cannot be used.
 _NO_CATALOG = "MinIO's drives cannot be listed. Restart the node: its log says why."
 # Maps each key to its versions in the catalog. A key that exists only in this region has none.
 Keys = Mapping[str, Sequence[ListedVersion]]
@@ -75,8 +75,9 @@ Keys = Mapping[str, Sequence[ListedVersion]]
 def adopt_unrecorded_imports() -> list[CopyJob]:
     """Mark the buckets of imports that have left no records as unchecked; return those imports.
 
-    The outcome of each import is saved as an `EarlierImport`. Call this before an import restarts,
-    because a restart overwrites that outcome in the import's job.
+    Each such bucket gets a `TakenBucket` row with the outcome of its import (`EarlierImport`). The
+    check needs that outcome to tell a version that the import has missed from one that a client has
+    deleted. Call this before an import restarts, because a restart overwrites the job's outcome.
     """
     recorded_buckets = set(TakenBucket.objects.values_list("name", flat=True))
     adopted = [
@@ -100,9 +101,12 @@ def adopt_unrecorded_imports() -> list[CopyJob]:
             since_ms=job.options.get("since_ms", 0),
             failed_count=job.left,
             failed_keys=failed,
+            # The index is this node's database of objects. If the records were lost, copied
+            # versions may have been lost from the index too.
             is_index_the_same=not has_lost_records,
         )
         row = TakenBucket(job.bucket, CheckStage.UNCHECKED, earlier_import=asdict(earlier))
+        # `commit.run` calls a function in a database transaction.
         commit.run(row.save)
     return adopted
 
@@ -122,14 +126,16 @@ def _has_minio_files(drives: Iterable[str]) -> bool:
 def _is_ours(job: CopyJob) -> bool:
     """Return whether this node must check the objects that an import took from MinIO's drives.
 
-    The check falls to the node that has the drives, or to another node if that node is gone.
+    This is asked for imports of which this node has no records. The check falls to the node that
+    has the drives. A node without the drives takes it on only if no other node of the cluster can
+    have run the import, which means that the importing node is this one or is gone.
     """
     if job.options.get("verifies_all"):
         # The import has verified its copies and kept records, which this node does not have. They
         # matter only while MinIO's files are there.
         return _has_minio_files(settings.RS3GW_MINIO_DRIVES)
     others = {node.node_id for node in cluster_selectors.registered_peers()}
-    # A job that names no node may be that of any other node.
+    # `job.node` is the node that has run the import. If it is "", any node may have.
     may_be_of_other_node = bool(others) and (job.node == "" or job.node in others)
     has_drives = bool(settings.RS3GW_MINIO_DRIVES)
     return has_drives or not may_be_of_other_node
@@ -138,7 +144,8 @@ def _is_ours(job: CopyJob) -> bool:
 def check_again(buckets: Collection[str] | None = None) -> None:
     """Mark the named buckets, or all buckets, as unchecked, so that the check repeats them.
 
-    The check does not read the versions again whose records are already settled.
+    The check skips a version whose record says that it is verified or repaired, or that a client
+    has deleted or overwritten it.
     """
     all_rows = TakenBucket.objects.all()
     chosen_rows = all_rows if buckets is None else all_rows.filter(name__in=buckets)
@@ -157,8 +164,9 @@ def check_again(buckets: Collection[str] | None = None) -> None:
 
 
 def decide_unexplained(*, should_fetch: bool) -> None:
-    """Record an admin's decision on the absent versions that no evidence explains.
+    """Record an admin's decision on all versions in the state `UNEXPLAINED`.
 
+    Such a version is on MinIO's drives but not here, and the check could not find out why.
     With `should_fetch`, the versions count as missed by the import, and the next check copies them.
     Otherwise they count as deleted or overwritten by clients, which is the state `REPLACED`.
     """
@@ -177,6 +185,7 @@ def start_if_needed(author: str = "") -> HealingJob | None:
     if not unchecked_names:
         return None
     imports = [job for job in takeover_status.jobs() if job.bucket in unchecked_names]
+    # A `HealingJob` calls its counters `..._bodies`, but the check counts objects in them.
     fields = {
         "total_bodies": sum(job.total_objects for job in imports),
         "total_bytes": sum(job.total_bytes for job in imports),
@@ -189,12 +198,13 @@ def work(turn: Turn[HealingJob]) -> None:
     try:
         _check(turn)
     except WritesHeld:
-        # The bucket takes no writes here while another region stands in for this one.
+        # After a fail-over, another region takes the bucket's writes, and this region takes none
+        # (not even repairs) until the fail-back.
         turn.set_error("A repair waits for a fail-back, because another site takes the writes now.")
 
 
 def _check(turn: Turn[HealingJob]) -> None:
-    """Run one turn of the check: walk the buckets, search clients' copies, resend corrections."""
+    """Run one turn of the check, which continues the three steps in the module's docstring."""
     has_current_catalog = _has_current_catalog()
     has_files = _has_minio_files(open_drives.answering())
     if has_files and not has_current_catalog:
@@ -207,12 +217,13 @@ def _check(turn: Turn[HealingJob]) -> None:
     jobs = {job.bucket: job for job in takeover_status.jobs()}
     unchecked = TakenBucket.objects.filter(stage=CheckStage.UNCHECKED, name__in=jobs)
     if unchecked.exists():
-        # Note in the job whether a region may refuse the coming repairs.
+        # Note in the job whether another region may refuse the coming repairs, for the last step.
         older_regions.note_before_repairs(turn.job)
     for taken in unchecked.order_by("name"):
         job = jobs[taken.name]
         # An import that is still copying checks the existing copies itself as it comes to them.
         if not takeover_status.is_copying(job):
+            # If MinIO's files are there, the catalog is usable too, as was tested above.
             _BucketWalk(turn, threads, taken, job, has_catalog=has_files).run()
     _announce_checked(jobs.values())
     # This queries the database again, and so finds only a bucket that is still unchecked.
@@ -223,7 +234,8 @@ def _check(turn: Turn[HealingJob]) -> None:
         return
 
     # Then search for clients' copies, unless an earlier turn has got past that search. Last, send
-    # the repaired versions to the older regions again.
+    # the repaired versions to the older regions again. `check_all` and `send_again` return False
+    # if they need another turn.
     is_searched = older_regions.is_sending_again(turn.job) or client_copies.check_all(
         turn, threads, has_files=has_files
     )
@@ -261,7 +273,15 @@ def _result() -> str:
 
 
 class _BucketWalk:
-    """Checks one bucket in key order, covering the keys in the catalog and those stored here."""
+    """Checks one bucket in key order, covering the keys in the catalog and those stored here.
+
+    Args:
+        threads: Runs the reads and transfers in parallel, and counts the job's progress.
+        taken: The bucket's row. Its `cursor_key` is the last key that has been checked.
+        job: The bucket's import.
+        has_catalog: False if MinIO's files are gone or unreadable. Only the keys that are stored
+            here are checked then.
+    """
 
     def __init__(
         self,
@@ -295,7 +315,8 @@ class _BucketWalk:
                 threads.count_checked(records)
                 taken.cursor_key = max(keys)
             else:
-                # All keys are checked. A version that the catalog no longer lists is not missing.
+                # All keys are checked. Drop the `MISSING` records of versions that the catalog no
+                # longer lists, because there is nothing to copy for them.
                 if self._has_catalog:
                     taken_versions.forget_unlisted(taken.name)
                 taken.stage = CheckStage.WALKED
@@ -306,7 +327,7 @@ class _BucketWalk:
                 return
 
     def _next_keys(self) -> Keys:
-        """Return the next batch of keys after the cursor, from the catalog and the index."""
+        """Return the next batch of keys after the cursor, from the catalog and the database."""
         name, after = self._taken.name, self._taken.cursor_key
         listed = []
         if self._has_catalog:
@@ -321,13 +342,14 @@ class _BucketWalk:
         return {key: in_catalog.get(key, []) for key in next_keys}
 
     def _fetch_missing(self, bucket: Bucket, keys: Keys) -> set[ListedVersion]:
-        """Copy the versions that have never arrived, and return them."""
+        """Copy the versions of these keys that the import has missed, and return those copied."""
         stored_by_key = copy_audit.versions_here(bucket, list(keys))
         # One list of versions for each key that MinIO has, and whose name is valid here.
         listed = [
             list(versions) for key, versions in keys.items() if not key_problem(key) and versions
         ]
-        # A version that a client may have deleted here must not come back.
+        # Keep the keys that lack a version here. `without_deleted` first removes the versions that
+        # a client may have deleted here, because those must not come back.
         lacking = [
             versions
             for versions in self._source.without_deleted(listed)
@@ -337,9 +359,10 @@ class _BucketWalk:
         def fetch(versions: Sequence[ListedVersion]) -> Sequence[ListedVersion]:
             """Copy what is missing of one key's versions, and return the copied versions."""
             key, transfer = versions[0].key, self._threads.transfer
-            # `Deletes.KEEP` leaves the versions here that are not among `versions`.
+            # `history.sync` copies those of `versions` that the key lacks here. With
+            # `Deletes.KEEP`, it does not delete the key's other versions.
             history = KeyHistory(self._source, bucket, key, transfer, Deletes.KEEP)
-            # If a version cannot be read or stored, the check that follows records it as missing.
+            # If a version cannot be read or stored, the audit that follows records it as missing.
             with suppress(EventRefused, NoRoomForImport):
                 history.sync(versions)
             return history.fetched

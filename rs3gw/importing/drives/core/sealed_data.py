@@ -1,16 +1,20 @@
 """Decrypts the objects and settings files that MinIO has encrypted on its drives.
 
-MinIO calls encrypting "sealing" and uses a chain of keys. The master key, from the variable
-`MINIO_KMS_SECRET_KEY`, seals a data key for each object. A key derived from the data key seals the
-"object key". Both sealed keys are in the object's internal attributes. The object key encrypts the
-object's bytes. In a multipart upload, each part has its own key, derived from the object key.
+The import needs this when it reads the files of a stopped MinIO directly. MinIO calls encrypting
+"sealing", and uses a chain of keys for an object:
 
-SSE-S3 and SSE-KMS are S3's two kinds of encryption with keys that the server keeps. A "context" is
-a JSON object that is authenticated together with a sealed data key, as its associated data.
+1. The *master key*, from the variable `MINIO_KMS_SECRET_KEY`, seals a *data key* for each object.
+2. A key derived from the data key seals the *object key*. In this module, that term means an
+   encryption key and not the object's name. Both sealed keys are in the object's metadata.
+3. The object key encrypts the object's bytes. In a multipart upload, each part has its own key,
+   which is derived from the object key.
 
-The encrypted bytes have MinIO's format DARE 2.0: a sequence of packets, each encrypted with AES-GCM
-or ChaCha20-Poly1305. The functions that decrypt raise `ValueError` if the key is wrong or the data
-is damaged.
+A data key is sealed with a *context*: a JSON object that the cipher authenticates as associated
+data, so that unsealing fails with any other context.
+
+An object's encrypted bytes have MinIO's format DARE 2.0: a sequence of packets, each encrypted with
+AES-GCM or ChaCha20-Poly1305. The functions that decrypt raise `ValueError` if the key is wrong or
+the data is damaged.
 """
 
 import base64
@@ -35,8 +39,9 @@ from rs3gw.importing.core import minio_formats
 PAYLOAD_BYTES = 65_536
 PACKET_BYTES = 16 + PAYLOAD_BYTES + 16
 KEY_BYTES = 32
-# The names of MinIO's internal attributes about encryption begin with this text.
+# In the metadata that MinIO keeps for itself, the names about encryption begin with this text.
 PREFIX = "server-side-encryption-"
+# MinIO's name for its way of sealing an object key. The name goes into the key derivation.
 _SEAL_METHOD = b"DAREv2-HMAC-SHA256"
 # The first byte of a packet of DARE 2.0.
 _PACKET_FORMAT = b"\x20"
@@ -65,18 +70,20 @@ class MasterKey:
         return cls(secret)
 
     def object_key(self, internal: Mapping[str, bytes], bucket: str, key: str) -> bytes:
-        """Return the object key of an object with SSE-S3 or SSE-KMS.
+        """Unseal and return the key that encrypts an object's bytes.
+
+        This works for SSE-S3 and SSE-KMS, the two kinds of S3 encryption with server-side keys.
 
         Args:
-            internal: MinIO's internal attributes of the version, which have the sealed keys.
+            internal: MinIO's own metadata of the object version, which has the sealed keys.
             bucket, key: The object's name, to which MinIO has bound the sealed keys.
         """
         path = posixpath.normpath(f"{bucket}/{key}")
         kind = "kms" if f"{PREFIX}kms-sealed-key" in internal else "s3"
         try:
-            # The context is the associated data with which the data key was sealed. A stored
-            # context counts only for SSE-KMS: a copy with SSE-S3 keeps the context of its source,
-            # although its own key was sealed without that context.
+            # The metadata may have further entries for the context. They count only for SSE-KMS:
+            # an object that was copied with SSE-S3 inherits the stored context of its source,
+            # although its own data key was sealed without that context.
             encoded_context = internal.get(f"{PREFIX}context", b"") if kind == "kms" else b""
             stored_context = json.loads(base64.b64decode(encoded_context) or "{}")
             # The data key's attribute has this name for both kinds.
@@ -88,6 +95,7 @@ class MasterKey:
             data_key = self._unseal(sealed_data_key, context)
         except _SHAPE_ERRORS:
             raise ValueError("its keys have an unknown format") from None
+        # The derivation binds the object key to the kind of encryption and to the object's name.
         purpose = iv + f"SSE-{kind.upper()}".encode() + _SEAL_METHOD + path.encode()
         return open_packet(_derive(data_key, purpose), sealed_object_key, number=0)
 
@@ -112,8 +120,9 @@ class MasterKey:
     def _unseal(self, sealed: bytes, context: Mapping[str, str]) -> bytes:
         """Decrypt a data key with the master key.
 
-        `sealed` is either a JSON object, or the encrypted key followed by an IV of 16 bytes and a
-        nonce of 12 bytes. `context` is the associated data with which the key was sealed.
+        `sealed` has one of two formats: a JSON object, or the encrypted key followed by an IV of 16
+        bytes and a nonce of 12 bytes. The cipher's key is derived from the master key and the IV.
+        `context` must be the context with which the data key was sealed.
         """
         context_json = json.dumps(
             context, ensure_ascii=False, separators=(",", ":"), sort_keys=True
@@ -142,7 +151,7 @@ def is_sealed_file(data: bytes) -> bool:
 
 
 def plain_bytes(stored_bytes: int) -> int:
-    """Return the size of an encrypted part without the headers and tags of its packets."""
+    """Return the decrypted size of an object or part that takes `stored_bytes` when encrypted."""
     packets = math.ceil(stored_bytes / PACKET_BYTES)
     return max(0, stored_bytes - packets * (PACKET_BYTES - PAYLOAD_BYTES))
 
@@ -160,9 +169,9 @@ def open_etag(object_key: bytes, sealed_hex: str) -> str:
 def open_packet(key: bytes, packet: bytes, number: int) -> bytes:
     """Decrypt one packet, and return its payload.
 
-    `number` is the packet's position in its part, counted from 0. The packet's header has the
-    format (1 byte), the cipher (1), the length (2), and a nonce (12), whose last four bytes are
-    combined with `number`.
+    `number` is the packet's position in its object or part, counted from 0. The packet's header
+    has the format (1 byte), the cipher (1 byte, 0 for AES-GCM), the length (2 bytes), and a nonce
+    (12 bytes). The last four bytes of the nonce are XORed with `number`.
     """
     if packet[:1] != _PACKET_FORMAT or len(packet) < PACKET_BYTES - PAYLOAD_BYTES:
         raise ValueError("a packet has an unknown format")

@@ -1,16 +1,17 @@
 """Checks that the bytes read from MinIO's drives are those that the client once uploaded.
 
-The import rebuilds each object from erasure-coded shards on several drives. MinIO has recorded up
-to three things that can verify the result: the cipher's authentication tags if the object is
-encrypted, the entity tag if it is an MD5, and an additional checksum such as a CRC32.
+The import of a stopped MinIO rebuilds each object from erasure-coded shards on several drives.
+MinIO's checksums of the shards, and its parity shards, show only that each shard is intact. They do
+not show that the right shards were put together in the right order. So `version_reads` passes the
+rebuilt bytes through a `Comparison`, which relies on three *records* that MinIO may have:
 
-MinIO also keeps a checksum of each shard, and more shards than a read needs. Neither can verify the
-bytes: they show that each shard is intact, but not that the right shards were put together in the
-right order.
+- the cipher's authentication tags, if the object is encrypted;
+- the entity tag (ETag), if it is made from MD5s;
+- an additional checksum, such as a CRC32.
 
 An `OpenedObject` is one version of an object on MinIO's drives. Its `object_key` is the encryption
 key (not the S3 key), which is empty if the object is not encrypted. Its `listed.tag` is the entity
-tag (ETag). A "part" is a part of a multipart upload; any other object has a single part.
+tag. A "part" is a part of a multipart upload; any other object has a single part.
 """
 
 import base64
@@ -46,7 +47,7 @@ def is_verifiable(opened: OpenedObject, *, has_random_etags: bool) -> bool:
     are random.
     """
     is_encrypted = bool(opened.object_key)
-    # A tag is comparable if it has the form of an MD5, and its part count fits the object.
+    # An entity tag is comparable if it has the form of an MD5, and its part count fits the object.
     has_digest_as_etag = opened.has_comparable_etag and not has_random_etags
     return is_encrypted or has_digest_as_etag or opened.checksum is not None
 
@@ -67,16 +68,18 @@ class Comparison:
     """Hashes the decrypted bytes of one version, and compares the digests with MinIO's records.
 
     For each part in order, call `begin_part` and then `update` with its bytes. Then call `finish`.
+    `has_random_etags` has the same meaning as in `is_verifiable`.
     """
 
     def __init__(self, opened: OpenedObject, *, has_random_etags: bool) -> None:
         self._opened, self._has_random_etags = opened, has_random_etags
         checksum = opened.checksum
-        # Two records are compared, and each covers either the whole object or its single parts,
-        # independently of the other. The additional checksum covers parts if it has a `part_count`.
+        # The additional checksum is computed either over the whole object, or part by part. The
+        # latter is the case if the checksum has a `part_count`.
         whole_algorithms = [checksum.algorithm] if checksum and not checksum.part_count else []
         self._part_algorithms = [checksum.algorithm] if checksum and checksum.part_count else []
-        # The entity tag covers parts after a multipart upload: it is made from the MD5 of each.
+        # The same two cases exist for the entity tag, independently of the checksum. A multipart
+        # tag ends in "-" and the part count, and is made from the MD5 of each part.
         self._has_multipart_etag = bool(part_count_of(opened.listed.tag))
         whole_hashes = () if self._has_multipart_etag else ("md5",)
         # `Digests` computes the given checksums, and in addition the hashes named in `also`.
@@ -84,10 +87,12 @@ class Comparison:
         self._parts: list[Digests] = []
 
     def begin_part(self) -> None:
+        """Start the next part. An object without multipart upload needs one call too."""
         part_hashes = ("md5",) if self._has_multipart_etag else ()
         self._parts.append(Digests(self._part_algorithms, also=part_hashes))
 
     def update(self, data: bytes) -> None:
+        """Hash the next bytes of the current part."""
         self._whole.update(data)
         self._parts[-1].update(data)
 
@@ -105,6 +110,7 @@ class Comparison:
         md5s = [digest.md5 for digest in digests]
         # Decryption has already checked the authentication tags of an encrypted object.
         is_encrypted = bool(opened.object_key)
+        # `gives_etag` says whether these MD5s result in the recorded entity tag.
         if (
             is_encrypted
             or gives_etag(md5s, opened.listed.tag)

@@ -1,14 +1,17 @@
-"""Decides which of MinIO's access keys are imported turned off, and which buckets arrive private.
+"""Decides which of MinIO's access keys are imported disabled, and which buckets become private.
 
 An import must give nobody more rights than MinIO did. MinIO can lock clients out by means that
-rs3gw does not have, such as an authorization plugin or LDAP, and any setting that rs3gw does not
-know might do so too. Each such finding is a `Restriction`, whose `Scope` says which clients it
-concerns. `reasons_to_refuse` also finds the settings under which rs3gw must not take over MinIO's
-drives, that is, read the objects directly from the files of a stopped MinIO.
+rs3gw does not have, such as an authorization plugin or LDAP. Any setting that is *unknown*, because
+`known_settings` does not list it, might do so too. The import therefore calls `find_restrictions`,
+which returns a `Restriction` for each such cause, with a `Scope` that says which clients it
+concerns. `restricted_keys` and `restriction_of_anonymous` then name the keys and buckets affected.
+
+Two more questions are answered from the same inputs: `reasons_to_refuse` says whether rs3gw may
+read objects directly from MinIO's drives, and `is_silo` whether the server is a fork of MinIO.
 
 The inputs are MinIO's server configuration (`ServerConfig`), and its `Contents`: the IAM records
-(users, groups, policies and keys) and the settings files of each bucket. A `Key` is a user's own
-access key or one of the user's service accounts. `known_settings` lists the names that are known.
+(users, groups, policies and keys) and the settings files of each bucket. A "key" is an access key:
+a user's own, or one of the user's service accounts.
 """
 
 import re
@@ -45,17 +48,18 @@ class AccessRules:
 def find_restrictions(config: ServerConfig | None, contents: Contents) -> list[Restriction]:
     """Return the restrictions in MinIO's configuration, IAM records and bucket settings.
 
-    The restrictions that are known to have locked keys out come first, because `restricted_keys`
-    reports only the first match for each key.
+    A restriction `is_certain` if MinIO is known to have refused the keys, and not only may have.
+    These come first in the result, because `restricted_keys` reports only the first match of a key.
 
     Args:
         config: The server's configuration, or None if MinIO's admin API cannot be read.
     """
     restrictions = list(_server_restrictions(config)) if config else []
+    # These were found when the IAM records were parsed.
     restrictions += contents.iam.restrictions
     for bucket, files in sorted(contents.buckets.items()):
-        # This adds one restriction whose reason starts with `what` and lists the unknown names, or
-        # none if there are no such names.
+        # This adds nothing if `unknown` is empty. Otherwise it adds one restriction, with a reason
+        # such as "The bucket photos has settings that rs3gw does not know, ...".
         restrictions += restrictions_for_unknown(
             Scope.BUCKET,
             name=bucket,
@@ -72,7 +76,7 @@ def _server_restrictions(config: ServerConfig) -> Iterator[Restriction]:
     Their `name` is "", because their scopes refer to no particular user, key or bucket.
     `config.get(section, key)` returns "" for a setting that has no value.
     """
-    # If the setting has a value, MinIO treats anything but `on` as `off`.
+    # Root access is on by default. MinIO treats any value other than `on` as `off`.
     if config.get("api", "root_access") not in ("", "on"):
         reason = "MinIO refused its root user and that user's service accounts (api root_access)."
         yield Restriction(Scope.ROOT, "", reason, is_certain=True)
@@ -101,7 +105,10 @@ def _server_restrictions(config: ServerConfig) -> Iterator[Restriction]:
 
 
 def _unknown_settings(config: ServerConfig) -> Iterator[str]:
-    """Yield `section key` for each unknown setting with a value, except in disabled sections."""
+    """Yield the names of the unknown server settings that have a value, as "SECTION SETTING".
+
+    Sections that are switched off are skipped.
+    """
     for section, values in sorted(config.sections.items()):
         # A section is named `kind` or `kind:id`, such as `notify_webhook:primary`.
         kind, _, _ = section.partition(":")
@@ -130,8 +137,8 @@ def _unknown_bucket_files(files: Iterable[str]) -> Iterator[str]:
 def reasons_to_refuse(config: ServerConfig, contents: Contents) -> Iterator[str]:
     """Yield a sentence for each setting that forbids a takeover of MinIO's drives.
 
-    With these settings, the objects on the drives may have other names or bytes than the objects
-    that MinIO has served.
+    In a takeover, rs3gw reads the objects directly from the files of a stopped MinIO. With these
+    settings, those files may have other names or bytes than the objects that MinIO has served.
     """
     # Each item is the start of a sentence, and the unknown name that continues it.
     unknown_names = [
@@ -165,8 +172,9 @@ def is_silo(config: ServerConfig | None, contents: Contents) -> bool:
 def restricted_keys(
     restrictions: Sequence[Restriction], keys: Mapping[str, Key], iam: Iam, root_user: str
 ) -> dict[str, Restriction]:
-    """Return the keys that must arrive turned off: each key's ID, with its first restriction.
+    """Return the IDs of the keys that must be imported disabled, each with its first restriction.
 
+    `keys` has MinIO's access keys by their ID, and `root_user` is the name of its administrator.
     Keys that are disabled already are left out.
     """
     restricted: dict[str, Restriction] = {}
@@ -250,5 +258,6 @@ def _may_match(pattern: str, bucket: str) -> bool:
     if fnmatchcase(bucket, bucket_pattern):
         return True
     # A `?` may stand for the slash after the bucket's name: `photos?2024` matches `photos/2024`.
+    # So also compare `photos/` with as many characters from the start of the pattern.
     bucket_with_slash = f"{bucket}/"
     return fnmatchcase(bucket_with_slash, bucket_pattern[: len(bucket_with_slash)])
