@@ -2,8 +2,8 @@
 
 `browser_sessions` creates a record at each login, checks it when a request brings the cookie, and
 ends it at the logout. The cookie holds the record's name (its ID) and a random secret. The record
-holds only a *proof*: the HMAC of the user's password hash, with that secret as the key. So no key
-of the servers is enough to forge a cookie, and a new password ends the login.
+does not hold that secret, but a *proof*: the HMAC of the user's password hash, with that secret as
+the key. So no key of the servers is enough to forge a cookie, and a new password ends the login.
 
 If possible, a record is replicated to all nodes of the region (the cluster), so that the login
 works on each of them. Otherwise the record is *local*: a row in Django's session table on this node
