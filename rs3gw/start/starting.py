@@ -160,6 +160,7 @@ def _wait_for_verdict(way: Way, say: Say, run: Runner) -> tuple[Evidence, Verdic
         if evidence.peers is Peers.AWAITED and join_grant.exists(settings.RS3GW_DATA_DIR):
             installation.restart_process()
     # If the verdict is still to wait, the wait has timed out, and the start is refused below.
+    # Even a refusal leads to the restart, because the verdict may rest on outdated settings.
     if must_restart and verdict.action is not Action.WAIT:
         installation.restart_process()
     if verdict.action in {Action.WAIT, Action.REFUSE}:
@@ -179,7 +180,11 @@ def _add_database(evidence: Evidence, *, is_quiet: bool) -> Evidence:
 
 
 def _take_folders(evidence: Evidence) -> bool:
-    """Lock the node's folders if needed; return False if another process has just locked one."""
+    """Lock the node's folders if the command needs that, and return whether the start may go on.
+
+    True does not always mean that locks were taken. False means that another process has locked a
+    folder since the evidence was gathered, so the caller must gather the evidence again.
+    """
     way, data_dir = evidence.way, evidence.data_dir
     needs_locks = way.serves or way in {Way.INITIALISE, Way.RESTORE}
     if not needs_locks:

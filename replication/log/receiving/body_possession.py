@@ -85,6 +85,8 @@ def not_shown(region: str, bodies: Collection[Body], seconds_max: float | None =
     """Return the hashes of those of `bodies` that `region` has not shown.
 
     The check looks at this node's marks, then at shared versions, and then at the members' marks.
+    It does not ask whether a body is stored here. The callers check that themselves, and treat a
+    body that is not shown like a missing one: the region is asked for the body (`need_body`).
 
     Args:
         bodies: Pairs of hash and size.
@@ -136,7 +138,7 @@ def remove_used_marks(region: str, delivered: Iterable[ReplicationEvent]) -> Non
 
     A version that was written in `region` is shared with it, so its bodies count as shown without
     marks. A version that `region` has only forwarded from a third region is not shared with
-    `region`, so its marks stay.
+    `region`, so its marks stay. Only this node's marks are removed; those of other members expire.
 
     Args:
         delivered: The events (records of changes) that `region` has delivered.
@@ -153,8 +155,9 @@ def remove_used_marks(region: str, delivered: Iterable[ReplicationEvent]) -> Non
 def handle_proofs(caller: Caller, proofs: list[BodyProof]) -> list[str]:
     """Verify a region's proofs against the bodies here, and return the hashes that match.
 
-    Each matching body is marked as shown by the calling region. Proofs beyond the limit for one
-    request are ignored.
+    Each matching body is marked as shown by the calling region. A wrong proof is no error: its hash
+    is left out of the result, and the body gets no mark. The same goes for a body that cannot be
+    read here, and for the proofs beyond the limit for one request.
     """
     accepted = []
     for claim in proofs[: body_proofs.REQUEST_BODIES_MAX]:

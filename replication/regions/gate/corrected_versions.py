@@ -50,7 +50,8 @@ WAIT_SECONDS_MAX = 5.0
 COMPARISONS_MAX = 1000
 _comparing_threads = ThreadPoolExecutor(max_workers=2, thread_name_prefix="corrected-versions")
 # The running and finished background comparisons, by `_comparison_key`. A retried event finds its
-# result here. `resettable` only lets tests clear the dict.
+# result here, unless it reaches another process, which then compares by itself. `resettable` only
+# lets tests clear the dict.
 _comparisons: dict[tuple[int, ...], Future[bool]] = process_state.resettable({})
 
 
@@ -77,9 +78,13 @@ def is_proven(
 ) -> bool | None:
     """Return whether an event provably corrects the wrong bytes of a protected, imported version.
 
-    The result is False for every other event, including a change of a version that is not
-    protected. It is None if there is no verdict yet, because the comparison is still running or a
-    body cannot be read at the moment.
+    There are three results:
+
+    - True: the event may replace the version despite its protection.
+    - False: the event gets no such exception, and goes on to the usual checks. So False is no
+      refusal. It is also the result for ordinary events, and for versions that are not protected.
+    - None: there is no verdict yet, because the comparison has not ended or a body cannot be read
+      at the moment. The event is not applied, and its sender is told to retry it.
 
     Args:
         arriving: The bodies (objects' bytes) that came with the event's batch, by their SHA-256.
@@ -183,7 +188,8 @@ def _may_be_correction(old: Entry, new: Entry) -> bool:
         return UNVERIFIED not in old.headers.imported and not old.headers.encryption
     # The event brings new bytes. If the version is encrypted here, its entity tag may not be made
     # from the MD5s of its content. So such a version qualifies only if it still has the entity tag
-    # that it had at the import's source.
+    # that it had at the import's source. This test can be milder than the one above, because
+    # `_compare` also requires the new bytes to match the entity tag. A mere mark has no such proof.
     return not old.headers.encryption or old.headers.imported.get("etag") == old.etag
 
 

@@ -95,7 +95,9 @@ class DiskStep:
 def step_for(
     node_id: str, disk: DiskProblem, *, has_unreadable: bool, can_be_named: bool = True
 ) -> DiskStep:
-    """Return the advice for one disk with a problem.
+    """Return the advice for one disk that has failed or is being scanned.
+
+    Do not pass a report that is only a warning, because its disk would be taken for a failed one.
 
     Args:
         has_unreadable: Whether some objects of the region cannot be read. The failed disk may then
@@ -116,6 +118,7 @@ def step_for(
         seconds_left=disk["seconds_left"],
         obstacle=disk["job_problem"],
     )
+    # This is only a suspicion: neither value says that the unreadable objects were on this disk.
     may_have_only_copies = has_unreadable and disk["objects_at_risk"] > 0
     if disk.get("is_being_read"):
         return replace(
@@ -146,6 +149,7 @@ def _after_replacing(step: DiskStep, disk_label: str, *, may_have_only_copies: b
     title = f"{'Check' if step.obstacle else 'Wait for'} the rebuild of {disk_label}"
     reason = "The old drive was given up. Pull no other drive until its files are rebuilt."
     if may_have_only_copies:
+        # "It" is the old drive. Objects that cannot be rebuilt must be uploaded anew, or deleted.
         reason += (
             " Keep it: if it works again, mount it at another folder and add it. Otherwise write "
             "the objects that cannot be rebuilt again, or delete them."

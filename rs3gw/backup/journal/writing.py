@@ -2,7 +2,8 @@
 
 A node with too few peers to protect its database keeps a backup of the database on some of its
 object disks. The same disks get a journal of the rows that have changed since the backup. The node
-calls `write_pending` before it answers a request, so the journal has every acknowledged change.
+calls `write_pending` before it answers a request, so each disk that keeps up with the journal has
+every acknowledged change.
 
 A change reaches the journal in three steps:
 
@@ -13,7 +14,8 @@ A change reaches the journal in three steps:
 3. The record is appended to a file (a *segment*) on each disk that gets the journal (a *holder*).
 
 A holder that fails or is too slow is *passed over*: its `problem` is set, and it gets no further
-records until its next backup.
+records until its next backup. That fails no request, even if no holder is left. New changes are
+then on none of the disks' journals, and only the next backup saves them.
 
 The node's processes share a `JournalState`, which has the lock, the holders, and the position up to
 which the journal is written. Its `phase` says whether the journal is `ON` or `OFF`. After a start
@@ -104,6 +106,8 @@ class _Rounds:
                 _write_pending(state)
             self._written_marker, self._last_succeeded = marker, self._last_begun
         finally:
+            # If the round has failed, only this thread gets the error. A waiting thread then finds
+            # its round not done, and runs a new one.
             with self._changed:
                 self._is_running = False
                 self._changed.notify_all()
@@ -120,7 +124,8 @@ def write_pending() -> None:
     """Write all committed changes to the journal, and return when each working holder has them.
 
     A node that was restored from a backup, or copied, writes no journal until an operator has
-    confirmed that the node may run.
+    confirmed that the node may run. The call then returns without an error, as it does while the
+    journal is `OFF` or all holders are passed over.
 
     Raises:
         OperationalError: The database fails, or the journal has not been written for a minute.
@@ -145,7 +150,8 @@ def cut(disk: Disk) -> int:
         holders = state.holders()
         old_holder = holders.get(disk.id)
         # `since` is the position after which the disk has all records. It stays the same for a disk
-        # that has missed none. `cut_bytes` is kept to measure the journal's growth since the cut.
+        # that has missed none. The new `Holder` has no `problem`, so a disk that was passed over
+        # gets records again. `cut_bytes` is kept to measure the journal's growth since the cut.
         holders[disk.id] = Holder(
             since=old_holder.since if old_holder and not old_holder.problem else state.position,
             cut=secrets.token_hex(4),
@@ -213,9 +219,9 @@ def _write_pending(state: JournalState) -> None:
             # The database lacks the journal's last note, so an older database has replaced it.
             opening.stop_at_older_database(state)
             return
-        # `batch.last` is the position of the batch's last note. `batch.is_all` is False if more
-        # notes wait than fit into one record. The journal then describes a consistent database only
-        # together with the following records.
+        # `batch.last` is the position of the batch's last note; without new notes, nothing is
+        # written. `batch.is_all` is False if more notes wait than fit into one record. The journal
+        # then describes a consistent database only together with the following records.
         if batch.last > state.position:
             span = Span(
                 after=state.position,
@@ -226,6 +232,7 @@ def _write_pending(state: JournalState) -> None:
             key, nonce = journal_keys.current(), secrets.token_bytes(NONCE_BYTES)
             record = journal_format.seal(span, batch.changes, key.cipher_key, nonce)
             _append_everywhere(state, record, key.id)
+            # The position advances even if no disk has taken the record, which is not tried again.
             # Appends are padded, so even a short record takes one block on the disk.
             state.advance(batch.last, size_bytes=max(len(record), journal_format.BLOCK_BYTES))
         if batch.is_all:

@@ -24,6 +24,9 @@ The steps that this module treats specially are:
 - *wait*: drop a spare file later, once other nodes have fetched their files.
 - *delete*: remove the files of a body that nothing uses.
 
+Two further steps need no work, and get no item (`STEPS_WITHOUT_WORK`): *keep* if all is well, and
+*watch* if this node can do nothing about the body for now.
+
 A step is *requested* if an error or a job has asked for it, and not the census itself.
 
 In the code, `body.facts` is what the database said before this count, including `last_count` and
@@ -211,6 +214,7 @@ class _Changes:
             self._rows[_SAVE_COUNT].append((body.sha256, body.size_bytes, since_ms, *new))
         else:
             self._rows[_DELETE_COUNT].append((body.sha256,))
+            # `had_object` says that an object has referred to the body at some time.
             if old and old.had_object:
                 # A body that was already unneeded lost its object when the old count began.
                 self._deleted_ms[body.sha256] = self._now_ms if old.is_needed else body.since_ms
@@ -248,8 +252,9 @@ class _Changes:
         if not item and not is_queued:
             return
 
-        # Work out the item's fields. Items with fewer `copies` are carried out first. A step that
-        # works on one of this node's disks names the disk, because each disk has its own worker.
+        # Work out the item's fields. A step that works on one of this node's disks names the disk,
+        # because each disk has its own worker. `copies` is the item's priority: the lowest number
+        # is carried out first, and all bodies with `COPIES_MAX` or more copies rank the same.
         is_for_disk_worker = step.value in body_queue.DISK_KINDS
         disk = _disk_for(decision, step) if is_for_disk_worker else ""
         is_requested = step is decision.body.requested
@@ -258,7 +263,9 @@ class _Changes:
             # Known damage comes before everything else.
             copies = 0
 
-        # Update the item if its step stays the same, and otherwise replace it.
+        # Update the item if its step stays the same, and otherwise replace it. If an error has
+        # requested another step since the census read the body, that request stays in the queue:
+        # the update and the delete then match no row (`_UNCHANGED`), and the insert does nothing.
         if item and is_queued and item.kind == step:
             # The `disk` of a fetch names its source. The module `fetches` sets it when it takes up
             # the item, so the census must keep it.
@@ -270,14 +277,16 @@ class _Changes:
         if is_queued:
             due_at = self._now + timedelta(seconds=_delay_seconds(body, decision, step, job))
             work = body.sha256, body.size_bytes, step.value, is_requested
+            # Only a check takes over the old item's list of the files that are known to be damaged.
             damaged = item.damaged_files if item and step is Step.CHECK else None
             self._rows[_INSERT_ITEM].append((*work, disk, job, copies, due_at, self._now, damaged))
 
     def _job(self, body: Body, decision: Decision, step: Step, for_job: int) -> int:
         """Return the ID of the job that a body's next step belongs to, or `NO_JOB`.
 
-        "The old job" is the job of the body's present queue item. The first rule that applies
-        decides:
+        "The old job" is the job of the body's present queue item. It counts as `NO_JOB` if a move
+        gives way to another step, or if a fetch must leave a paused or ended job
+        (`_must_leave_stopped_job`). The first rule that applies decides:
 
         - A delete or a check keeps the old job if the same step was queued already, and otherwise
           has no job.
@@ -467,9 +476,10 @@ def _is_new(body: Body, decision: Decision) -> bool:
     """Return whether the write of a body may still be bringing its files."""
     state = decision.body
     if decision.wanted.is_plain or state.requested:
-        # `was_protected` is also set for a body that is too old to be a new write. `NOWHERE` means
-        # that this node has no whole copy.
+        # `was_protected` says that the body has had its full redundancy at some time, or is too old
+        # to be a new write. `NOWHERE` means that this node has no whole copy.
         return not state.was_protected and state.place is Place.NOWHERE
-    # Any other body is new if this is its first count, or if its last count is only seconds old.
+    # Any other body is new if this is its first count, or if it came into its present condition
+    # (`since_ms`) only seconds ago.
     count_age_ms = clock.now_ms() - body.since_ms
     return not body.facts.last_count or count_age_ms < 1000 * HEAD_START_SECONDS

@@ -82,7 +82,16 @@ class WantedFiles:
 
     @cached_property
     def files(self) -> Files:
-        """The wanted files of each node: the pieces if they can be made now, otherwise copies."""
+        """The wanted files of each node: the pieces if they can be made now, otherwise copies.
+
+        The result is the first of these four plans that applies:
+
+        1. No change, if the body `stays_as_it_is`. This plan names only this node.
+        2. The `pieces`, if the body can be coded. But a body with too few whole copies gets copies
+           first, for as long as its pieces wait for another node.
+        3. The usual whole copies, unless this node can make copies that other nodes still owe.
+        4. The usual whole copies, and those owed copies on this node's other disks.
+        """
         this_node = self._region.own
         if self.stays_as_it_is:
             # Plan only for this node. It keeps what it has, unless it needs a whole copy: for its
@@ -91,7 +100,6 @@ class WantedFiles:
             if self.is_plain and needs_whole_copy:
                 return {this_node: [WHOLE]}
             return {this_node: sorted(self._body.files)}
-        # A body with too few copies does not wait for other nodes' pieces, but gets copies first.
         if self._can_be_coded and not self._awaits_coders:
             return self.pieces
         if not self._awaited_copies:
@@ -146,6 +154,8 @@ class WantedFiles:
         """
         if self.stays_as_it_is:
             return False
+        # For a body that can be coded, the stopgap is whole copies in place of the pieces. For any
+        # other body, it is this node's copies in place of those that other nodes have yet to make.
         return self._awaits_coders if self._can_be_coded else bool(self._awaited_copies)
 
     # Protection
@@ -241,6 +251,8 @@ class WantedFiles:
         """
         if self.is_plain:
             return 0
+        # Copies are awaited only if there are fewer nodes than copies, so that some nodes are to
+        # keep several copies on different disks.
         has_node_for_each_copy = len(self._copies) >= self._region.copies
         if has_node_for_each_copy or self.is_protected:
             return 0
@@ -393,6 +405,9 @@ class WantedFiles:
 
     @property
     def _awaits_coders(self) -> bool:
-        """Whether the body has too few whole copies, and waits for another node to make pieces."""
+        """Whether the body has too few whole copies, and waits for another node to make pieces.
+
+        This is False for a body without any whole copy, whose lost pieces are repaired as pieces.
+        """
         has_too_few_copies = self._present.has_whole_copy and not self.is_protected
         return has_too_few_copies and bool(self.late_coders) and not self.is_own_turn

@@ -139,7 +139,12 @@ def _choose_receivers(
 ) -> dict[str, str]:
     """Return the receiving member for each body that no member has yet, by the body's hash.
 
-    A member that has begun to receive the body is preferred, and then a member that will keep it.
+    The *receiver* is the one member to which the other region sends a body. The *keepers* are the
+    members that are to store the body's copies. As receiver, a member that has begun to receive the
+    body is preferred, then a keeper (this node first), then a taker with room, and last this node.
+
+    A body that any member has already is left out of the result, and so is not sent. The room for
+    its missing copies is deducted all the same.
 
     Args:
         answers: Each member's answer to the offer, by node ID.
@@ -160,7 +165,9 @@ def _choose_receivers(
     copies = body_holders.replication_factor() or len(takers)
     receivers = {}
     for name, size_bytes in sizes.items():
-        # Find the members that have the body, that have a part of it, and that lack room for it.
+        # Find the members that have the body, that have a part of it, and that lack room for it. A
+        # taker that has not answered counts as lacking the body. It can be a keeper, but never the
+        # receiver.
         having = {node for node in answers if name not in wanted[node]}
         begun = [node for node in answers if name in answers[node].get("missing", ())]
         lacking_room = {
@@ -180,7 +187,7 @@ def _choose_receivers(
         if not having:
             write_room.require_enough(takers, full)
             this_node_if_keeper = [this_node] if this_node in keepers else []
-            # Take the first choice that has answered the offer. This node always has.
+            # Take the first choice that has answered the offer. This node is always in `answers`.
             choices = (*begun, *this_node_if_keeper, *keepers, *with_room, this_node)
             receivers[name] = next(node for node in choices if node in answers)
     return receivers

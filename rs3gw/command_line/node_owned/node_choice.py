@@ -198,11 +198,14 @@ def choose(find_owners: Callable[[], Sequence[str]] | None = None) -> None:
 
     Args:
         find_owners: Returns the nodes that may have the disk or job which the command names. It is
-            called only behind a load balancer. Without it, any node may be meant.
+            called only behind a load balancer, and must return at least one node or raise.
+            Without it, any node may be meant.
 
     Raises:
         RemoteError: The user must say which node is meant, or the named node cannot be reached.
     """
+    # Two cases go ahead unguarded, even behind a load balancer: if all nodes run release 0.5.0, and
+    # if the user may not list the nodes. In both, `_is_any_node_upgraded` is False.
     could_hit_random_node = (
         not given_node() and _needs_node_list() and _is_any_node_upgraded() and region().is_balanced
     )
@@ -222,7 +225,8 @@ def choose(find_owners: Callable[[], Sequence[str]] | None = None) -> None:
 def choose_answering() -> None:
     """Choose the node of `--node`, or else pin all further requests to the answering node.
 
-    No node is chosen for a local script without `--node`, or if the answering node is unknown.
+    No node is chosen for a local script without `--node`, or if the answering node is unknown. The
+    requests then have no `?node=`, so each concerns the node that receives it.
     """
     if name := given_node():
         name_node(name)

@@ -136,11 +136,17 @@ class StoredSettings:
             return True
 
     def _read(self, name: str) -> bytes:
-        """Return the content of a file in MinIO's system folder, or b"" if the file is absent."""
+        """Return the content of a file in MinIO's system folder, or b"" if the file is absent.
+
+        A file that may exist, but whose metadata too few drives have intact, does not count as
+        absent. `versions` raises `ValueError` for it, which `_reading` turns into `VolumeUnusable`.
+        """
         # The system folder has no versioning, so a file is its null version.
         found = self.volume.versions(SYSTEM_FOLDER, name).get(NULL_VERSION)
         if found is None:
             return b""
+        # `found` also says where the version's data is on the drives. `found.held.version` is the
+        # version's metadata, whose `stored` describes the content.
         version = found.held.version
         is_delete_marker = version.stored is None
         if is_delete_marker:

@@ -9,6 +9,10 @@ In a takeover, the node copies MinIO's objects into its own folders, normally on
 - `parity_that_fits` checks that a copy of the objects fits beside MinIO's files. The "parity" is
   the number of drives that may fail.
 
+`obstacles` and `parity_that_fits` apply only to the *first takeover*: a start before clients can
+have used the imported buckets. Later starts call `look` again if the catalog is lost or outdated,
+for example because MinIO has run in between, but skip these two checks.
+
 A `Volume` is all drives of one MinIO. MinIO groups them into erasure sets, and the sets into pools.
 MinIO's "traces" are modification times on its drives that change whenever it runs.
 """
@@ -154,7 +158,8 @@ def _require_all_sets(volume: Volume, stored: StoredSettings) -> None:
         raise VolumeUnusable(
             f"MinIO had {drive_count} drives, and the command names {named_count}. {advice}"
         )
-    # MinIO's parity is in its settings, which are not read yet. It is at most half of a set.
+    # MinIO's parity is in its settings, which are not read yet. So allow the highest possible one,
+    # half of a set. `look` repeats this check with the real parity.
     _require_enough_drives(volume, max(map(len, volume.sets), default=0) // 2)
     # MinIO has recorded the command-line argument of each pool. `volume.pools` counts those found.
     recorded_pools = stored.pools()
@@ -189,6 +194,8 @@ def _notes(
         yield f"These objects {Obstacle.DAMAGED}: {damaged}."
     leftovers = minio_catalog.with_remark(minio_catalog.LEFTOVER)
     if leftovers.count:
+        # These versions exist on so few drives that they cannot be read. They are the remains of
+        # versions that were deleted or never completely written.
         yield (
             "Versions that too few drives have to be read are left out, as MinIO does, and their "
             f"files are never removed: {leftovers}."
@@ -210,7 +217,7 @@ def _notes(
 
 
 def obstacles(survey: Survey) -> Iterator[str]:
-    """Yield a sentence for each reason to refuse a first takeover.
+    """Yield a sentence for each reason to refuse the first takeover (see the module's docstring).
 
     Most reasons are objects or buckets that MinIO can serve and rs3gw would leave out. Damaged
     objects are no reason, because MinIO cannot serve them either.
@@ -240,8 +247,9 @@ def parity_that_fits(survey: Survey) -> int:
     Raises:
         Refused: The copy does not fit even with the lowest acceptable parity.
     """
-    # Inline objects will go into the "index", which is this node's database. Small objects will be
-    # stored as whole copies, and large objects with erasure coding.
+    # The objects are grouped by how rs3gw will store them, whatever MinIO did. "Inline" objects, of
+    # up to `RS3GW_INLINE_BODY_MAX_BYTES`, get no files: their bytes go into the "index", which is
+    # this node's database. Small objects get whole copies, and large objects erasure coding.
     versions, inline_bytes, small_bytes, large_bytes = minio_catalog.sizes()
     objects = drive_room.Objects(
         versions=versions,
@@ -312,6 +320,7 @@ def _measure_drives() -> drive_room.Drives:
     folders = silent_drives.leave_out(settings.RS3GW_BODY_DIRS or [data_dir])
     disks = [disk for folder in folders if (disk := _disk_at(folder))]
     if not disks:
+        # `OWN_FOLDER` is `.rs3gw`, the hidden folder for the node's files on a drive of MinIO.
         raise Refused(f"The node cannot use the folder {OWN_FOLDER} on any drive.")
     disks_of_each_drive = by_drive(disks)
     spaces = list(map(space_of, disks_of_each_drive))

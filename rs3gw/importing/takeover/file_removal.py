@@ -86,7 +86,8 @@ def work(turn: Turn[HealingJob]) -> None:
         last_look_at = clock.utcnow()
         if job.phase != _NAMING_WHAT_IS_LEFT and _has_check_run(previous_look_at):
             # The copies that the check has fetched again need their protection too, so the job
-            # begins again.
+            # begins again. The second walk retries the keys whose deletion has failed, so their
+            # count (`damaged_bodies`) is reset.
             job.phase, job.cursor, job.damaged_bodies = _WAITING_FOR_PROTECTION, "", 0
         # Without an obstacle the text is "", which clears the job's error.
         obstacle = removal_plan.why_not_now()
@@ -113,7 +114,7 @@ def _has_check_run(since: datetime) -> bool:
 
 
 def _is_protected(turn: Turn[HealingJob]) -> bool:
-    """Return whether the objects stored before the job began have all their copies or pieces.
+    """Return whether the objects stored before this phase began have all their copies or pieces.
 
     Any obstacle to their protection is reported as the job's error.
     """
@@ -133,6 +134,10 @@ def _remove_next_keys(turn: Turn[HealingJob], threads: JobThreads) -> None:
     """Verify the copies of the next batch of keys, delete MinIO's files, and advance the cursor.
 
     At the end of a bucket, this only moves the cursor to the next bucket or begins the last phase.
+
+    A key keeps its files, without counting as a failure, if the takeover may still need one of its
+    versions, for example because its copy is missing or wrong. The cursor passes such a key. But if
+    a copy fails the verification here, nothing of the batch is deleted, and the cursor stays.
 
     The job's counters have these meanings:
 
@@ -200,6 +205,8 @@ def _name_what_is_left(turn: Turn[HealingJob]) -> None:
                 return
             minio_catalog.add_remarks(map(_remark_on, paths))
     failed_keys = turn.job.damaged_bodies
+    # This means that all files that may be deleted are gone. Files that were kept on purpose, or on
+    # a missing drive, do not make it False.
     state.are_files_removed = not failed_keys
     minio_catalog.save_state(state)
     problem = (
