@@ -110,11 +110,13 @@ def forward(request: HttpRequest, node_id: str) -> HttpResponse:
     """Relay a request to one member, which may be this node, and return the member's response.
 
     Pending Django messages travel with the request for a page, and the messages that come back are
-    kept for the next page. The member writes the entry in the audit log, and this node writes none.
+    kept for the next page. If the member responds, the entry in the audit log is left to the
+    member. Otherwise this node audits the request like any other.
 
     Raises:
         NoSuchNode: The region has no member of this name.
-        NodeUnavailable: The member has not answered, or has refused the request.
+        NodeUnavailable: The member has not answered, or has refused the request. If only the
+            answer is missing, a change may have been made. The error's message then says so.
         FilesNotRelayed: The request uploads files.
     """
     node = selectors.member(node_id)
@@ -248,9 +250,10 @@ def _copy_of(request: HttpRequest) -> RequestEnvelope:
 
 
 def _query_for(node_id: str, query: Mapping[str, Any]) -> str:
-    """Encode a query for one node, with the node's name in place of `node=all`.
+    """Encode a query for one node, with the node's name as the value of the parameter `node`.
 
-    The links to further pages of the answer then name that node.
+    This is meant for `node=all`, so that the links to further pages of the answer name that node.
+    Any other value of `node` is replaced too. A query without `node` stays as it is.
     """
     parameters = dict(query)
     if NODE_PARAMETER in parameters:
@@ -278,7 +281,9 @@ def _exchange(
     peer is pinged. Before a read, only the peers that have recently been silent are pinged.
 
     Returns:
-        For each node ID, the response, or a sentence that says why there is none.
+        For each node ID, the view's response with any HTTP status, or a sentence that says why
+        there is none. There are three such cases: the node was not asked; the call has failed, and
+        the view may have run all the same; or the node has refused to run the view.
     """
     # Imported here because an idle node does not load the admin.
     from cluster.relay import answering
@@ -319,7 +324,8 @@ def _exchange(
             results[node_id] = f"{results[node_id]} Check whether the change took effect there."
     for node_id, response in (*own_response.items(), *peer_replies.answers.items()):
         if response.refusal:
-            # The node has not run the view. `refusal` has the words that follow the node's name.
+            # The node has not run the view, because it is not the addressee, or does not know the
+            # person with the same rights. `refusal` has the words that follow the node's name.
             results[node_id] = f"{node_id} {response.refusal}.{unchanged_note}"
         else:
             results[node_id] = response

@@ -27,8 +27,9 @@ from rs3gw.storage.selectors import bucket_names
 
 # The most bucket names that the drop-down filter offers.
 BUCKETS_MAX = 500
-# The label and the colour of the badge for each replication state of an event. A parked event was
-# refused by its destination, and waits for an operator.
+# The label and the colour of the badge for each replication state of an event. An event has the
+# worst state among its destinations, and the worst is listed first. A parked event was refused by
+# its destination, and waits for an operator.
 STATES = {
     "parked": ("Needs you", "bad"),
     "retry": ("Retrying", "warn"),
@@ -129,7 +130,8 @@ def log_page(request: HttpRequest, nodes: NodeValues[NodeLog]) -> HttpResponse:
     """Render the merged logs of the nodes, with the filters and the links to older events.
 
     The decorator supplies `nodes`. Its field `known` maps the ID of each node that has answered to
-    that node's `NodeLog`.
+    that node's `NodeLog`. The other nodes are in its field `unknown`: the page says why each has
+    not answered, and lacks its lines. If the address names a node, only that node is asked.
     """
     parameters = _valid_parameters(request)
     log_filter = LogFilter(**parameters)
@@ -159,7 +161,8 @@ def log_page(request: HttpRequest, nodes: NodeValues[NodeLog]) -> HttpResponse:
             for node_id, log in nodes.known.items()
             if log.has_older
         },
-        # Some filters search only the newest rows of a log. This is their number, or 0 for all.
+        # A search for a request ID, or a filter without an object key, reads only the newest rows
+        # of each log (`is_bounded`). This is the number of those rows, or 0 if there is no limit.
         "looked_through": recent_events.SCAN_ROWS_MAX if log_filter.is_bounded else 0,
     }
     return respond(request, "replication/log.html", context)

@@ -130,6 +130,7 @@ class SessionStore(SessionBase):
         """Decrypt the cookie, verify its login, and return the session's data.
 
         The result is empty if the cookie names a login that has ended or is unknown on this node.
+        A missing or damaged cookie gives a session without a login, and raises no error.
         """
         cookie = _open(self._text or "")
         if not cookie.record_name:
@@ -139,6 +140,8 @@ class SessionStore(SessionBase):
         # secret is wrong, or the password has changed.
         user = login_records.holder_of(record, cookie.secret) if record else None
         if record is None or user is None:
+            # The request is anonymous. A missing record may have ended, be local to another node,
+            # or not be replicated here yet. Keep what the login page and `log_out` need to know.
             is_local_record = not login_records.is_in_region(cookie.record_name)
             if is_local_record and cookie.node_id != identity.load().node_id:
                 self.other_node_id = cookie.node_id
@@ -181,7 +184,8 @@ class SessionStore(SessionBase):
 
         The data can hold several unfinished attempts at single sign-on, of which the oldest are
         dropped first. If the data are still too large and somebody is logged in, they are moved
-        into the field `overflow` of the login record.
+        into the field `overflow` of the login record. Without a login there is no such record, and
+        the text is returned although it is too long.
         """
         cookie = replace(self._cookie, data=data)
         # `cookie` refers to `data`, so it shrinks when an attempt is dropped from `data`.
@@ -195,7 +199,10 @@ class SessionStore(SessionBase):
         return replace(cookie, data=None).sealed()
 
     def delete(self, session_key: str | None = None) -> None:
-        """End the login on every node, but keep the session's data."""
+        """End the login on every node, but keep the session's data.
+
+        This ends only a login that this node has verified, unlike `log_out`.
+        """
         if self._loaded_login() is not None:
             login_records.end(self._cookie.record_name)
         self._text, self._cookie, self._login = None, _Cookie(), None

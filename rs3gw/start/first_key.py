@@ -41,7 +41,8 @@ class FirstKey:
     """What a start has to tell the operator about access keys.
 
     Attributes:
-        access_key: The ID of the new key; "" if no key was created.
+        access_key: The ID of the new key; "" if no key was created. All fields are empty if the key
+            exists already, or if its creation was deferred.
         is_from_minio: Whether the key is MINIO_ROOT_USER with MINIO_ROOT_PASSWORD.
         keys_of_region: For a node that joins others, a message about the region's access keys.
     """
@@ -88,9 +89,11 @@ def ensure(minio_key: tuple[str, str], *, may_defer: bool) -> FirstKey:
         (settings.RS3GW_DATA_DIR / minio_root_key.AWAITED_MARK).unlink(missing_ok=True)
     else:
         _note_ignored_minio_key()
+    # If the settings name a key, only that key counts as existing. Otherwise any key does.
     if _has_access_key(settings.RS3GW_INIT_ACCESS_KEY or minio_user):
         _warn_of_changed_secret()
         return FirstKey()
+    # A node that joins an existing region creates no key, not even the one in its settings.
     if keys_of_region := _region_keys_message():
         return FirstKey(keys_of_region=keys_of_region)
     config = cluster_conf.cluster_config()
@@ -167,7 +170,8 @@ def _region_keys_message() -> str:
     """Return a message that the region's existing access keys work on this node too.
 
     If this node has no keys yet, it asks its seeds for theirs. The result is "" if the node has no
-    peers, or if the region may have no key yet.
+    peers, or if the region may have no key yet. Seeds that do not answer look like seeds without
+    keys, so "" does not prove that the region is new.
     """
     config = cluster_conf.cluster_config()
     seeds = config.other_seeds()

@@ -43,7 +43,8 @@ def recover(
         say: Shows one line to the operator.
         allows_damage: Whether to restore a damaged backup as far as possible.
         must_be_whole: Whether to raise `MayBeBehind` if the disks may lack acknowledged writes.
-            Otherwise the node is recovered anyway, and then waits for an operator's confirmation.
+            Otherwise such a node is recovered anyway, and then waits for an operator's
+            confirmation. `MayBeBehind` is a `BackupError`.
 
     Raises:
         BackupError: The node is running, or the disks have no usable index that is newer.
@@ -52,7 +53,8 @@ def recover(
     database = newer_index.database_state()
     # The backups on the disks that are newer than the database; `path` is the path of the disk.
     newer_backups = newer_index.find()
-    # `OWN` means that the database belongs to this data directory.
+    # `OWN` means that the database belongs to this data directory. Any other database is `EMPTY`
+    # (also if it is missing), `DAMAGED`, `FOREIGN` or `FORMER`, and never counts as up to date.
     is_up_to_date = database is Database.OWN and not newer_backups
     # An interrupted recovery may be repeated, even if its database already looks up to date.
     if is_up_to_date and not node_confirmation.was_recovery_interrupted():
@@ -63,7 +65,8 @@ def recover(
     if database in {Database.FOREIGN, Database.FORMER}:
         # The database is another node's, or one that this data directory has used before. Its data
         # may be newer than the backup. So this call raises an error for a PostgreSQL database that
-        # has a node's data. SQLite's files pass, because they are moved aside below.
+        # has a node's data. SQLite's files pass, because they are moved aside below. The node's own
+        # outdated PostgreSQL database does not get here: it is overwritten, and no copy is kept.
         first_node.require_unused_database()
     present_paths = _present_disks()
     if not present_paths:
@@ -73,16 +76,19 @@ def recover(
     else:
         keys = [BackupKey(secret, is_passphrase=False) for secret in secretbox.node_secrets()]
     disks_with_newer = {backup.path for backup in newer_backups}
-    # This only reads the disks. Nothing is changed before `_complete_disk_list`. The newer backups
-    # are preferred, because the outdated database may have made the backups on the other disks.
+    # This only reads the disks, and raises `BackupError` if the keys open no backup. Nothing is
+    # changed before `_complete_disk_list`. The newer backups are preferred, because the outdated
+    # database may have made the backups on the other disks.
     recovery = Recovery(list(present_paths.values()), *keys, preferred=disks_with_newer)
     say(recovery.describe()["description"])
     if must_be_whole:
-        # A sentence that says why the disks may lack acknowledged writes; "" if they have all.
+        # `doubt` says why the disks may lack acknowledged writes, or is "". `restore` checks this
+        # too, and may find a further reason, but by then the old database has been moved aside.
         doubt = recovery.doubt()
         if doubt:
             raise MayBeBehind(doubt)
-    # The first backup is the one that leads to the newest state.
+    # The first backup is the one that leads to the newest state. Its manifest lists the disks that
+    # the node had when the backup was made.
     best_backup = recovery.backups[0]
     _complete_disk_list(best_backup.head.manifest["disk_paths"], present_paths)
     if folder := _move_database_aside():
@@ -136,8 +142,8 @@ def _complete_disk_list(backup_paths: Mapping[str, str], present_paths: Mapping[
             disk_id: Disk(id=disk_id, path=path, use=DiskUse.IN_USE)
             for disk_id, path in backup_paths.items()
         }
-        # The node's list takes precedence over the backup. Entries are skipped if their disk is not
-        # in use (it has no marker) or has been replaced (it has no path).
+        # The node's list takes precedence over the backup. Its entries are skipped if their disk is
+        # new or unused (`has_marker` is False), or has been replaced (it has no path).
         by_id |= {disk.id: disk for disk in listed_disks if disk.has_marker and disk.path}
         by_path: dict[str, Disk] = {}
         for disk in by_id.values():

@@ -47,8 +47,9 @@ class Count(NamedTuple):
     """The result of counting a body: its row of `RegionBody`, without its hash, size and time.
 
     Attributes:
-        nodes: Which nodes have files that protect the body, as text with one word for each file. If
-            each of them has one whole copy, the words are simply the nodes' names.
+        nodes: Which nodes have files that protect the body, as text with one word for each file. A
+            node's first whole copy is just the node's name, so two copies may be "a b". Any other
+            file is `NAME/k/n`: "a/4/2" is node a's second piece of a code that needs 4 pieces.
         holdings: The exact files of each node, as text; "" if `nodes` already says everything.
         is_needed: Whether an object or an upload needs the body on the region's disks.
         is_settled: Whether the body needs no repair and no move.
@@ -104,14 +105,18 @@ class Facts(NamedTuple):
 
     Attributes:
         use: Whether the body is needed on the disks, only kept, or unused.
-        has_object: Whether a version of an object refers to the body now.
+        has_object: Whether a version of an object refers to the body now. `Count.had_object`
+            remembers this after the version is deleted.
         is_small: Whether the body is so small that it belongs in the database of every node. It is
-            set only if no file, report or count gives the body's size; see `_fill_in_sizes`.
+            set only if no file, report or count gives the body's size, and this node's database
+            lacks the body (see `_fill_in_sizes`). So False does not mean that the body is large.
         is_in_database: Whether this node has the body in its database.
         is_marked: Whether a file of the body on this node is marked as about to be deleted.
-        was_protected: Whether the body has had all its copies, or is too old to be a new write.
+        was_protected: As in `last_count`, but also True if the body has since become too old to be
+            a new write. It is False without a previous count.
         disks: This node's files of the body, each with the ID of its disk.
-        reported: The members that have newly reported on the body, each with its files.
+        reported: The members that have newly reported on the body, each with its files. For the
+            other members, `last_count.held` still applies.
         last_count: The previous count; None if the census has stored none for the body.
         item: The body's entry in the repair queue; None if it has no entry.
     """
@@ -149,8 +154,8 @@ class _BodyColumns(NamedTuple):
     """The first columns of the query `_ROWS`, in its order. SQLite gives 0 or 1 for a bool.
 
     Attributes:
-        object_bytes: The size of an object with this body; 0 if the body is a part of an object,
-            and None if no object refers to the body.
+        object_bytes: The size of an object with this body; 0 if the body is only one part of a
+            multipart object, and None if no object refers to the body.
         has_upload: Whether the body is a part of an unfinished multipart upload.
         is_kept: Whether the table `KeptBody` lists the body, as for an object in quarantine.
         is_marked: Whether a file of the body on this node is marked as about to be deleted.
@@ -235,7 +240,8 @@ def _split(values: Sequence[Any]) -> _Row:
 def read(names: Sequence[str], reported: Reported | None = None) -> list[Body]:
     """Read the bodies with these hashes from the database.
 
-    Names that are no valid hash are left out, and so is the empty body, which has no files.
+    Names that are no valid hash are left out, and so is the empty body, which has no files. A hash
+    that no table knows still gives a `Body`: an unused one, without files, count or item.
 
     Args:
         reported: New reports of members, which the database does not contain yet.

@@ -69,6 +69,8 @@ class Decision:
             - `use`: `NEEDED`, `UNUSED` or `KEPT`. A kept body is still referred to, but needs no
               files on the nodes, for example because it has moved to an external store.
             - `is_small`: whether the body belongs in the database of every node, and not in files.
+            - `is_inline`: whether the body is small or is in this node's database already, and this
+              node has no piece and no second copy. `place` says where its first whole copy is.
             - `requested`: a step that an error or a background job has asked for, or None.
         present: The files that exist.
 
@@ -107,7 +109,8 @@ class Decision:
         if self.body.use is Use.UNUSED:
             return self._step_when_unused()
         if self.body.is_inline and self.body.place is Place.DATABASE:
-            # The body is stored in the database (inline), and has no files to look after.
+            # The body is in this node's database, and has no files to look after. An inline body
+            # that has not arrived there yet goes on below, so that it can be fetched.
             return Step.KEEP
         if self._own.is_leaving:
             return self._step_when_leaving()
@@ -143,7 +146,10 @@ class Decision:
         return Step.DELETE if self.present.here else Step.KEEP
 
     def _step_when_leaving(self) -> Step:
-        """Return the next step on a leaving node, which fetches and drops nothing."""
+        """Return the next step on a leaving node, which fetches and drops nothing.
+
+        The node sends a body only if that step was `requested`, and never decides to by itself.
+        """
         if self.body.requested is Step.SEND and self._must_send:
             return Step.SEND
         if self.body.requested is Step.STAT and self.present.here:
@@ -151,16 +157,22 @@ class Decision:
         return Step.MOVE if self.wanted.is_plain and self.to_move else Step.WATCH
 
     def _step_when_used(self) -> Step:
-        """Return the first step that is due for a body in use, in the order of urgency."""
+        """Return the first step that is due for a needed or kept body, in the order of urgency.
+
+        If no step is due and the body is not settled, the result is `WATCH`. An example is a body
+        that lacks only a file that another node must make.
+        """
         present, wanted = self.present, self.wanted
         # Spare files matter only if they can go some time: the wanted files alone must give the
         # full protection (`are_enough`), and their nodes must be able to confirm them.
         has_spare = bool(self.spare) and wanted.are_enough(wanted.files) and self._can_all_confirm
-        # A file on a failed disk stays listed until the body does not depend on that file any more.
+        # A file on a failed disk stays listed until the body does not depend on that file any more:
+        # the other files protect the body fully, or the body is only kept and so needs no files.
         may_forget = bool(present.failed) and (wanted.is_protected or self.body.use is Use.KEPT)
         steps_by_urgency = (
             (Step.STAT, self.body.requested is Step.STAT and bool(present.here)),
             (Step.FETCH, bool(self.to_make)),
+            # All wanted files are known to exist, each on a separate disk.
             (Step.DROP, has_spare and wanted.are_present),
             (Step.MOVE, self.to_move is not None),
             (Step.FORGET, may_forget),
@@ -265,8 +277,9 @@ class Decision:
     def to_make(self) -> list[Piece]:
         """The missing files that this node should fetch or compute now; all have the same k.
 
-        The list is cut to the number of devices that can take a file. It is empty while this node
-        has to wait, for example until its own table of files is complete.
+        For a plain or a lost body, the list has at most `WHOLE`. Otherwise it is cut to the number
+        of devices that can take a file. It is empty while this node has to wait, for example until
+        its own table of files is complete, or until enough nodes are up to read the body.
         """
         present, wanted = self.present, self.wanted
         missing = sorted(set(wanted.own) - present.here.keys())
@@ -303,6 +316,8 @@ class Decision:
             missing: The wanted files that this node lacks.
         """
         body, members = self.body, self._region.members
+        # This is about this node's file, and not about a lost body. After a disk failure or a
+        # requested fetch, there is no need to wait for complete tables as the later cases do.
         is_loss_certain = bool(self.present.failed) or body.requested is Step.FETCH
         if is_loss_certain:
             # Fetch a copy if this node should have one, or if the body is unreadable now.

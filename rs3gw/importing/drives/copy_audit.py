@@ -7,7 +7,13 @@ copy, and saves the outcome as a `TakenState` in a `TakenVersion` row, the versi
 
 Three states are "settled", which means that MinIO's files are no longer needed: `VERIFIED`,
 `REPAIRED`, and `REPLACED` (a client has overwritten or deleted the version here). The audit skips a
-version whose record is already settled.
+version whose record is already settled, and checks the versions in the other states again:
+
+- `MISSING`: the version has not been copied.
+- `WRONG`: the copy has wrong bytes that could not be repaired, and is not served.
+- `UNVERIFIED`: the copy is here, but nothing proves its bytes right or wrong.
+- `UNEXPLAINED`: there is no copy, and it is unknown whether a client has deleted it. An admin
+  decides that (`recheck.decide_unexplained`).
 
 The import calls `CopyAudit.check` after it has copied a batch of keys. `recheck` calls it later for
 all keys of the takeover.
@@ -104,6 +110,8 @@ class CopyAudit:
     ) -> list[TakenVersion]:
         """Check and repair the unsettled versions of these keys; save and return their new records.
 
+        A version without a copy is not fetched here. It only gets its record.
+
         Args:
             keys: Maps each key to its versions in the catalog. The list is empty if the catalog
                 lacks the key.
@@ -114,7 +122,8 @@ class CopyAudit:
             Rs3gwError: A repaired copy cannot be stored now, or its transfer was interrupted.
         """
         records = taken_versions.of_keys(self.name, list(keys))
-        # `absent` tells why a version has no entry here: it never arrived, or a client deleted it.
+        # `absent` tells why a version has no entry here: it never arrived, a client deleted it, or
+        # the evidence does not decide between the two.
         absent = AbsentVersions(self.name)
         # First decide the states that follow from metadata alone. Collect the other copies, whose
         # bytes must be read, by key.
@@ -134,7 +143,7 @@ class CopyAudit:
                 to_read[version.key].append((version, entry))
                 continue
             # If a client has deleted the whole bucket, its versions must not be reported as
-            # missing. Only the state `REPLACED` is recorded then.
+            # missing. Only the state `REPLACED` is recorded then, and other records stay unchanged.
             if self.bucket is not None or state is TakenState.REPLACED:
                 new_records.append(taken_versions.new_record(self.name, version, state))
         # Then read the other copies. A repair writes all newer versions of its key again, so one
@@ -152,6 +161,8 @@ class CopyAudit:
         new_records = []
         for version, entry in copies:
             copy = StoredCopy(self.bucket, entry, originals=[(self.name, version)])
+            # `originals` names the versions on MinIO's drives that have the right bytes. The
+            # state is `VERIFIED`, `REPAIRED`, `WRONG` or `UNVERIFIED`.
             state = stored_copies.check_and_repair(copy, self.transfer)
             new_records.append(taken_versions.new_record(self.name, version, state))
         return new_records
@@ -192,7 +203,8 @@ def _state_without_reading(version: ListedVersion, entry: Entry) -> TakenState |
     if not is_imported(entry):
         # A client has written this entry, which normally replaces MinIO's version. The exception
         # is when both have the id `null` and MinIO's version is the later write. The client's entry
-        # then hides a newer version that can never be imported.
+        # then hides a newer version that can never be imported. `MISSING` is not a settled state,
+        # so MinIO's files of that version still count as needed.
         is_hidden = has_newer_unversioned([version], [entry])
         return TakenState.MISSING if is_hidden else TakenState.REPLACED
     if is_missing(version, {version.version_id: entry}):

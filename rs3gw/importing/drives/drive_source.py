@@ -67,7 +67,8 @@ class DriveSource:
 
     def __init__(self, bucket: str) -> None:
         self._bucket = bucket
-        # Explains why a version of the catalog is not here: it never arrived, or was deleted.
+        # Explains why a version of the catalog is not here: it never arrived, it was deleted, or
+        # the evidence does not decide between the two.
         self._absent = AbsentVersions(bucket)
         # Each thread's cache of the last key's versions. A key may have thousands of versions, and
         # all are in one file, which should not be parsed again for each of them.
@@ -102,7 +103,9 @@ class DriveSource:
         - it has a row here, even a tombstone, which the callers then see for themselves; or
         - it is known never to have been copied.
 
-        A key with no remaining version is dropped.
+        So a version is also left out if it is unknown whether it was deleted or never copied. The
+        audit (`copy_audit`) records such a version for an admin to decide. A key with no remaining
+        version is dropped.
         """
         names = [_key_of(versions) for versions in keys]
         # The import records what has become of each version. Without such records, and without an
@@ -206,6 +209,8 @@ class DriveSource:
                 return True
             if not reader.is_verifiable:
                 return False
+            # The second read verifies only its own bytes. Equal digests show that the job has
+            # fetched the same bytes.
             verdict = reader.verify(pace)
             if list(verdict.digests) != list(parts):
                 raise Mismatch("two reads have given different bytes")
@@ -264,7 +269,10 @@ class DriveSource:
         return block_sums
 
     def _require_no_failed_copy(self, listed: ListedVersion) -> None:
-        """Raise `ValueError` if the import has recorded that it could not copy a version."""
+        """Raise `ValueError` if the import has recorded that it could not copy a version.
+
+        A version that the import has not reached yet has no record, and passes.
+        """
         records = taken_versions.of_keys(self._bucket, [listed.key])
         record = taken_versions.record_of(records, listed)
         if record is not None and record.state == TakenState.MISSING:

@@ -43,7 +43,8 @@ def fetch_again(
     """Replace the bytes of a stored version with those of the version `listed` at the source.
 
     The stored version keeps its metadata and encryption, and loses its additional S3 checksums,
-    such as a CRC32. This raises the errors of `import_version`.
+    such as a CRC32. If a client has meanwhile deleted or overwritten the version, the version is
+    left alone, and no error says so. This raises the errors of `import_version`.
 
     Args:
         source: The store from which the version was imported.
@@ -85,7 +86,10 @@ def fetch_again(
 
 
 def set_mark(bucket: Bucket, stored: Entry, mark: str) -> None:
-    """Mark a stored version with `WRONG_BYTES` or `UNVERIFIED`, or clear both marks with ""."""
+    """Mark a stored version with `WRONG_BYTES` or `UNVERIFIED`, or clear both marks with "".
+
+    A version has at most one of the two marks, so the new mark replaces the other.
+    """
 
     def with_mark(entry: Entry) -> Entry:
         imported = _with_mark(entry.headers.imported, mark)
@@ -132,7 +136,8 @@ def _rewrite(
     # First fetch the changes of this key that other nodes have and this node lacks. `is_behind`
     # makes this node ask them even if it believes that it is up to date.
     read_repair.prepare_read(bucket, stored.key, is_behind=True)
-    # The first version is `stored`, whose body the caller has already fetched.
+    # This read only finds the bodies to fetch, and `make_entries` reads the versions again. The
+    # first version is `stored`, whose body the caller has already fetched.
     newer_versions = _from_version_on(bucket, stored)[1:]
     _fetch_moved_bodies(newer_versions)
     # `WriteIndeterminate` means that too few nodes have confirmed the write. It is stored on this
@@ -178,6 +183,7 @@ def _fetch_moved_bodies(entries: list[Entry]) -> None:
 def _for_rewrite(entry: Entry) -> Entry:
     """Prepare an entry for a rewrite: keep its date, and drop its reference to a storage tier."""
     # A region that is a standby (a protected replica) of this region must not mistake a rewritten
-    # delete marker for a new delete. The header `cause`, which says why a write was made, tells it.
+    # delete marker for a new delete. So the header `cause`, which says why a write was made, is
+    # set to `UNDO`, as when an undo of deletes rewrites a delete marker.
     cause = write_causes.UNDO if entry.is_delete_marker else ""
     return with_preserved_date(replace(entry, headers=replace(entry.headers, tier="", cause=cause)))

@@ -62,7 +62,8 @@ class Cutter:
 
     The checksums in a piece start from a *seed*, which is computed from the file's name and the
     body's size. If the hash or the size is known only at the body's end, the cutter uses a
-    provisional seed. The `Ending` then has a new header, from which a reader can work out the seed.
+    provisional seed. The checksums keep that seed for good, and no block is written again. Only the
+    header is replaced: the `Ending` has a new one, from which a reader can work out the seed.
 
     Args:
         name: The body's hash if it is known; otherwise a text that no other write uses, which takes
@@ -182,7 +183,8 @@ class Gatherer:
             each chunk is passed on at once, which saves memory when many writes are running.
 
     Attributes:
-        rest: The chunks that were not yielded yet. At the body's end they are its last segment.
+        rest: The chunks that were not yielded yet. At the body's end they are its last segment,
+            which may be empty.
         size_bytes: How many bytes were added in all.
     """
 
@@ -193,7 +195,10 @@ class Gatherer:
         self.size_bytes = 0
 
     def add(self, chunk: bytes) -> Iterator[list[Block]]:
-        """Add a chunk, and yield each group of chunks that is now full."""
+        """Add a chunk, and yield each group of chunks that is now full.
+
+        This is a generator, so the chunk is added only as the caller iterates, up to the end.
+        """
         self.size_bytes += len(chunk)
         # A chunk that is larger than a segment is split, without copying it.
         for start in range(0, len(chunk), SEGMENT_BYTES):

@@ -52,7 +52,9 @@ def find_restrictions(config: ServerConfig | None, contents: Contents) -> list[R
     These come first in the result, because `restricted_keys` reports only the first match of a key.
 
     Args:
-        config: The server's configuration, or None if MinIO's admin API cannot be read.
+        config: The server's configuration, or None if MinIO's admin API cannot be read. With None,
+            the server's settings cause no restriction, even if MinIO used a plugin or LDAP. The
+            import only notes for the operator that it could not read them.
     """
     restrictions = list(_server_restrictions(config)) if config else []
     # These were found when the IAM records were parsed.
@@ -74,7 +76,8 @@ def _server_restrictions(config: ServerConfig) -> Iterator[Restriction]:
     """Yield the restrictions that follow from MinIO's server settings and variables.
 
     Their `name` is "", because their scopes refer to no particular user, key or bucket.
-    `config.get(section, key)` returns "" for a setting that has no value.
+    `config.get(section, key)` returns a setting's value, or "" if it has none. The environment
+    variable `MINIO_SECTION_KEY` takes precedence over the stored setting.
     """
     # Root access is on by default. MinIO treats any value other than `on` as `off`.
     if config.get("api", "root_access") not in ("", "on"):
@@ -199,6 +202,7 @@ def restriction_of_anonymous(
 
 def _concerns(restriction: Restriction, key_id: str, key: Key, iam: Iam, root_user: str) -> bool:
     """Return whether a restriction applies to the access key `key`, whose ID is `key_id`."""
+    # `key.user` is the name of the key's owner. `user` is None if the IAM records lack that name.
     is_of_root = key.user == root_user
     user = iam.users.get(key.user)
     match restriction.scope:
@@ -220,6 +224,7 @@ def _concerns(restriction: Restriction, key_id: str, key: Key, iam: Iam, root_us
         case Scope.BUCKET:
             # A key reaches a bucket if its user does, and the key's own policy, if any, does too.
             bucket = restriction.name
+            # A policy name without a document gives None, which counts as reaching the bucket.
             policies = map(iam.policies.get, iam.policies_of(key.user))
             user_may_reach = is_of_root or any(_may_reach(policy, bucket) for policy in policies)
             concerns = user_may_reach and (key.policy is None or _may_reach(key.policy, bucket))
