@@ -156,7 +156,10 @@ def _restored_ms() -> float:
 
 
 def update(name: str, record: LoginRecord) -> None:
-    """Replace the record of a login that has not ended. A refused write is ignored."""
+    """Replace the record of a login that has not ended.
+
+    If the login is unknown here or the write is refused, the old record stays, without an error.
+    """
     register, value = _find(name)
     if value and value["record"]:
         with suppress(WriteRefused):
@@ -195,7 +198,11 @@ def _source_of(name: str) -> str:
 
 
 def _write(register: str, value: LoginValue) -> None:
-    """Write a login's register, and after the commit wait briefly for the other nodes."""
+    """Write a login's register, and after the commit wait briefly for the other nodes.
+
+    A node that does not confirm in time causes no error, and gets the write later. Until then, that
+    node does not know a new login, and still accepts a login that has ended.
+    """
     # Keep this write out of the audit log, which already has entries for the login and the logout.
     # `collect_changes` diverts the changes of its block into a collection, which is ignored here.
     with audit_trail.collect_changes():
@@ -210,6 +217,7 @@ def _keeps(current: LoginValue | None, other: LoginValue | None) -> bool:
     The stored value stays if it has the higher turn. Within one turn, a stored logout (a value
     without a record) stays, so that a concurrent `update` cannot bring the login back.
     """
+    # Without two values there are no turns to compare, so the later write wins.
     if current is None or other is None:
         return False
     if current["turn"] != other["turn"]:

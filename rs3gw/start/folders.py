@@ -43,7 +43,8 @@ def look_at_node(
 
     The drives are examined at the same time, in child processes, so that a drive that hangs cannot
     block this process. A drive that does not answer within `seconds_max` is returned as
-    `Reach.SILENT`. With None, the limit is `silent_drives.ANSWER_SECONDS`.
+    `Reach.SILENT`. With None, the limit is `silent_drives.ANSWER_SECONDS`. The data directory is
+    examined in this process and without a limit, so this call hangs if that folder hangs.
 
     Returns:
         The `Folder` of the data directory, and those of the drives in the given order.
@@ -65,8 +66,8 @@ def silent(path: Path) -> Folder:
 def look(path: Path, own_folders: Collection[Path] = ()) -> Folder:
     """Examine one folder. This call hangs if the folder's drive hangs.
 
-    A folder that no node seems to have used gets two more checks, before it is taken for free. It
-    may be the empty mount point of a file system that is not mounted, or it may contain the files
+    A folder that is absent, or that no node seems to have used, gets two more checks before it is
+    taken for free. It may belong on a file system that is not mounted, or it may contain the files
     of some object store.
 
     Args:
@@ -78,7 +79,8 @@ def look(path: Path, own_folders: Collection[Path] = ()) -> Folder:
         folder = Folder(path=str(path), reach=Reach.ABSENT)
     except OSError as error:
         return Folder(path=str(path), reach=Reach.UNREADABLE, problem=error.strerror or "")
-    # `name` is the node's name from the identity or the disk marker, and None without both files.
+    # `name` is the node's name from the identity or the disk marker, and None if neither file
+    # exists. A damaged file gives the name "", so that folder counts as used too.
     if folder.name is not None:
         return folder
     if _lacks_mount(path):

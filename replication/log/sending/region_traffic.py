@@ -67,8 +67,10 @@ class RegionTraffic:
     Attributes:
         rates: Bytes per second, for each kind of traffic that a bandwidth limit can apply to. The
             keys are the limits' names, such as `rule/photos`, whether a limit is set or not.
-        backlog: The changes and bytes that wait to be sent, by the name of their rule.
-        parked: The number of changes that need an operator, by the name of their rule.
+        backlog: The changes and bytes that wait in a queue or for a retry, by the name of their
+            rule. Parked changes are not included.
+        parked: The number of changes that need an operator, by the name of their rule. Here and in
+            `backlog`, the `Delivery` rows for which no rule is found are under the name "".
         runs: For each rule, the latest run of each node. A run is a period of sending without a
             long pause, given as its start in Unix seconds and the bytes sent since. Runs help to
             estimate the progress of the job that copies a bucket's existing objects.
@@ -91,8 +93,9 @@ def read(*, backlog_of: str = "") -> RegionTraffic:
             retries, parked changes and runs are always those of all buckets.
     """
     query = TrafficQuery(backlog_of=backlog_of) if backlog_of else TrafficQuery()
-    # The peers are all other nodes, including those that are down. Only the peers that are likely
-    # to answer are asked, and the rest are reported in `unknown`.
+    # The peers are all other nodes, including those that are down (not `is_routable`). Only the
+    # peers that are likely to answer are asked. A peer that is not asked, or whose request fails,
+    # adds nothing to the sums and is reported in `unknown`.
     peers = cluster_selectors.registered_peers()
     peers_up = (node for node in peers if node.is_routable and not _is_too_old(node))
     peers_without_recent_failures = link_breakers.usable_members(peers_up)

@@ -92,9 +92,11 @@ class FailureFacts:
 
 def answer(facts: FailureFacts) -> MayFail:
     """Return what may fail, given the counted files, the shared drives and the write modes."""
-    # This is the margin of the least protected object, or None while files are still being counted.
+    # This is the margin of the least protected object, among the stored ones and the next one that
+    # would be written. It is None while files, or possible losses of files, are being counted.
     margin = failure_margins.counted(facts.tally, facts.plan, facts.sharing)
     if facts.unreadable_objects:
+        # With unreadable objects nothing more may fail, even if the count is not finished.
         margin = Margin(disks=0, nodes=0)
     # A counted margin never exceeds the wanted one, so any difference is a shortfall.
     is_as_wanted = None if margin is None else margin == failure_margins.wanted(facts.plan)
@@ -214,14 +216,19 @@ def _unknowns(facts: FailureFacts) -> Iterator[str]:
 
 
 def _spare_nodes(promise: Promise, durability: Durability) -> int:
-    """Return how many more nodes may stop while writes go on; negative if writes have stopped."""
+    """Return how many more nodes may stop while writes go on; negative if writes have stopped.
+
+    The promise's number is counted from all nodes, so the nodes that are down use up part of it.
+    """
     return promise.nodes_without_refusing_writes - durability.members_down
 
 
 def _losable_nodes(promise: Promise, margin: Margin | None) -> int | None:
     """Return how many nodes may fail without the loss of any confirmed write, new or old.
 
-    Return None while the margin is not known.
+    Return None while the margin is not known. Unlike in `_spare_nodes`, nodes that are down are not
+    subtracted. The margin leaves out their files already, and the promise's number is one less than
+    the number of nodes that must have a write before it is confirmed.
     """
     return None if margin is None else min(margin.nodes, promise.nodes_without_data_loss)
 
@@ -248,7 +255,7 @@ def _promise_text(promise: Promise, durability: Durability, margin: Margin | Non
         return "writes are refused until more nodes are up"
     more = " more" if durability.members_down else ""
     # A promise's `zone_without_...` fields say whether any one zone may fail. Both are None if the
-    # promise says nothing about zones.
+    # nodes have no zones. The fields assume that all nodes are up, and are not used otherwise.
     names_zones = not durability.members_down and promise.zone_without_data_loss is not None
     if spare:
         zone = _zone_text(may_fail=promise.zone_without_refusing_writes) if names_zones else ""

@@ -120,7 +120,9 @@ class RoomFacts:
 
 def answer(facts: RoomFacts) -> RoomLeft:
     """Return the room for new objects with all their copies or pieces, and the disks' raw space."""
+    # Here and in `RoomLeft`, `free_bytes` is the room for objects, and not the disks' free space.
     free_bytes = writable_bytes(facts)
+    # The raw space covers all nodes with known disks, even those that get no new objects.
     with_disks = [name for name, space in facts.spaces.items() if space.room != UNLIMITED]
     portions = [_portion_of(facts, name, with_disks) for name in with_disks]
     disk_free_bytes = sum(space.free_bytes for space in portions) if portions else None
@@ -156,7 +158,8 @@ def writable_bytes(facts: RoomFacts) -> int | None:
         # There is only one node, or no node has a weight, so the free space is simply added up.
         room_bytes = None if has_unlimited_node else sum(room.free_bytes for room in rooms.values())
     else:
-        # The placement map spreads whole copies over several nodes.
+        # The placement map spreads whole copies over several nodes. A region with a goal is also
+        # estimated this way, as if it had no pieces, while the room of some taker is `UNLIMITED`.
         room_bytes = region_room.writable_bytes(facts.plan, rooms, facts.replication_factor)
     if room_bytes is not None and room_bytes < facts.full_bytes:
         return 0
@@ -164,7 +167,10 @@ def writable_bytes(facts: RoomFacts) -> int | None:
 
 
 def capacity_bytes(facts: RoomFacts) -> int | None:
-    """Return how many bytes of objects would fit on empty disks; None without a known limit."""
+    """Return how many bytes of objects would fit on empty disks; None without a known limit.
+
+    Each node's total space counts as room here, so the reserves are not subtracted.
+    """
     empty = {
         name: NodeSpace(replace(space.room, free_bytes=space.room.total_bytes))
         for name, space in facts.spaces.items()

@@ -111,9 +111,13 @@ def _set_phase(phase: Phase, position: int = 0) -> None:
 def resume(state: JournalState) -> None:
     """Find out from the disks where the journal ends, and set the shared state to continue there.
 
-    A disk becomes a holder if it has, or can be given, all records since its backup. The journal
-    stays off if there are no backups or triggers, or if the disks are ahead of the database. In the
-    last case the node also becomes unconfirmed. The caller must hold the lock of `state`.
+    A disk becomes a holder if it has, or can be given, all records since its backup. Any other disk
+    keeps its files, but gets no records until its next backup. So the journal can be on without a
+    single holder.
+
+    The journal stays off if there are no backups, if a trigger is missing, or if the disks are
+    ahead of the database. In the last case the node also becomes unconfirmed. The caller must hold
+    the lock of `state`.
     """
     # The backups by disk ID. A backup's `position` is the position from which the journal goes on.
     backups = index_copies.load().copies
@@ -128,7 +132,8 @@ def resume(state: JournalState) -> None:
         return
     # Continue at the newest note that the disks have reached. Old notes are deleted once they are
     # journaled, so there may be no such note if the disks with the newest records are missing. The
-    # first call then returns 0, and the journal continues at the database's newest note.
+    # first call then returns 0, and the journal continues at the database's newest note. No disk
+    # has the records up to that note, so none becomes a holder below.
     position = notes.last_position(highest=end_on_disks) or notes.last_position()
     records = [record for journal in journals.values() for record in journal.records]
     holders = {}
@@ -141,7 +146,8 @@ def resume(state: JournalState) -> None:
         chains = Chains(backup_position, records)
         is_complete = _fill_gaps(disk, journal, chains, position)
         if is_complete:
-            # `cut` is an arbitrary token. When it changes, each process begins a new segment.
+            # `cut` is an arbitrary token. When it changes, each process begins a new segment on
+            # this disk, and does not append to the segment that it has used so far.
             holders[disk.id] = Holder(since=backup_position, cut=f"start {clock.now_ms()}")
     # A position of 0 means that the database has no note at all, so there is nothing to continue.
     state.reset(Phase.ON if position else Phase.OFF, position)
@@ -186,7 +192,7 @@ def _copy(records: Iterable[Record], disk: Disk) -> None:
 
 
 def _read_journals(disks: Iterable[Disk]) -> dict[Disk, OnDisk]:
-    """Read the journal from each working disk. A disk that does not answer is left out.
+    """Read the journal from each working disk. A disk whose read fails is silently left out.
 
     Only the segments that were written with the journal's current encryption key are read.
     """

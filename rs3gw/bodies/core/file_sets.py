@@ -37,7 +37,11 @@ def are_held(files: Files, held: Holdings) -> bool:
 
 
 def missing_from(files: Files, held: Holdings) -> dict[str, list[Piece]]:
-    """Return the planned files that their nodes do not have; nodes that lack none are left out."""
+    """Return the planned files that their nodes do not have; nodes that lack none are left out.
+
+    Unlike `are_held`, this ignores the disks. If two planned files share a disk, nothing is
+    missing, and yet `are_held` is False.
+    """
     missing = {
         node: sorted(set(pieces) - pieces_in(held.get(node, ()))) for node, pieces in files.items()
     }
@@ -103,7 +107,8 @@ def pieces_on(slots: Sequence[str], k: int, held: Holdings) -> Files:
 
     Args:
         slots: A node's name for each piece of the code. For example, with ["A", "B", "A"], node A
-            gets two pieces and node B gets one.
+            gets two pieces and node B gets one. The name "" marks a slot without a node, and
+            appears in the result like any other name.
         held: The files that exist already.
     """
     present = {node: pieces_in(held.get(node, ())) for node in set(slots)}
@@ -173,6 +178,7 @@ class StandIns:
         """Return the plan `files`, adjusted to the stand-ins that already exist.
 
         A piece that its planned node lacks is reassigned to a candidate that already has the piece.
+        If there is no such candidate, or the change is not safe, the piece stays planned as it was.
 
         Args:
             only: The nodes whose pieces may be reassigned; None for all nodes.
@@ -193,14 +199,16 @@ class StandIns:
     def planned(self, files: Files, held: Holdings, fitting: Callable[[str], int]) -> Files | None:
         """Return the plan `files`, with the missing pieces that do not fit reassigned to stand-ins.
 
-        Return None if any such piece finds no stand-in.
+        Return None if any such piece finds no stand-in. The repair then keeps the plan `files`, and
+        a write falls back to whole copies or is refused for lack of room.
 
         Args:
             fitting: Returns how many of this body's pieces a node can keep, including those that
                 the node has already.
         """
         for node, missing in missing_from(files, held).items():
-            # Only missing pieces are reassigned, those with the highest numbers.
+            # The node gives away as many pieces as its plan exceeds `fitting`, but never a piece
+            # that it has already. The missing pieces with the highest numbers go.
             too_many = min(len(missing), len(files[node]) - fitting(node))
             if too_many <= 0:
                 continue

@@ -35,7 +35,7 @@ class CopyRule:
     """What a write must achieve before the client gets its answer.
 
     Attributes:
-        copies: How many nodes must have the body.
+        copies: How many nodes must have the body. Several copies on one node count as one.
         needs_two_zones: Whether these nodes must be in at least two zones. A zone is a group of
             nodes that can fail together, such as a rack.
     """
@@ -125,7 +125,9 @@ class WritePlanner:
             pieces = self._pieces(stored)
             if pieces and file_sets.missing_from(pieces, stored):
                 return pieces
-            # Either all planned pieces are stored, or (None) some pieces find no place.
+            # No pieces are left to send: either all are stored, or (None) some find no place. In
+            # the second case, a lack of space raises `NoRoom`. With any other cause the write goes
+            # on, because the files of earlier calls may be enough, and whole copies may fit.
             if pieces is None:
                 self._require_room_for_pieces(stored)
             if self.is_safe(stored):
@@ -133,6 +135,7 @@ class WritePlanner:
         # The body is not to be encoded, or its pieces are not enough: plan whole copies.
         copies = self.copies(stored)
         # Room matters only if copies are still unsent, or if fewer were planned than are wanted.
+        # A plan that is short only because of failures raises nothing, and is returned as it is.
         is_complete = file_sets.are_held(copies, stored) and self._has_all_copies(copies)
         if not is_complete:
             self._require_room_for_copies(stored)
@@ -245,6 +248,10 @@ class WritePlanner:
         return sum(map(len, copies.values())) >= self._copy_count
 
     # Counting the room on nodes and disks
+    #
+    # Three methods count a node's files, each more strictly than the one before. `_disks` ignores
+    # all obstacles. `_with_room` allows for a lack of space, and decides on `NoRoom`. `_usable`
+    # also allows for failures, and decides what is sent.
 
     def _require_room_for_pieces(self, stored: Holdings) -> None:
         """Raise `NoRoom` if the pieces find no place for lack of space, and not due to failures."""
@@ -294,7 +301,8 @@ class WritePlanner:
     def _disks(self, node: str, k: int) -> int:
         """Return how many disks of a node could take a file with this `k`, failed disks included.
 
-        A node without disks of its own can keep one whole copy, and no pieces.
+        The plan knows the disks only if a protection is set. A node for which the plan has no disks
+        counts as able to keep one whole copy, and no pieces.
         """
         disk_count = self.plan.pieces.disk_counts.get(node) if self.plan.pieces else None
         if disk_count:
@@ -375,7 +383,8 @@ class WritePlanner:
             return 1
         copies, disks = self.plan.pieces.copies, self._disks(self.own, 1)
         if disks > copies:
-            # Even after `copies - 1` failures, two disks are left.
+            # Even after the `copies - 1` failures that are allowed for, two disks are left. So the
+            # number is not lowered if further disks fail. `copies` is 1 if no disk may fail.
             return min(2, copies)
         usable_disks = max(1, self._usable(self.own, 1))
         return min(2, copies, usable_disks)

@@ -10,13 +10,14 @@ directly, and the others go over the network. Nodes write to temporary files, an
 place with the last segment.
 
 A node that fails drops out of the stream. So does a node that is *overdue*, that is, far behind the
-others, if the write can do without it. The stream does not replace such a node. The caller reads
-the outcome from `FileStream.shares`.
+others, if the write can do without it. The stream does not replace such a node, and raises no error
+even if all nodes drop out. The caller reads the outcome from `FileStream.shares`.
 
 Whether a node is overdue is decided by its *patience*, a budget of seconds for which the stream
 will wait for that node. The budget starts at `OVERDUE_SECONDS`. It grows with the bytes that the
 node has to write, and with the time that other nodes have needed. It shrinks whenever the node is
-the last one to answer.
+the last one to answer. This node itself is never overdue, because the stream writes its share in
+the calling thread.
 """
 
 import secrets
@@ -61,12 +62,14 @@ class Share:
         terms: The node's instructions: how to choose its disks, and how many files it may lose.
         asked: The files that the node was asked to store.
         pieces: The files of `asked` that are still being written, without a failure so far. The
-            list is empty once the node has finished or has dropped out.
+            list is empty once the node has finished or has dropped out. Only a node that has
+            finished lists its stored files in `result.holding`.
         temporary: The temporary names of these files; None until the node has created them.
         result: The node's last answer. Its `full_disks` (how many disks had no room) and its
             `error` also cover the earlier answers.
         is_overdue: Whether the node was dropped because it was too slow.
-        patience_seconds: How much longer the other nodes will wait for this node.
+        patience_seconds: How much longer the other nodes will wait for this node. It can fall below
+            zero, which counts as zero.
         under_way: The answers that are still awaited, the oldest first.
     """
 
@@ -216,8 +219,10 @@ class FileStream:
             share.patience_seconds += size_bytes * len(share.pieces) / OVERDUE_BYTES_PER_SECOND
         seconds_max = seconds_max_for(size_bytes) if self._may_give_up else PATIENT_SECONDS_MAX
         late = self._behind(unanswered_max)
-        # Each round waits for one more answer from any late node. If none comes in time, all late
-        # nodes are dropped. Even a node that the write needs is dropped after `seconds_max`.
+        # A node is *late* while it has too many unanswered segments. Each round waits for one more
+        # answer from any late node. If none comes within the smallest of their patiences, all late
+        # nodes are overdue and are dropped together. If the write needs them, or no client waits,
+        # they are dropped only after `seconds_max`, which applies anew to each round.
         while late:
             # Return this thread's database connection to the pool for the time of the wait.
             database.release_connections()
@@ -283,7 +288,11 @@ class FileStream:
             share.patience_seconds += BEHIND_FACTOR * seconds
 
     def _drop(self, share: Share) -> None:
-        """Take a node out of the stream, and have it delete its temporary files."""
+        """Take a node out of the stream, and have it delete its temporary files.
+
+        Requests in flight are not cancelled, but their answers are ignored. If the node has not
+        named its temporary files yet, or misses the request, it deletes them when they are old.
+        """
         files = list((share.temporary or {}).values())
         share.pieces, share.temporary = [], {}
         share.under_way.clear()

@@ -50,6 +50,9 @@ def confirm(decisions: Mapping[Body, Decision]) -> dict[Body, Confirmed]:
     case the nodes only check that their pieces exist, and this node *reads them back*: it fetches
     all pieces and verifies that they restore the body. The read-back is skipped if some node has
     recently verified the pieces.
+
+    A body is left out of the result if a wanted file is missing or damaged, and equally if a node
+    does not answer. The caller then keeps its own files of that body.
     """
     # `gives_up_form` means that this node has files of an older form, which the pieces replace.
     recoded = {body: decision for body, decision in decisions.items() if decision.gives_up_form}
@@ -86,11 +89,13 @@ def _ask_holders(decisions: Mapping[Body, Decision], *, reads: bool) -> dict[Bod
                 file_bytes = Stripes(piece.k, size_bytes).file_bytes
                 nodes_by_file[piece.file_name(sha256), file_bytes].append(node)
     peer_answers = copy_proofs.ask_targets(nodes_by_file, reads=reads)
-    # For each node that has answered, the names of the files that it confirms.
+    # For each node that has answered, the names of the files that it confirms. A peer's `held` is
+    # its "needed" list (see below), so the peers and this node pass the same test.
     proven_names = {node: answer.held for node, answer in peer_answers.items()}
     own_sizes = {name: size for (name, size), nodes in nodes_by_file.items() if own_id in nodes}
     if own_sizes:
-        # "needed" lists the files that are intact, and to which something still refers.
+        # "needed" lists the files that are intact, and to which something still refers. A node
+        # confirms no file that it is about to delete, and none at all while it leaves the cluster.
         proven_names[own_id] = frozenset(copy_proofs.prove(own_sizes, reads=reads)["needed"])
     confirmed = {}
     for body, decision in decisions.items():
@@ -101,6 +106,7 @@ def _ask_holders(decisions: Mapping[Body, Decision], *, reads: bool) -> dict[Bod
             }
             for node, files in decision.wanted.files.items()
         }
+        # All wanted files must be found, and they alone must give the body its full protection.
         if decision.is_proven_by(found):
             confirmed[body] = found
     return confirmed
@@ -131,9 +137,12 @@ def _tell_of_read_back(decisions: Mapping[str, Decision]) -> None:
 def _read_back_and_verify(body: Body, decision: Decision) -> bool:
     """Read all wanted pieces of a body from their nodes, and return whether they restore it.
 
-    If the pieces give wrong bytes, this node and all reachable nodes check their pieces.
+    The answer is also False if a piece cannot be reached or read. If the pieces give wrong bytes,
+    it is unknown which piece is at fault, so this node and all reachable nodes check their pieces.
     """
     wanted = decision.wanted
+    # `wanted.own` are this node's wanted files. `decision.body` is not a `Body` pair, but what this
+    # node knows about the body, such as the disk of each of its files.
     disk_by_own_piece = {piece: decision.body.files[piece].disk for piece in wanted.own}
     # Where each wanted piece can be read: on this node's readable disks, or on another node that is
     # up. Pieces that cannot be reached are left out.
@@ -192,7 +201,8 @@ def is_miscoded(body: Body, piece: Piece) -> bool:
     """Return whether a piece on this node has wrong bytes, although its checksums match.
 
     The piece is compared with a piece that is computed from another form of the body. The answer is
-    False if no other form exists, or if the comparison cannot be completed.
+    False if no other form exists, or if the comparison cannot be completed. So False does not prove
+    the piece right, but the caller then trusts the checksums and keeps the piece.
     """
     sha256, size_bytes = body
     own_files = piece_places.in_folders(body_locations.search_pieces(sha256))

@@ -194,10 +194,12 @@ def current() -> Takeover | None:
         return _while_checking(has_files=bool(present_traces))
     needs_files = bool(settings.RS3GW_MINIO_DRIVES) and any(job.is_open for job in _jobs())
     if not present_traces and not needs_files:
-        # The takeover is over. Only objects with wrong bytes, if any, remain to be reported.
+        # The takeover is over. Drives that cannot be read look the same here as removed files.
+        # Only objects with wrong bytes remain to be reported; without any, the result is None.
         return _warn_of_wrong_bytes(has_files=False)
-    # The catalog counts as unusable until MinIO's buckets and users have been imported, which sets
-    # `state.report`.
+    # Three cases get the same message: an open import needs drives that cannot be read, the catalog
+    # is missing or damaged, or MinIO's buckets and users have not been imported yet. That import
+    # sets `state.report`.
     if not present_traces or state is None or not state.report:
         return Takeover(
             Stage.INCOMPLETE,
@@ -235,8 +237,9 @@ def _while_drives_are_readable(
         return _while_copying(state, all_jobs)
     if state.are_files_removed:
         return _after_removal()
-    # `degraded_objects` counts the objects with too little redundancy. It is None if that number is
-    # not known, which must not pass for 0.
+    # Any import that is still open is in the phase `PROTECT`. `degraded_objects` counts all objects
+    # with too little redundancy, and not just MinIO's. It is None if that number is not known,
+    # which must not pass for 0.
     if not have_imports_ended or protection_status.current().degraded_objects != 0:
         advice = "Keep MinIO's files until they are. The page Protection says what is missing."
         return Takeover(Stage.COPYING, "MinIO's objects are here, but not protected yet", advice)
@@ -408,7 +411,11 @@ def _after_removal() -> Takeover:
 
 
 def _describe_verification() -> str:
-    """Return sentences that say how many versions were unverifiable, or needed a repair."""
+    """Return sentences that say how many versions were unverifiable, or needed a repair.
+
+    `UNVERIFIED` does not mean that the check is still to come. Such a version was copied, but MinIO
+    has recorded nothing against which the copy could be verified.
+    """
     text = "Each was verified against what MinIO recorded when it was written."
     unverified = _notable()[TakenState.UNVERIFIED]
     if unverified.count:
