@@ -98,9 +98,11 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
     Returns:
         Under `wanted`, the hashes of the bodies to send. Under `missing`, the byte ranges that
         interrupted transfers still lack. Under `full`, the bodies of `take` for which this node
-        has no room.
+        has no room; they are in `wanted` too. In the answer for a region, `receivers` may name
+        another member for a body, and `missing_at` has the missing ranges of each such member.
     """
-    # In this function, a body's `name` is its SHA-256.
+    # A wanted body is either one of `take` that this node lacks, or one that the test for the kind
+    # of caller selects. In this function, a body's `name` is its SHA-256.
     sizes = {name: size for name, size in offer["bodies"][:WANTED_MAX] if _SHA256.match(name)}
     must_take = sizes.keys() & offer.get("take", [])
     # A file is reliable if it is here, is not about to be deleted, and is not suspected of damage.
@@ -108,14 +110,16 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
     reliably_stored = own_files.keep_reliable_files(must_take) if must_take else set()
     lacking = must_take - reliably_stored
     if caller.is_member:
-        # `from_member` is true if the placement assigns this node a whole copy that it lacks.
+        # A member asks what this node should store. `from_member` is true if the placement assigns
+        # this node a whole copy that it lacks and has room for.
         wanted = [
             name
             for name, size in sizes.items()
             if name in lacking or wanted_bodies.from_member(name, size)
         ]
     else:
-        # The timeout keeps a hanging member from delaying the sender. At worst, a body comes twice.
+        # A paired region asks what this region cannot read from any of its nodes. The timeout keeps
+        # a hanging member from delaying the sender. At worst, a body comes twice.
         absent = stored_bodies.absent_from_region(sizes.items(), file_stream.OVERDUE_SECONDS)
         wanted = list(lacking.union(name for name, _ in absent))
     not_needed = set(sizes).difference(wanted, must_take)
@@ -123,6 +127,7 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
         # If this node has the body, its file must not be deleted as unused before the new object
         # arrives. That happens only after the wanted bodies are transferred, which may take hours.
         blobs.reset_age(name)
+    # Partly received bodies are kept apart by the region that sends them; "" is this region.
     sent_by = offer.get("sent_by", "") if caller.is_member else caller.region
     # Missing ranges are normally reported only for wanted bodies. But a paired region may also have
     # begun to send a body that this node already has, in order to show it. So if a member passes on
@@ -224,6 +229,7 @@ def spans(request: SignedRequest) -> HttpResponseBase:
             write_room.require_room(max(first_lengths))
         return _storing_response(partial(_store_spans_of_region, request, named_spans, chunks))
     if sender.is_member and request.method == "GET":
+        # A missing or unreadable copy raises no error here: its span is empty or ends early.
         content = span_streams.encode(named_spans, span_streams.read_locally, coding=None)
         # Only repairs read spans, so let the disk reads of clients go first.
         content = disk_priority.read_behind_clients(content)
@@ -238,7 +244,8 @@ def _store_spans_of_region(
 
     The optional query parameter `batch` is an encoded list of replicated changes (events), such as
     the creation of the objects with these bodies. The batch is applied only if this region now has
-    all the bodies that the batch needs.
+    all the bodies that the batch needs. Otherwise the result has no `batch_results`, and the sender
+    has to post the batch again.
 
     The query parameter `unoffered` says that the sender has skipped the offer to save a round trip.
     If this node cannot take all the bodies itself, it refuses them and asks for an offer.
@@ -247,6 +254,7 @@ def _store_spans_of_region(
     # The size of each whole body, by its hash.
     sizes = {span.sha256: span.size_bytes for span in named_spans}
     if "unoffered" in request.GET:
+        # This node takes the bodies itself if it has ample room, or if no other member takes any.
         if not body_receivers.takes_bodies_itself(sum(sizes.values())):
             # Read and discard the request. The sender then offers the bodies, and learns which
             # members have room for them.

@@ -61,6 +61,9 @@ def _is_index_elsewhere() -> bool:
 def run(*, is_elsewhere_at_start: bool) -> None:
     """Ask for a restart once the watched drive fails and another drive has the whole index.
 
+    If the drive fails and no other drive had the whole index, the loop just goes on, and reports
+    nothing. `is_index_elsewhere` cannot change until the drive works again.
+
     Args:
         is_elsewhere_at_start: The result of `check_at_start`, which is used if the drive fails
             before the first check.
@@ -109,7 +112,8 @@ class _Watch:
                 error_before = self._errors[-1:]
                 self._errors = [*error_before, str(error)]
             except DiskError:
-                # This counts neither as a failed check nor as a good one.
+                # The node's list of disks is damaged, which does not show whether the drive works.
+                # So `_errors` stays as it is.
                 logger.exception("the drive of the index cannot be watched")
             self._checks += 1
             clock.sleep(CHECK_SECONDS)

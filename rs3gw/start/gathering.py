@@ -71,7 +71,11 @@ def gather(way: Way) -> Evidence:
 
 
 def read_files(way: Way) -> Evidence:
-    """Return the evidence from folders and settings, without using the database or a thread."""
+    """Return the evidence from folders and settings, without using the database or a thread.
+
+    The database's `contents` are `UNKNOWN` until `add_database` has opened it. If the data
+    directory cannot be examined, the peers, history and settings keep their defaults.
+    """
     # Read the node's name and IDs from the file again, and not from an earlier call's cache.
     identity.load.cache_clear()
     expects_disk_at = _drive_paths()
@@ -99,9 +103,9 @@ def read_files(way: Way) -> Evidence:
 def add_database(evidence: Evidence) -> Evidence:
     """Return the evidence with the state of the database, and how it compares with the drives.
 
-    A database that cannot be used raises no error here: the reason goes into `database.problem`.
-    The database is not opened for a restore or a join, or if the data directory or the node's
-    identity cannot be used.
+    A database that cannot be used raises no error here: its `contents` stay `UNKNOWN`, and the
+    reason goes into `database.problem`. The evidence is returned unchanged for a restore or a join,
+    or if the data directory or the node's identity cannot be used.
     """
     is_restore_or_join = evidence.way in {Way.RESTORE, Way.JOIN}
     if is_restore_or_join or evidence.data_dir.is_unknown or evidence.settings.name_problem:
@@ -113,7 +117,7 @@ def add_database(evidence: Evidence) -> Evidence:
         is_current = evidence.database.tables is Tables.CURRENT
         if is_current and evidence.database.contents is Contents.OWN:
             # These facts are optional, because a node must be able to start even if a page of its
-            # database is damaged.
+            # database is damaged. After an error, the results of both calls are dropped.
             with suppress(DatabaseError):
                 evidence = _add_stamps(_add_membership(evidence))
     except database_checks.UnusableDatabase as error:
@@ -301,12 +305,14 @@ def _add_membership(evidence: Evidence) -> Evidence:
     was_restored = not history.has_run and row.actor not in {0, identity.load().actor}
     # A cloned machine has files that look the same as before, but it has a new address.
     has_moved = str(row.address) not in {"", settings.RS3GW_CLUSTER_ADVERTISE_ADDR}
-    # There is no need to ask if the node is already suspected of being a copy.
+    # There is no need to ask if the node is already suspected of being a copy. Only a server that
+    # is really about to start asks, so not one whose folder a running process has locked.
     is_in_doubt = history.is_marked or history.stays_unconfirmed or bool(history.copy_reason)
     may_ask = evidence.way.serves and not evidence.data_dir.holder and not is_in_doubt
     original_at = ""
     # The request has to be signed, so it needs a key.
     if has_moved and may_ask and cluster_conf.initial_signing_key():
+        # Any result but `ORIGINAL` leaves `original_at` empty, so the node counts as no clone.
         is_original = readmission.identify_node_at(str(row.address)) == Occupant.ORIGINAL
         original_at = str(row.address) if is_original else ""
     return replace(

@@ -57,8 +57,8 @@ def is_needed(decision: Decision, region: RegionState) -> bool:
     The result is False in three cases:
 
     - No node has, or is to get, anything but one whole copy (`is_plain`).
-    - The known files on running nodes are too few to read the body (`live_copies` is 0), so nothing
-      can be computed. `fetches` then searches all sources.
+    - The known files on running nodes are too few to read the body, so nothing can be computed.
+      (`live_copies` is how many whole copies they are worth.) `fetches` then searches all sources.
     - This node has no file of the body yet, needs just one whole copy, and a running node has one.
     """
     if decision.wanted.is_plain or not decision.present.live_copies:
@@ -117,7 +117,8 @@ def _waits_for_drops(job: int, decisions: Collection[Decision]) -> bool:
     Args:
         decisions: The decisions for the batch that the job would code next.
     """
-    # New writes never pause, and neither does a batch in which some body leaves nothing to drop.
+    # New writes never pause. A job's batch pauses only if each of its bodies will leave old files
+    # (`spare`) on this node.
     if job == body_queue.NO_JOB or not decisions:
         return False
     if any(not decision.spare for decision in decisions):
@@ -136,8 +137,13 @@ def _undropped_bytes_max() -> float:
 def run(items: Sequence[HealingItem], finish: Callable[[Sequence[HealingItem]], None]) -> None:
     """Make the missing files for a batch of queue items; a failed item is tried again later.
 
-    Items that no longer need coding are handed back to `fetches`. If the job must wait for its
-    drops, the call only sleeps briefly. Items that are not worked on stay in the queue.
+    An item is not coded, and stays in the queue, in these cases:
+
+    - The item does not fit into the batch, or another worker has locked its body. It stays due.
+    - A fetch is no longer the body's next step. `still_wanted` postpones the item, and has the body
+      examined again.
+    - The body still lacks files, but needs no coding. The item is handed back to `fetches`.
+    - The job must wait for its drops. The call then only sleeps briefly.
 
     Args:
         items: At least one item; all belong to the same job.
@@ -151,8 +157,8 @@ def run(items: Sequence[HealingItem], finish: Callable[[Sequence[HealingItem]], 
     # more urgent items do not interrupt the batch, because its work could not be resumed.
     batch = Batch(first_to_prove(items[:fitting_count]), gives_way=False)
     with body_locks(batch.items) as locked_items:
-        # Items whose bodies another worker has locked are left out. The region may have changed
-        # since the items were queued, so decide again which of them still lack files.
+        # The region may have changed since the items were queued, so decide again which of them
+        # still lack files. `view` is the present state, and `still_lacking` maps item to decision.
         view = body_states.current_view()
         still_lacking = body_states.still_wanted(locked_items, view)
         decisions = {
@@ -176,6 +182,7 @@ def run(items: Sequence[HealingItem], finish: Callable[[Sequence[HealingItem]], 
             piece_making.make((item.sha256, item.size_bytes), decisions[item], paced)
 
         # This calls `make` in several threads, and returns the error text of each failed item.
+        # If the job or the node stops meanwhile, the remaining items are neither done nor failed.
         problems = batch.run_side_by_side(list(decisions), make, finish)
     # Schedule the failed items for another attempt, however often they have failed.
     body_queue.record_failures(problems, gives_up=False)

@@ -178,15 +178,17 @@ def show_each(answers: Sequence[Answer], lines: Lines, for_people: Lines | None 
 def shows_each() -> bool:
     """Return whether a command should print all nodes with `show_each`; if not, choose one node.
 
-    A person at a terminal sees all nodes by default. A script gets all nodes only with
-    `--node all`, because the JSON for all nodes has another shape than the JSON for one node.
+    A person at a terminal sees all nodes by default, if there are several and the answering node
+    can forward requests. A script gets all nodes only with `--node all`, because the JSON for all
+    nodes has another shape than the JSON for one node.
 
     If the result is False, the command's further requests go to the node that `--node` names, or
     else to the node that answers at the command's address.
     """
     has_node_option = bool(node_choice.given_node())
     if invocation.reader() is Reader.PERSON or has_node_option:
-        # This returns whether all nodes are to be shown, and otherwise chooses the one node.
+        # This returns whether all nodes are to be shown, and otherwise chooses the one node. A
+        # script without `--node` must not get here: behind a load balancer, the result is True.
         return node_choice.lists_region()
     node_choice.choose_answering()
     return False

@@ -7,9 +7,13 @@ An import is a `CopyJob` that copies one bucket into this region (this cluster, 
   the phase `READY` until the operator has switched the clients over and calls `finish`.
 - The drives of a stopped MinIO (the option `is_from_drives`).
 
-An "exact" import keeps version ids and dates. When the source deletes an object, such an import
-also deletes the copy here. If these deletes are suspiciously many, the "delete guard" holds them
-back until the operator decides.
+A job's phases are `COUNT`, `COPY`, `READY`, then after `finish` a `LAST` pass over the source, and
+`PROTECT` while the copies get their redundancy. The job's *state* is `RUNNING` also in `READY`.
+
+An "exact" import keeps version ids and dates. After `finish`, such an import also deletes the
+copies of objects that the source has deleted. If these deletes are suspiciously many, the "delete
+guard" holds them back, and the job returns to `READY` until the operator calls `finish` with a
+decision. The option `deletes` is `GUARDED` before that decision, and `APPLY` or `KEEP` afterwards.
 
 A job is "open" until it has ended. `job.options` is its `Options` as JSON, and `job.left` counts
 the objects that it could not copy.
@@ -93,21 +97,23 @@ def start(
 
 
 def _note_need_for_check(bucket: str, options: Options) -> Options:
-    """Return the options with `is_checked` set, if the import is from MinIO's drives.
+    """Note in the returned options whether a bucket from MinIO's drives needs no later check.
 
-    Objects from these drives must be compared with what MinIO has recorded about them. An import
-    with `verifies_all` does that as it copies, and this function then records the bucket as
-    checked. Objects that were copied without it, as by release 0.5.0, need a later check.
+    Objects from these drives must be compared with what MinIO has recorded about them. A new import
+    does that as it copies, and has the option `verifies_all`. A job that release 0.5.0 began lacks
+    the option even after a restart, so `takeover.recheck` checks its objects later.
 
     The progress of that check is the `stage` of the bucket's `TakenBucket` row; a bucket without a
     row is unchecked. Only one node runs the check, so the job's option `is_checked` tells the other
-    nodes that none of the bucket's imported objects waits for it.
+    nodes that none of the bucket's imported objects waits for it. The options of an import from an
+    S3 server are returned unchanged.
     """
     if options.verifies_all:
         # An existing row keeps its stage, because an earlier import may have left unchecked copies.
         TakenBucket.objects.get_or_create(name=bucket, defaults={"stage": CheckStage.CHECKED})
     if not options.is_from_drives:
         return options
+    # The third stage, `WALKED`, counts as checked: only copies made by clients are left to check.
     checked_buckets = TakenBucket.objects.exclude(stage=CheckStage.UNCHECKED)
     return replace(options, is_checked=checked_buckets.filter(name=bucket).exists())
 
@@ -183,6 +189,7 @@ def operator_advice(job: CopyJob) -> str:
         return f"{gone_message} Cancel the import."
     if job.state != JobState.RUNNING or is_due(job):
         return ""
+    # From here on, the job is in the phase `READY`, and waits for the operator.
     if has_held_deletes(job):
         return (
             f"{job.tally[HELD]:,} copied versions are gone at the source, which is more than the "

@@ -103,7 +103,7 @@ class _Walk:
     """
 
     bucket: Bucket
-    # None if the import has just ended.
+    # None if the import has just ended. The walk then lists only the database.
     source: DriveSource | None
     prefix: str
     is_visible: Visible | None
@@ -123,6 +123,7 @@ class _Walk:
         the page is full, or no key can follow.
         """
         for key, entries in self._keys_from(first):
+            # A key with nothing to show, such as a deleted key, must not make its group appear.
             if not entries:
                 continue
             group = common_prefix(key, self.prefix, delimiter)
@@ -161,6 +162,7 @@ class _Walk:
         """Yield each key with the prefix from `first` on, with the entries to list for that key."""
         count = FIRST_BATCH_KEYS
         while True:
+            # Take the next `count` keys of each list, and keep the first `count` of their union.
             # The source returns one list of versions for each key.
             at_source = self.source.keys_from(first, count) if self.source else []
             catalog_by_key = {versions[0].key: versions for versions in at_source}
@@ -196,7 +198,9 @@ class _Walk:
         marker. Entries that `is_visible` rejects are left out too.
         """
         readable = [version for version in in_catalog if version.version_id]
-        # The merge leaves out a version of the catalog if a client has deleted it here. With
+        # The merge has each version id once: as an `Entry` if the version is stored here, and as a
+        # `ListedVersion` if it has yet to be copied. Versions that clients have written here count
+        # as newer than all of MinIO's, and a version that a client has deleted is left out. With
         # `keeps_unlisted_copies`, a copied version is shown even if the catalog does not have it.
         oldest_first = merged_versions(readable, here, keeps_unlisted_copies=True)
         newest_first = oldest_first[::-1]

@@ -67,7 +67,8 @@ _OLDER_FILE = "xl.json"
 _MINIO_FILE_PREFIXES = ("part.", xl_meta.FILE_NAME)
 # The columns: bucket, key, version_id, modified_ns, place, is_delete, tag, size_bytes, obstacle.
 # `place` is the index among the key's versions, from the oldest, and `tag` is the ETag.
-# If two sets have the same version, the newer write wins.
+# If two sets have the same version, the newer write wins. Unreadable versions all have the id "",
+# so only the newest of them keeps a row for its key.
 _ADD_VERSION = (
     "INSERT INTO versions VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (bucket, key, version_id) "
     "DO UPDATE SET (modified_ns, is_delete, tag, size_bytes, obstacle) = (excluded.modified_ns, "
@@ -92,9 +93,9 @@ class Folder:
     """The content of one folder on one drive.
 
     Attributes:
-        records: This drive's copy of the list of versions, from `xl.meta`. Empty without that file,
-            and None if the versions cannot be read.
-        obstacle: Why the versions cannot be read, if that is known.
+        records: The key's versions according to this drive's `xl.meta`. Empty means that the drive
+            has no such key. None means "unknown": the drive or the file cannot be read.
+        obstacle: Why `records` is None. A missing or hanging drive has no obstacle.
         folders: The names of the subfolders.
         other_files: The names of the files that MinIO did not write.
     """
@@ -310,6 +311,9 @@ def _buckets_of(volume: Volume, drives: DriveSet) -> list[str]:
     def is_bucket(name: str) -> bool:
         """Tell a bucket from the folder of a deleted bucket that remains on outdated drives."""
         drives_without = {drive for drive, names in folders.items() if name not in names}
+        # A healing drive may just not have received the folder yet, so it does not count against
+        # the bucket. The bucket is dropped only if at least half of the set's drives lack it, and
+        # more lack it than have it.
         having_count = len(folders) - len(drives_without)
         lacking_count = len(drives_without - volume.healing)
         return agreed_versions.is_bucket(having_count, lacking_count, len(drives))
@@ -390,7 +394,7 @@ def _rows_of(volume: Volume, folders: Sequence[Unread]) -> _Rows:
 
 def _shard_folders(agreement: Agreement) -> set[str]:
     """Return the names of the subfolders that hold the shards of the agreed versions."""
-    # A delete marker has no `stored` object, and so no folder.
+    # `version.stored` says how a version's data is laid out. A delete marker has None.
     objects = [version.stored for version, _records in agreement.versions if version.stored]
     return {xl_meta.id_text(stored.data_dir) for stored in objects}
 
@@ -438,7 +442,13 @@ def _unreadable(modified_ns: int, obstacle: Obstacle) -> Row:
 
 
 def _agree(copies: Sequence[Folder], healing: Sequence[int]) -> tuple[Agreement, Obstacle | None]:
-    """Return the versions on which the drives agree, and the obstacle if they cannot be known.
+    """Return the versions on which the drives agree, and an obstacle to report for the whole key.
+
+    There is an obstacle if a record cannot be decoded. There is also one if no version is readable,
+    over half of the drives are unreadable or healing, and some drive has given a reason.
+
+    Drives that are merely missing give no reason. A key that only they have is therefore not in the
+    catalog at all. The catalog's `hiding_drives` warns of that for the scan as a whole.
 
     `healing` has the indexes in `copies` of the healing drives.
     """

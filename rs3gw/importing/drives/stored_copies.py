@@ -14,7 +14,8 @@ The parameter `transfer` limits the rate of all these reads, and can interrupt t
 
 A copy can carry a *mark* in `entry.headers.imported`. `WRONG_BYTES` keeps the copy from being
 served, and `UNVERIFIED` says that nothing could verify its bytes. A mark is not the same as a
-`TakenState`, which is the result that `check_and_repair` returns for the takeover's report.
+`TakenState`, which is the result that `check_and_repair` returns for the takeover's report. In
+particular, the result `TakenState.UNVERIFIED` does not by itself give a copy the mark `UNVERIFIED`.
 """
 
 from collections.abc import Sequence
@@ -74,7 +75,11 @@ class _Original(NamedTuple):
 
 
 def is_verified(copy: StoredCopy, transfer: Transfer) -> bool:
-    """Read a copy, and return whether it matches what MinIO recorded. Nothing is changed."""
+    """Read a copy, and return whether it is proven right. Nothing is changed.
+
+    False does not prove the copy wrong. It is also the result if the copy cannot be read, or if
+    neither the entity tag nor a verified original can confirm its bytes.
+    """
     md5s = _read_md5s(copy.entry, transfer)
     if md5s is None:
         return False
@@ -119,7 +124,8 @@ def check_and_repair(copy: StoredCopy, transfer: Transfer) -> TakenState:
     # is known, so its mark stays as it is.
     if md5s is None:
         return TakenState.WRONG if WRONG_BYTES in entry.headers.imported else TakenState.UNVERIFIED
-    # An original with the same bytes as the copy would have led to a return above.
+    # If there is an original, its bytes differ from the copy's, and the repair has failed. Without
+    # an original, only the entity tag is left, which the copy has failed to match.
     differs_from_original = original is not None
     is_wrong = differs_from_original or _should_give_etag(copy)
     return _mark(copy, TakenState.WRONG if is_wrong else TakenState.UNVERIFIED)
@@ -128,7 +134,8 @@ def check_and_repair(copy: StoredCopy, transfer: Transfer) -> TakenState:
 def _mark(copy: StoredCopy, state: TakenState) -> TakenState:
     """Set or clear the mark `WRONG_BYTES` on a copy according to its state; return that state.
 
-    The bytes stay as they are. A copy that is not wrong and has no such mark needs no write.
+    The bytes stay as they are. A copy that is not wrong and has no such mark is left alone, so this
+    function neither adds nor removes its mark `UNVERIFIED`.
     """
     if state is TakenState.WRONG:
         version_corrections.set_mark(copy.bucket, copy.entry, WRONG_BYTES)

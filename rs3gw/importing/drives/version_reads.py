@@ -12,12 +12,14 @@ which MinIO encrypted before it cut the blocks.
 Damage to an unencrypted object is found in three ways:
 
 - A spare shard, one more than the `k` needed, must agree with the others.
-- Each shard must match its checksum. That is slow to compute, and so is avoided where possible.
+- Each shard must match its checksum. That is slow to compute, so it is done only to find the intact
+  shards when the spare disagrees, or in a *strict* read when there is no spare.
 - To *verify* an object is to compare all its bytes with the entity tag or checksum that MinIO saved
   when the object was written. The resulting `Verdict` has the computed digests, and says whether
   MinIO had saved anything to compare with.
 
-All reads raise `ValueError` for an object that is damaged beyond repair.
+Reads skip missing and damaged shards. They raise a `ValueError` if fewer than `k` shards of a block
+are left (`TooFewShards`), or if the bytes are wrong (`Mismatch`).
 """
 
 import math
@@ -121,6 +123,9 @@ class VersionReader:
 
     def read_and_verify(self) -> Generator[bytes, None, Verdict]:
         """Yield the whole object while verifying it, and return the verdict.
+
+        If MinIO saved nothing to compare with, that is no error. The read is then strict, and the
+        verdict's `is_verified` is False.
 
         The last block is held back until the comparison has ended, so that a client never receives
         a complete response with bytes that contradict MinIO's entity tag or checksum.
@@ -236,8 +241,9 @@ class VersionReader:
         layout, by_number = self.opened.stored, {}
         # The name of the version's data folder: the subfolder that has its files `part.N`.
         data_dir = xl_meta.id_text(layout.data_dir)
-        # The version's entry in the `xl.meta` of each drive that has the version. A `place` is
-        # the drive's index in the lists of `found`.
+        # `found.held.records` maps each drive that has the version to the version's undecoded entry
+        # in that drive's `xl.meta`. A `place` is the drive's index in the lists of `found`. A drive
+        # whose entry cannot be decoded is skipped, as if the drive were missing.
         entries_by_place = self.found.held.records
         for place, entry in entries_by_place.items():
             with suppress(xl_meta.BadFormat):

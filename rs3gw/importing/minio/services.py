@@ -11,6 +11,9 @@ There are two ways in:
 messages call a "team". The S3 region gets the same name. "IAM" is MinIO's users, groups, policies
 and access keys. `config` is MinIO's server configuration, or None if it cannot be read.
 
+"Region" has two more meanings in this file. "This region" is this cluster, and a *signing region*
+is the name, such as us-east-1, that clients put into their request signatures.
+
 The `Report` lists each item with its result, and with notes on what works differently here. A dry
 run only fills the report, and a second run adds only what is missing.
 """
@@ -60,7 +63,8 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
     # First check everything that can refuse the import.
     buckets = exports.read_buckets(spec.bucket_export)
     iam = exports.read_iam(spec.iam_export) if spec.iam_export else exports.Iam()
-    # The import needs the key of MinIO's root user, which is the only key that the export lacks.
+    # The import needs the key of MinIO's root user. The export has all other access keys, so a key
+    # that is found there is the wrong one.
     if spec.access_key in iam.keys:
         raise ControlError("Use MinIO's root user: MinIO may hide locks and tags from other keys.")
     if would_give_rights_to_logins(spec, iam):
@@ -172,6 +176,7 @@ def _protection_notes(parity: int | None) -> Iterator[str]:
     `parity` is how many of MinIO's drives may fail. If it is None (unknown), the warning is given
     only if no disk may fail here.
     """
+    # `copies` is one more than the disks that may fail, also if objects are erasure-coded.
     disks_that_may_fail = goal_status.current_plan().copies - 1
     if parity is None and disks_that_may_fail == 0:
         yield (
@@ -231,7 +236,8 @@ def _check_account(spec: ImportRequest, live_buckets: set[str]) -> None:
     the name of a user within another account.
     """
     user = users.find_user(spec.name)
-    # If this MinIO was imported before, the account's buckets may be from that import.
+    # `minio_connections` names the S3 regions from which a whole MinIO has been imported. In a
+    # repeated import, the account's buckets may come from the earlier run, and are not examined.
     is_repeated = spec.name in minio_connections()
     owned = [] if is_repeated else selectors.list_buckets(spec.name)
     are_buckets_harmless = all(

@@ -13,7 +13,8 @@ its `tag` is the entity tag (ETag), or "" if there is none. A `SourceObject` add
 `Entry` is the metadata that is stored here, whereas the *body* is the bytes.
 
 An imported version is recognised by its *mark*, which is kept in `headers.imported`, and has the
-ETag and the version id at the source.
+ETag and the version id at the source. The flag `UNVERIFIED` is kept in the same mapping, but is not
+part of the mark.
 """
 
 import math
@@ -129,7 +130,8 @@ class Transfer(RateLimiter):
     Attributes:
         halted: Set this event to abort the reads of all threads.
         room_bytes: How many more bytes the import may store. It is unlimited until the import sets
-            it from the free space.
+            it from the free space, which it does again before each batch of keys. The room of a
+            failed fetch is not given back before then.
     """
 
     def __init__(self, bytes_per_second: int = 0) -> None:
@@ -177,7 +179,10 @@ def import_version(
     transfer: Transfer,
     exact: ExactCopy | None = None,
 ) -> int:
-    """Fetch a version and store it, unless its key was written here; return its size.
+    """Fetch a version, store it, and return its size.
+
+    Without `exact`, the write is refused if a client has written or deleted the key here. With
+    `exact`, that check is not made, and `exact.save` decides what becomes of the fetched version.
 
     If the source has no checksum that can verify the bytes, the version is stored all the same, and
     flagged as `UNVERIFIED`. If the listed version says that its key is deleted, the key is deleted
@@ -268,7 +273,8 @@ def _unchanged_condition(bucket: Bucket, key: str) -> Callable[[Entry | None], N
     """Return a check that keeps an import from replacing what a client wrote or deleted here.
 
     The write calls the check, which raises `KeyChangedLocally` unless the key has no history, or
-    its newest version is an imported copy.
+    its newest version is an imported copy. The check ignores the entry that the write passes to it,
+    and reads the key's newest entry itself, which may be a delete.
     """
 
     def check(_: Entry | None) -> None:
@@ -291,7 +297,14 @@ def _import_in_parts(
     *,
     exact: ExactCopy | None,
 ) -> int:
-    """Fetch a large object in parts; after an interruption, fetch only the missing ones."""
+    """Fetch a large object in parts, verify and store it, and return its size.
+
+    The parts are collected in a multipart upload of this cluster. After an interruption, that
+    upload stays open, so the next attempt fetches only the missing parts.
+
+    An ordinary write gives the object the multipart ETag of these parts, even if the source has the
+    object in one piece. In an exact import, `exact.save` chooses the ETag.
+    """
     source_object = source.head(listed.key, listed.version_id)
     if source_object is None or source_object.listed != listed:
         raise EventRefused(f"{listed.key} was changed at its source; the import tries it again")

@@ -101,7 +101,8 @@ class Folder:
         age: Whether the folder is older or newer than the database expects, as after somebody has
             put back an old copy of one of them; None if that is not known. The age is read from the
             folder's *stamp*, a file with a generation number that the database records too.
-        was_alone: Whether the node that wrote the stamp had no peers at that time.
+        was_alone: Whether the node that wrote the stamp had no peers at that time. If so, no other
+            node has the changes by which a newer drive is ahead of the database.
     """
 
     path: str
@@ -142,7 +143,10 @@ class Contents(StrEnum):
     EMPTY = "is empty"
     DAMAGED = "is damaged"
     FOREIGN = "belongs to another data directory"
+    # A database is recognised by the ID under which its node writes. `OWN` has the data directory's
+    # present ID, `FORMER` one of its earlier IDs, and `FOREIGN` any other.
     FORMER = "is one that this data directory has used before"
+    # Also the value for a database that was not opened. `Database.problem` is then "".
     UNKNOWN = "cannot be used"
 
 
@@ -253,7 +257,11 @@ class Settings:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Evidence:
-    """All facts from which `verdict.decide` chooses what a start does."""
+    """All facts from which `verdict.decide` chooses what a start does.
+
+    If `data_dir.is_unknown`, then `peers`, `history` and `settings` were not read, and only have
+    their defaults. The same holds for `history` if there is a `settings.name_problem`.
+    """
 
     way: Way
     data_dir: Folder
@@ -265,7 +273,7 @@ class Evidence:
 
     @property
     def is_new(self) -> bool:
-        """Whether the data directory has no node's identity yet."""
+        """Whether no node's identity was found; check `data_dir.is_unknown` before trusting it."""
         return self.data_dir.node is None
 
     @property
