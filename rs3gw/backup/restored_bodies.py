@@ -49,11 +49,18 @@ class RestoredBodies:
         self._surviving = SurvivingFiles()
 
     def is_on_disks(self, sha256: str) -> bool:
-        """Return whether the disks still have this body intact, so that it need not be stored."""
+        """Return whether the disks still have this body intact, so that it need not be stored.
+
+        One intact copy is enough. So are `k` intact pieces, but only if a protection goal is set,
+        because nothing would repair the pieces otherwise.
+        """
         return self._surviving.can_read(sha256)
 
     def store(self, sha256: str, chunks: Iterable[bytes]) -> None:
         """Store one body from its chunks. If `chunks` raises an error, no partial file is left.
+
+        If some disks fail, the body may get fewer files than planned. That is no error as long as
+        the written files are enough to read the body.
 
         Raises:
             StorageFull: The disks cannot take the body.
@@ -141,7 +148,8 @@ class _Files:
         self, plan: Plan | None, node_id: str, sha256: str, damaged: Mapping[Piece, str]
     ) -> None:
         self._plan, self._node_id, self._damaged = plan, node_id, damaged
-        # `Terms` are the options for writing the files. A size of 0 means that it is not known.
+        # `Terms` are the options for writing the files. `name` is the body's hash, and a
+        # `file_bytes` of 0 means that the size is not known.
         self._terms = Terms(name=sha256, file_bytes=0)
         self._gatherer = Gatherer()
         self._cutter: Cutter | None = None
@@ -173,8 +181,9 @@ class _Files:
     def _write(self, chunks: Sequence[Block], sha256: str = "") -> None:
         """Append one segment to the temporary files, which the first segment creates.
 
-        `sha256` is given with the last segment only. `StorageFull` is raised if fewer files could
-        be written than are needed to read the body.
+        `sha256` is given with the last segment only. A file that cannot be written is dropped, and
+        the other files go on. `StorageFull` is raised if fewer files are left than are needed to
+        read the body: `k` pieces, or one copy.
         """
         if self._cutter is None:
             self._cutter = cutter = Cutter(self._wanted(), self._terms.name, expected_bytes=0)

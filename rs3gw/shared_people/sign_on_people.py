@@ -113,7 +113,8 @@ def pending_changes() -> Iterator[Callable[[], None]]:
 def publish_removal(sign_on_id: str) -> None:
     """Empty a person's register, which deletes their user on all nodes.
 
-    Nothing is written while registers cannot be replicated.
+    Nothing is written while registers cannot be replicated. `pending_changes` does not catch up on
+    a removal, because it looks only at users who still exist on this node.
     """
     if SIGN_ON_PEOPLE.read(sign_on_id) and login_registers.can_share():
         _write(sign_on_id, None)
@@ -148,6 +149,8 @@ def _apply(sign_on_id: str, value: SignOnPerson | None) -> None:
     confirmation = sign_on_registers.last_confirmation(sign_on_id)
     if confirmation["revoked"] > value["confirmation"]:
         # The person has been confirmed again since the value was written, perhaps in fewer groups.
+        # (`revoked` is the confirmation's counter.) If `groups` is None, as after the person was
+        # deleted, the person loses their role, and their logins end.
         sso_roles.limit_to_groups(user, confirmation.get("groups"))
     # The person's API tokens may have arrived before the person, and get their rows only now.
     token_registers.apply_tokens_of_person(sign_on_id)

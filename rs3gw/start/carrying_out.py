@@ -91,6 +91,8 @@ def carry_out(evidence: Evidence, verdict: Verdict, say: Say) -> Started | Next:
     if way is Way.RESTORE:
         return Started(action=action)
     if action is Action.RECOVER:
+        # After a failure, `starting` asks for a new verdict as if the command were `serve --init`.
+        # That command never recovers by itself, so the recovery is not tried again.
         is_recovered = _recover_index(say)
         return Next.RESTART if is_recovered else Next.ASK_AGAIN
     if settings.RS3GW_MINIO_DRIVES and way.initialises:
@@ -110,6 +112,7 @@ def carry_out(evidence: Evidence, verdict: Verdict, say: Say) -> Started | Next:
         _mark_unconfirmed(verdict.doubt)
     if action is Action.JOIN or way in {Way.MIGRATE, Way.COMMAND}:
         return Started(action=action)
+    # Missing tables count as `OLDER` too, so this also creates the tables of a new node.
     if evidence.database.tables is Tables.OLDER:
         migrating.run()
     # `UPGRADE` asks only for the migration. The migrated database then needs a new verdict.
@@ -229,6 +232,8 @@ def _open_node(evidence: Evidence, verdict: Verdict) -> None:
     # that the state is left over from an earlier run.
     with suppress(OperationalError):
         index_copies.may_have_journal()
+    # Record the time from the database's newest write until now. If the database is an old copy,
+    # the writes that it lacks were made in that gap. Both calls must come before any new write.
     unseen_writes.record_gap()
     unknown_report.plan_search()
     if evidence.way.serves:
@@ -276,6 +281,9 @@ def _hold_unconfirmed_node() -> None:
 
 
 def _has_own_database() -> bool:
-    """Return whether the database is a file in the data directory, and so is not the original's."""
+    """Return whether the database is a file in the data directory, and so is not the original's.
+
+    False means only that the original node may be using the same database, as with PostgreSQL.
+    """
     name = str(connection.settings_dict["NAME"])
     return connection.vendor == "sqlite" and name.startswith(f"{settings.RS3GW_DATA_DIR}/")

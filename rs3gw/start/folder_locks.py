@@ -60,7 +60,9 @@ class _Locks:
     """The locks of this node. They live in its main process, and no child inherits them.
 
     Attributes:
-        sockets: For each folder's path, the socket that keeps the folder's lock file open.
+        sockets: For each folder's path, the socket that keeps the folder's lock file open. A socket
+            shows only that locking was tried. If the attempt failed, the socket is empty, and the
+            folder is not tried again until it has been released.
         record: What is written into each lock file: a random `token` by which the node recognises
             its own locks, and the description of the `holder`.
     """
@@ -98,7 +100,7 @@ def take(data_dir: str, drives: Sequence[str], purpose: str, seconds_max: float)
     Args:
         data_dir: The path of the data directory; "" if there is none to lock.
         purpose: Tells others what this process does, such as "serving at 127.0.0.1:9000".
-        seconds_max: How long to wait for the drives. A drive that hangs is left out.
+        seconds_max: How long to wait for the drives. A drive that hangs counts as not in use.
     """
     _locks.record = {
         "token": _locks.record.get("token") or secrets.token_hex(8),
@@ -136,7 +138,8 @@ def change(*, released: Sequence[str], kept: Sequence[str]) -> None:
 
     Args:
         released: The folders to unlock.
-        kept: The folders that the node uses. Any new ones are locked in the background.
+        kept: The folders that the node uses. Any new ones are locked in the background. If
+            another node has locked one of them, this only logs a warning, unlike `take`.
     """
     _locks_of_node.release(released)
     _locks_of_node.take_later(kept)

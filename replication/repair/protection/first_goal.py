@@ -77,7 +77,8 @@ def why_it_waits(goal: Goal) -> str:
     uncounted_nodes = copy_counts.coverage().incomplete
     if uncounted_nodes:
         return "The files on the disks are not counted yet."
-    # The preview tells what setting the goal would do, without changing anything.
+    # The preview tells what setting the goal would do, without changing anything. A region
+    # without a goal keeps copies too, and `is_lowering` says that the goal would keep fewer.
     preview = goal_changes.preview(goal)
     has_objects = preview.before.used_bytes > 0
     lowers_protection_of_objects = preview.is_lowering and has_objects
@@ -109,7 +110,8 @@ def record_if_possible() -> bool:
     silent_nodes = missing_events.catch_up_with_members(CATCH_UP_SECONDS_MAX, clock.sleep)
     if silent_nodes:
         return True
-    # Ask again, because the changes that were just fetched may have brought a goal.
+    # Ask again, because the changes that were just fetched may have brought a goal. If a
+    # goal exists that this node still does not know, the goal from the settings gives way to it.
     if awaited():
         protection_goal.store_from_settings(goal)
         may_fail = region_answers.expected_text()  # Such as "2 disks may fail".
@@ -121,7 +123,8 @@ def record_for_new_drives(disks: int | None = None) -> Goal | None:
     """Set the goal of a new single node at once, and return the goal; None if none was set.
 
     Nothing is set if the node already has a goal, buckets or other nodes, or if its drives cannot
-    meet the goal. Nor is a goal set that would let no disk fail.
+    meet the goal. Nor is a goal set that would let no disk fail. The checks of `why_it_waits`
+    are not needed, because such a node has no objects to lose, and no other node to ask.
 
     Args:
         disks: How many disks may fail if the settings do not say. By default, half of the drives,

@@ -50,6 +50,8 @@ _NOTES_FROM = (
     "SELECT id, source, row_key FROM storage_journalnote WHERE id >= %s ORDER BY id LIMIT %s"
 )
 # For PostgreSQL: replaces the committed notes with negative IDs by notes with the next positions.
+# Several notes of one row become one note. The commit waits for the disk, which also makes all
+# earlier commits durable, and with them the rows that were read.
 _ASSIGN_POSITIONS = """
 SET LOCAL synchronous_commit = on;
 WITH new AS (DELETE FROM storage_journalnote WHERE id < 0 RETURNING source, row_key)
@@ -177,12 +179,17 @@ def trim(position: int) -> None:
 def read_after(position: int) -> Batch | None:
     """Return the rows that have changed after a position, with their current values.
 
-    Only one thread of the whole node may call this at a time. The returned rows are durable in the
-    database, so after a power cut the journal has no change that the database has lost.
+    Only one thread of the whole node may call this at a time, so the caller holds the journal's
+    lock. The returned rows are durable in the database, so after a power cut the journal has no
+    change that the database has lost.
+
+    A row is read as it is now, and not as it was when its note was made. So a batch that does not
+    cover all notes (`is_all` is False) is consistent only together with the batches that follow.
 
     Returns:
         The next batch, whose `last` is `position` if nothing has changed. None if the database has
-        no note at that position, which means that the database was replaced.
+        no note at that position, which means that the database was replaced. The caller then stops
+        the journal.
     """
     try:
         return _read_after(_reader(), position)

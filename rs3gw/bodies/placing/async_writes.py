@@ -77,7 +77,9 @@ def place_at_member(
         pacing: The lane's bandwidth limit.
 
     Returns:
-        The number of bytes that were sent, and whether the member has all its copies now.
+        The number of bytes that were sent, and whether the member has all its copies now. The lane
+        sends the events in either case, together with this flag. If the flag is False, the member
+        checks for each event whether it needs the body first, and if so refuses the event for now.
     """
     sent_chunk_sizes: list[int] = []
 
@@ -108,7 +110,9 @@ def store_before_events(
 ) -> bool:
     """Store the files that a member needs of these bodies; return False if it still lacks a copy.
 
-    A failure to store pieces does not affect the result, because the repair queue makes them later.
+    Only the whole copies that are due at the member count (see `_copies_due_at`). So the result is
+    True also if the member is too full for a copy, or if pieces could not be stored. The repair
+    queue makes those files later.
 
     Args:
         on_wait: Called about once a second while transfers run.
@@ -129,7 +133,8 @@ def store_before_events(
     is_complete = True
     distinct_bodies = list(dict(bodies).items())
     for batch in stored_bodies.batches(distinct_bodies):
-        # Bodies that are to be erasure-coded are spread in the background.
+        # Bodies that are to be erasure-coded are spread in other threads, which are awaited below.
+        # Pieces are made from this node's whole copy, so a body without one here is skipped.
         coded = [body for body in batch if _is_to_be_coded(body)]
         spreading = [start_spreading(body, need, paced) for body in coded if _is_here(body)]
         # The other bodies go to the member as whole copies. First send those that it probably
@@ -345,7 +350,9 @@ def _is_here(body: Body) -> bool:
 def _spread_once(body: Body, need: Need, paced: Paced) -> None:
     """Spread a body under its lock, unless another lane has done so.
 
-    Failures are only logged, except for `TransferInterrupted`, which is raised.
+    Nothing is done either if the lock stays busy, or if this node's whole copy is gone by then.
+    Failures are only logged, except for `TransferInterrupted`, which is raised. So the caller does
+    not learn whether the body was spread.
     """
     sha256, size_bytes = body
     lock = NamedLock(LOCK_NAME, stored_bodies.lock_name(sha256))

@@ -56,7 +56,8 @@ RESEND_PAUSE_SECONDS = 1.0
 # The longest round trip, in seconds, of a member that counts as near. A member with a longer round
 # trip is probably at another site.
 NEAR_SECONDS_MAX = 0.015
-# The files that the nodes have: by the body's hash, and then by the node's name.
+# The files that the nodes have: by the body's hash, and then by the node's name. Each body that was
+# asked about has an entry. A node without files of the body is left out, like a silent node.
 Found = dict[str, dict[str, Holding]]
 
 
@@ -88,7 +89,7 @@ def start_write(node_id: str, request: SegmentWrite, *, is_patient: bool) -> Fut
 
     Args:
         is_patient: Resend the segment while the member is unreachable, so that the body's earlier
-            segments need not be sent again.
+            segments need not be sent again. A body's first segment is never resent.
     """
     write = _Write(request, is_patient)
     # The first segment has no temporary `files` yet, and only the last segment has an `ending`.
@@ -151,6 +152,7 @@ def _hand_over(node_id: str, writes: Sequence[_Write], results: Sequence[Result]
     """
     was_sent_alone = len(writes) == 1
     for write, result in zip(writes, results, strict=True):
+        # A batch has only bodies of one segment, so each success in it has a `holding`.
         is_stored = bool(result.holding)
         would_fail_again = bool(result.full_disks or result.unreachable)
         if was_sent_alone or is_stored or would_fail_again:

@@ -47,6 +47,7 @@ def read() -> Any:
     is_one_node = node_choice.given_node() not in ("", node_choice.ALL)
     # `has_relay` says that the answering node can forward requests. If that node is an older node,
     # the command may still reach a newer node through a load balancer (`is_balanced`).
+    # `region.older` has the names of the older nodes.
     has_newer_node = len(region.older) < len(region.nodes)
     can_forward = region.has_relay or (has_newer_node and region.is_balanced)
     if is_one_node:
@@ -132,7 +133,9 @@ def _links_of_older_nodes(answers: Sequence[Answer]) -> dict[str, Sequence[Link]
 def _placeholder_link(node: str, *, reasons: Sequence[str] = (), notes: Sequence[str] = ()) -> Link:
     """Return a link whose destination is a node that gave no answer.
 
-    The link is in sync unless it has reasons.
+    `judge` merges this link with the other nodes' links to that node. With `reasons`, the link is
+    not in sync, and so neither is the merged link. Without `reasons`, it counts as in sync, which
+    leaves the verdict to the other nodes and only adds the `notes`.
     """
     link = {"kind": "member", "destination": node, "is_in_sync": not reasons}
     return {**link, "reasons": reasons, "notes": notes, "conditions": (), "evidence": None}

@@ -137,7 +137,8 @@ def _find_node_job(name: str) -> str:
     if not job_id.isdigit():
         return ""
     # `choose` takes the node of `--node`, or else the node at the command's address. If that
-    # address is a load balancer, it calls the lambda instead, and raises unless one node results.
+    # address is a load balancer, it takes the node that the lambda returns. If the lambda returns
+    # several nodes, the command fails and asks the user for `--node`.
     node_choice.choose(lambda: _nodes_with_job(name))
     return next((path for path, job in _jobs_of_node() if job["name"] == name), "")
 
@@ -147,6 +148,7 @@ def _step(step: str, text: str) -> Procedure:
 
     def run(name: str) -> None:
         node_job_path = _find_node_job(name)
+        # Any other name is taken for a job of the region, even that of a node's finished job.
         path = node_job_path or f"{JOBS}{quote(name, safe='')}/"
         # `looking_for` turns "not found" into an error that points to `rs3gw jobs`.
         with invocation.looking_for(name, listed_by="jobs"):

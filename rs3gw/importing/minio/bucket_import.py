@@ -18,7 +18,8 @@ it. A move has one of two sources:
 
 The `Report` for the operator has an item for each bucket and each setting. Raising `Skipped` inside
 `with report.item(...)` marks that item as skipped with the given reason, and the import goes on
-after the `with` block. A repeated import adds only what is missing.
+after the `with` block. The project's other errors (`Rs3gwError`) do the same, unless they are
+retryable, in which case they end the import. A repeated import adds only what is missing.
 """
 
 from collections.abc import Mapping
@@ -71,6 +72,7 @@ def import_buckets(
                 raise Skipped("MinIO no longer has it, or does not show it to this key.")
             bucket, job = selectors.find_bucket(name), _earlier_job(spec, name)
             _check_importable(spec, name, bucket, job)
+            # Room is checked only before a bucket's first job, and not when that job is restarted.
             if job is None:
                 _require_room(bytes_by_bucket[name], room_bytes)
                 room_bytes -= bytes_by_bucket[name]
@@ -180,6 +182,7 @@ def _import_setting(  # noqa: PLR0913  (the import, the setting, and what it ref
     Raises:
         Skipped: A setting that protects objects (versioning, object lock or encryption) cannot be
             imported. The caller then skips the rest of the bucket, and does not copy its objects.
+            The bucket itself stays. Any other setting that fails is only reported as skipped.
     """
     bucket, label = selectors.find_bucket(bucket_name), setting.replace("_", " ")
     with report.item("setting", f"{bucket_name}: {label}") as item:
@@ -219,6 +222,8 @@ def _import_setting(  # noqa: PLR0913  (the import, the setting, and what it ref
                 handler.write_untested(bucket, document, author=spec.author)
             else:
                 handler.write(bucket, document, author=spec.author)
+    # A `Skipped` from the block above has ended there, and left its reason in the setting's notes.
+    # The `Skipped` below is outside that block, and so reaches the item of the whole bucket.
     if item.result == Result.SKIPPED and not item.notes:
         # A skipped setting without notes was empty at MinIO, which exports such settings too.
         # Take its item, the last one, out of the report.

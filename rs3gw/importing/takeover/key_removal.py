@@ -50,7 +50,7 @@ class Result:
     """The outcome of removing MinIO's files for a batch of keys.
 
     Attributes:
-        versions: The versions whose files were deleted.
+        versions: The versions of the keys that had files to delete, all of which were deleted.
         failed_keys: The number of keys with a file that could not be deleted.
     """
 
@@ -106,7 +106,8 @@ class KeyRemoval:
         """Return whether a version's record allows the deletion of MinIO's files.
 
         If a client has deleted or overwritten a wrong or unverified copy, the record is changed to
-        `REPLACED` in memory. `remove` saves that change.
+        `REPLACED` in memory. That change is saved only if `remove` marks the record as removed. A
+        version without a record is not settled.
         """
         record = taken_versions.record_of(self._records, version)
         if record is None:
@@ -124,7 +125,9 @@ class KeyRemoval:
     def _find_files(self) -> dict[str, dict[str, list[str]]]:
         """Return the paths that may be removed, by key and by drive.
 
-        A drive is left out if it has nothing of the key that may be removed.
+        A drive is left out, and keeps whatever it has of the key, if its `xl.meta` is missing,
+        cannot be read, or has a version that the settled versions do not account for. A key can so
+        end up with no drives at all, and `remove` does not count that as a failure.
         """
         drives, is_whole = tuple(self._volume.drives), self._volume.is_whole
         folders = [
@@ -178,7 +181,8 @@ class KeyRemoval:
     def remove(self) -> Result:
         """Delete MinIO's files of the settled keys, and mark their records as removed.
 
-        Call this only after `verify_copies` has returned True.
+        Call this only after `verify_copies` has returned True. A key's records are marked even if
+        `_find_files` has left some drives out, so the mark does not prove that all files are gone.
         """
         result = Result()
         removed: list[TakenVersion] = []

@@ -15,6 +15,7 @@ A stamp and the index cannot be written atomically, so the index records a range
 node sets `issued` before it writes a stamp, and `written` afterwards. `noticed` is a generation
 that this index did not issue, but to which the node has already reacted. A disk is `Age.OLDER` if
 its generation is below `written`, and `Age.NEWER` if it is above both `issued` and `noticed`.
+Anything in between is a match, `Age.SAME`.
 
 The node's data directory can have files of objects too, and then also gets a stamp. A `Folder` is a
 disk or the data directory. `Folder.run` makes a call in a thread of that disk, and `Wait` says how
@@ -115,6 +116,9 @@ def _present_disks() -> list[Disk]:
 def compare(wait: Wait = Wait.BRIEFLY) -> list[Disk]:
     """Compare each disk's stamp with the index, and react to mismatches.
 
+    A disk that is not mounted or does not answer is not judged, and is left for a later call. A
+    missing or damaged stamp counts as generation 0, so a disk that has had a stamp is then older.
+
     Returns:
         The disks whose stamps could be read, whether or not they matched.
     """
@@ -166,7 +170,8 @@ def _react(stamps: Mapping[Disk, Stamp]) -> None:
     disk_ages = {disk: expected[disk.id].age_of(stamp.generation) for disk, stamp in stamps.items()}
     newer = [disk for disk, age in disk_ages.items() if age is Age.NEWER]
     if newer:
-        # The newest stamp tells whether the node was last alone in its region.
+        # The newest stamp tells whether the node was last alone in its region. If it was not, the
+        # node stays confirmed, because the other nodes can supply the missing objects.
         newest_stamp = max((stamps[disk] for disk in newer), key=lambda stamp: stamp.generation)
         if newest_stamp.is_alone:
             _mark_unconfirmed(newer)
@@ -205,6 +210,7 @@ def _accept(folder_id: str, stamp: Stamp) -> None:
     """Record a folder's present stamp in the index, so that it no longer counts as a mismatch."""
     known = expectations()[folder_id]
     noticed = max(known.noticed, stamp.generation)
+    # `written` makes this generation no longer older, and `noticed` makes it no longer newer.
     # `contents` (see `_contents_of`) is left empty, so the folder is due for a new stamp.
     _store({folder_id: Expected(written=stamp.generation, issued=known.issued, noticed=noticed)})
 
