@@ -75,9 +75,9 @@ class Section[T]:
         for_region: Returns the value for the paired region with the given name.
         on_arrival: Is called with the sender's name and the value, whenever a value arrives.
         is_kept: Whether each sender's last value stays in memory, where `received` finds it.
-        is_urgent: Returns whether gossip must look for a change of the value at every tick.
-            Otherwise a new value may wait for several ticks, if it comes without a database commit
-            or only with the commits of object traffic.
+        is_urgent: Returns whether gossip must produce the value at every tick, to see if it has
+            changed. For other sections, gossip takes database commits as the sign of news, except
+            for the commits of object traffic. A change without that sign may wait several ticks.
         is_for_all: Returns whether gossip must now go to all members, and not to a random few.
         uses_only_database: Whether `for_members` and `on_arrival` depend on nothing but the
             database. While the database does not change, repeated calls with the same arguments
@@ -133,7 +133,7 @@ class Section[T]:
         """Decode the JSON values that a member or a paired region has sent, and apply them.
 
         The value is kept if `is_kept` is set, and passed to `on_arrival`. A malformed value is
-        logged and dropped.
+        logged and dropped, and the sender's previous value stays until it is too old.
         """
         if self.uses_only_database:
             self._receive_cached(sender, json.dumps(sent))

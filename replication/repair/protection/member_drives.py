@@ -38,7 +38,8 @@ def current() -> Sharing:
     Releases before 0.6.0 publish no label. Such a member is assumed to have the hardware of its
     *twin*, another member with the same host address and the same total size of disks. The result
     lists the members without a label in `assumed`. A member that is down may get the hardware of
-    its twin too, because its label may be out of date.
+    its twin too, because its label may be out of date. A member with neither a label nor a twin is
+    assumed to share nothing.
     """
     own_hardware = _own_hardware()
     members = (cluster.self_info(), *cluster.peers())

@@ -47,7 +47,8 @@ class Continuation:
         records: The records to replay, the oldest first.
         end: The position that backup and records reach together; 0 if the backup has no position.
         doubt: A warning that says why changes after `end` may have been acknowledged to clients,
-            and are now lost; "" if there provably were no such changes.
+            and are now lost; "" if these disks show no such changes. After a warning, the
+            recovered node deletes nothing until an operator confirms the recovery.
     """
 
     records: Sequence[Record] = ()
@@ -95,9 +96,12 @@ class FoundJournal:
         if not after:
             return Continuation(doubt="The release that made this backup kept no journal.")
         readable = (record for record in self._records if self._can_decrypt(record))
-        # A chain is a series of records, each of which begins where the one before it ends.
+        # A chain is a series of records, each of which begins where the one before it ends. There
+        # may be several chains from `after`, because the records of all disks are pooled here.
         chains = Chains(after, readable)
-        # A large change may fill several records. `end` never lies in the middle of such a change.
+        # `chains.reaches` accepts the end of every record in a chain. `chains.end` is stricter: a
+        # large change may fill several records, and `end` never lies in the middle of such a
+        # change. Without a complete change, `end` equals `after`.
         end = chains.end()
         if end < until:
             # The backup has some rows as new as `until`. A replay that ends earlier would mix older
@@ -121,12 +125,16 @@ class FoundJournal:
     def _doubt_about_end(self, end: int) -> str:
         """Return "" if a disk proves that the journal really ends at `end`; else a warning.
 
-        A disk proves that if its backup or its records get as far as `end`, and nothing suggests
-        that the disk has missed later records.
+        The absence of later records is no proof by itself. If a write to a disk fails or is too
+        slow, the node continues the journal on other disks, which may since have been lost. The
+        node then tries to leave a marker file on the disk that it has passed over.
+
+        So the proof is a disk whose backup or records get as far as `end`, and which has neither
+        such a marker nor a journal file that is wholly unreadable.
         """
         for disk, on_disk in self._on_disks.items():
             has_end = self._backed_up.get(disk) == end or on_disk.last_position() >= end
-            # `may_lack_end`: the journal went on without this disk, or a file is unreadable.
+            # `may_lack_end` is True if the disk has the marker or the unreadable file.
             if has_end and not on_disk.may_lack_end:
                 return ""
         return "The node may have gone on while these disks were full or did not answer."
@@ -168,8 +176,8 @@ class FoundJournal:
             pending[table].update(changes.keys)
         for table, keys in pending.items():
             loader.delete_rows(table, keys)
-        # Insert the final states. If the backup does not list the columns of the table of small
-        # objects, they are taken from the model.
+        # Insert the final states. A backup keeps the contents of small objects apart from its
+        # tables, and so lists no columns for `SMALL_BODIES`. Those are taken from the model.
         columns = {SMALL_BODIES: tables.columns_of(loader.model(SMALL_BODIES)), **columns}
         readers = {table: _RowReader(loader.model(table), columns[table]) for table in pending}
         newest = self._last_states(records, pending, readers)
@@ -187,6 +195,11 @@ class FoundJournal:
         readers: Mapping[str, _RowReader],
     ) -> Iterator[tuple[str, list[Any]]]:
         """Yield the table and the newest values of each changed row, except for deleted rows.
+
+        Nothing is yielded for the content of a small object that is damaged in every record. After
+        the replay, the recovery loads the backup's small objects, which may supply that content.
+        Otherwise the object keeps its metadata but lacks its bytes. The replay gives no warning of
+        that, and `Continuation.doubt` does not cover it.
 
         Args:
             pending: For each table, the primary keys of the rows whose newest state is still to be
@@ -217,7 +230,10 @@ class FoundJournal:
 
 
 def _damaged_hashes(body_rows: Sequence[Sequence[Any]]) -> set[str]:
-    """Return the hashes, which are the primary keys, of the small objects with wrong content."""
+    """Return the hashes, which are the primary keys, of the small objects with wrong content.
+
+    Each row is from the table `SMALL_BODIES`, and begins with the SHA-256 and the content.
+    """
     damaged = set()
     for sha256, data, *_ in body_rows:
         is_intact = isinstance(data, bytes) and matches_hash(sha256, data)

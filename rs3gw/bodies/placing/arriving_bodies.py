@@ -184,8 +184,9 @@ PULLED_FROM_REGION = span_streams.FinalForm(
 
 def _has_one_place() -> bool:
     """Return whether every body is kept as just one file on this node, and needs no plan."""
-    # `plan` is None unless the operator has set how many disks and nodes may fail. `plan.copies` is
-    # one more than that number of disks.
+    # Despite the name `pieces`, this `plan` is the region's protection against failures, for whole
+    # copies too. It is None unless the operator has set how many disks and nodes may fail.
+    # `plan.copies` is one more than that number of disks.
     plan = body_holders.current_plan().pieces
     own_id = identity.load().node_id
     if plan and plan.copies > 1 and plan.disk_counts.get(own_id, 0) > 1:
@@ -219,7 +220,8 @@ class Arrival:
         self._gatherer = Gatherer()
         # Writes the final files or the spool; None until the first segment is sent.
         self._stream: FileStream | None = None
-        # Reads the spool back; None if there is no spool, or if it is on another node.
+        # Reads the spool back; None if there is no spool, or if it is on another node. A spool on
+        # another node is finished like a final whole copy, and then read back as a stored file.
         self._spool: _Spool | None = None
 
     @property
@@ -272,7 +274,8 @@ class Arrival:
         """Write a segment after the first; raise an error if too few files can still be written.
 
         If the file that has failed is this node's spool, the body is sent again from its start, to
-        a newly chosen place.
+        a newly chosen place. In any other case the upload fails, because this node no longer has
+        the earlier segments.
         """
         try:
             stream.send(chunks)
@@ -341,7 +344,8 @@ class Arrival:
         """Send the first segment, and return whether the write can go on with this stream.
 
         The answer is False if files have failed, and either the rest is not safe enough or a new
-        plan would give more files.
+        plan would give more files. It is also False if erasure coding fails, after which the placer
+        plans whole copies. `_begin` then aborts the stream, and tries the next plan.
 
         Args:
             is_final: Whether the stream writes the body's final files, and not a spool.
@@ -414,6 +418,7 @@ class Arrival:
         It raises an error if the region is full, or if too few nodes or disks work.
         """
         body, placer = (sha256, self.size_bytes), self.placer
+        # Without a stream, the whole body is still in memory, and `complete` writes all its files.
         if self._stream is not None:
             # The members may have changed during a long upload.
             placer.need = self._need()
@@ -442,6 +447,9 @@ class Arrival:
 
     def read(self, sha256: str) -> Iterator[bytes]:
         """Yield the body from its stored files, or else from its spool and from memory.
+
+        Only a spool on this node can be read while it is unfinished. Any other stream is finished
+        first, so a read moves that stream's files into place even before `install`.
 
         Raises:
             BodyMissing: The bytes cannot be read back.

@@ -66,7 +66,9 @@ BEHIND_SECONDS = 0.5
 class Result:
     """The outcome of writing one segment on one node.
 
-    The sender of a segment also uses this class for the outcomes on other nodes.
+    The sender of a segment also uses this class for the outcomes on other nodes. A write may
+    succeed for some files and fail for others, so `error` can be set beside `files` or `holding`.
+    If both of those are empty, the node has taken nothing, even if there is no error.
 
     Attributes:
         files: The temporary files to which the segment was written; empty after the last segment.
@@ -110,6 +112,8 @@ def write(request: SegmentWrite) -> Result:
         new.install(written.files)
     except (OSError, BodyStoreDown) as error:
         return Result(full_disks=written.full_disks, error=error)
+    # `new.folders` has the files that are now in place. If the node had files of this body before,
+    # the holding must list those too, because the sender replaces what it knew of this node by it.
     holding = _holding_with(sha256, new.folders) if new.has_older_files else _holding(new.folders)
     return Result(
         full_disks=written.full_disks,
@@ -253,7 +257,8 @@ def _write_side_by_side(requests: Sequence[SegmentWrite]) -> list[Result]:
             break
         pending -= done
         wait_seconds = BEHIND_SECONDS + BEHIND_FACTOR * (clock.monotonic() - began_at)
-    # A late write that is already running goes on, and records its files when it ends.
+    # A late write that is already running goes on, and records its files when it ends. The answer
+    # reports it as not stored all the same, like the writes that were cancelled.
     for future in pending:
         if not future.cancel():
             future.add_done_callback(lambda ended: _record([ended.result()]))

@@ -134,7 +134,9 @@ class Placer:
     def complete(self, body: Body, read: Read) -> None:
         """Store the missing files of a body, and raise an error unless the write is then safe.
 
-        `read` is called once in each round that sends files.
+        `read` is called once in each round that sends files. A safe write succeeds even if some
+        files of the final form are still missing. After an error, the files that were stored stay
+        on their nodes, and garbage collection deletes them unless an object comes to use them.
 
         Raises:
             RegionFull: The region has no room for the final form.
@@ -177,6 +179,8 @@ class Placer:
 
     def store_exactly(self, files: Files, body: Body, chunks: Iterable[bytes]) -> None:
         """Send the missing ones of these files once, without trying other nodes after a failure.
+
+        A file that a node's disks do not take causes no error. Look at `stored` for the outcome.
 
         Raises:
             PeerUnreachable: One of the nodes does not answer.
@@ -256,7 +260,9 @@ class Placer:
         """Record which files a stream has stored, and which nodes were too slow or have failed.
 
         The stream has a `Share` for each node. `asked` are the files that the node was asked to
-        write, `pieces` are those that it is still writing, and `result` is its last answer.
+        write, `pieces` are those that it is still writing (whole copies too), and `result` is its
+        last answer. `is_overdue` means that the stream has gone on without the node, which was too
+        slow. The stream need not have ended: an upload also calls this when files fail midway.
         """
         if not self.stored:
             # These are the first files, so start the timer of `_renew_if_due`. Start it at the
@@ -282,7 +288,9 @@ class Placer:
             self._own_files.append(result.new_files)
         if node == self.own:
             self._own_error = result.error or self._own_error
-        # The node has taken the files that it has stored, and those that it is still writing.
+        # The node has taken the files that it has stored, and those that it is still writing. Only
+        # files with the stream's `k` count, and several on one disk count once, as they fail
+        # together.
         stored_count = holdings.disks_with_code(self.stored.get(node, ()), k)
         taken_count = stored_count + len(share.pieces)
         if taken_count >= planned_count:
@@ -311,7 +319,8 @@ class Placer:
         """Ask the nodes to keep the files of earlier rounds, if `RENEW_SECONDS` have passed.
 
         No object refers to these files yet, so a nearly full node would delete them as garbage.
-        `stored` is replaced by the files that the nodes confirm.
+        `stored` is replaced by the files that the nodes confirm, so any other file counts as
+        missing again.
         """
         if self.stored and clock.monotonic() - self._renewed_at >= RENEW_SECONDS:
             self.record_own_files()

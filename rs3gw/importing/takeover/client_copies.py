@@ -10,7 +10,7 @@ A copy keeps the entity tag (ETag) of its source, so the search reads every vers
 entity tag. That is the tag of an imported version that was wrong, or that a client overwrote or
 deleted before the job could check it. A wrong copy is repaired from an *original*, which is a
 version with the same entity tag on MinIO's drives. If that fails, the copy is marked `WRONG_BYTES`
-and is no longer served.
+and is no longer served. While MinIO's files are there, each start of the node retries the repair.
 
 Once MinIO's files are gone, the entity tags of the overwritten and deleted versions are unknown.
 The search then reads every unencrypted version that clients have written, and compares its MD5 with
@@ -66,8 +66,10 @@ def check_all(turn: Turn[HealingJob], threads: JobThreads, *, has_files: bool) -
     # Whether to read all clients' unencrypted versions, and not only those with suspect tags.
     reads_all = not has_files and _are_all_etags_digests()
     if not TakenBucket.objects.exclude(earlier_import={}).exists():
-        # `earlier_import` is {} unless a bucket was imported without `TakenVersion` records, as
-        # release 0.5.0 did. Without such a bucket, there is nothing to search for.
+        # A `TakenBucket` is a bucket that came from MinIO. If its import has left no `TakenVersion`
+        # records, as in release 0.5.0, `earlier_import` has the outcome of that import, such as the
+        # keys that failed. Here the field is {} in all buckets: every import has verified what it
+        # stored, so there is nothing to search for.
         return True
     while (reads_all or _suspects.exists()) and turn.should_continue():
         remaining = ObjectVersion.objects.filter(pk__gt=int(turn.job.cursor or 0)).order_by("pk")
@@ -91,8 +93,13 @@ def check_all(turn: Turn[HealingJob], threads: JobThreads, *, has_files: bool) -
 
 
 def _check_copies(copies: list[StoredCopy], threads: JobThreads) -> None:
-    """Read these copies in parallel, and repair those that are wrong or are marked as wrong."""
+    """Read these copies in parallel, and pass those that are not proven right to `_repair`.
+
+    `is_verified` changes nothing, and is False both for a wrong copy and for one that cannot be
+    judged. A right copy that still has the mark `WRONG_BYTES` goes to `_repair` too, to clear it.
+    """
     verify = partial(stored_copies.is_verified, transfer=threads.transfer)
+    # The lambda gives each copy's size, from which `run` decides how many to read at once.
     results = threads.parallel.run(verify, copies, lambda copy: copy.entry.size_bytes)
     # The repairs store new bytes, and may use only the room that is free now.
     threads.transfer.room_bytes = room_for_objects()
@@ -109,7 +116,9 @@ def _are_all_etags_digests() -> bool:
     """
     # An import's `region` names the S3 server that it reads from, and is "" for MinIO's drives.
     over_s3 = CopyJob.objects.filter(kind=CopyKind.IMPORT).exclude(region="")
-    # `can_prove_wrong` is false if MinIO gave random entity tags, or had only one drive.
+    # `can_prove_wrong` is False if the operator has declared MinIO's entity tags to be random. It
+    # is also False if MinIO had only one drive. Release 0.5.0 went wrong in combining the shards of
+    # several drives, so with one drive a mismatch must have another cause.
     return stored_copies.can_prove_wrong() and not over_s3.exists()
 
 
@@ -127,8 +136,9 @@ def _copies_among(entries: Sequence[Entry], suspect_etags: Container[str]) -> li
     copies = []
     for entry in entries:
         marks, bucket = entry.headers.imported, buckets.get(entry.bucket_id)
-        # Skip the imported versions themselves, which the job has checked already. A copy inherits
-        # the import's marks from its source, but its version ID differs from the one in the marks.
+        # `is_original` does not mean a version on MinIO's drives, but the version that the import
+        # itself has stored here, which the job has checked already. Such a version has the import's
+        # marks, and these name its own version ID. A client's S3 copy begins without any marks.
         is_original = is_imported(entry) and marks.get("version") == entry.version_id
         # A repair gives a version the bytes of the original with the same entity tag. Another
         # region could replicate a version with any entity tag, and so obtain the bytes of an object
@@ -166,8 +176,15 @@ def _as_listed(record: TakenVersion) -> ListedVersion:
 def _repair(copy: StoredCopy, threads: JobThreads) -> None:
     """Repair a client's copy or mark it as wrong, and store the result as a `TakenVersion`.
 
-    Nothing is stored for a copy without the mark `WRONG_BYTES` that turns out to be right, or that
-    cannot be judged.
+    `check_and_repair` sets and clears the mark `WRONG_BYTES`, and returns one of four states:
+
+    - `REPAIRED`: The copy has got the verified bytes of an original, and is served.
+    - `WRONG`: The copy is wrong and could not be repaired. It has the mark, and is not served.
+    - `VERIFIED`: The bytes were right already. The copy is served.
+    - `UNVERIFIED`: Nothing proves the bytes right or wrong. The copy is served too.
+
+    In the last two states no record is stored, unless the copy had the mark before. A marked copy
+    that cannot be read at all keeps its mark, and stays `WRONG`.
     """
     repair = partial(stored_copies.check_and_repair, transfer=threads.transfer)
     [state] = threads.parallel.run(repair, [copy])

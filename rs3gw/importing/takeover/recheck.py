@@ -1,16 +1,19 @@
 """Runs the *check*: the job that verifies and repairs the objects taken over from MinIO's drives.
 
 In a takeover, a node imports the object versions from the drives of a stopped MinIO. An import
-verifies each copy, and stores the outcome as a *record* (`TakenVersion`). Release 0.5.0 did
-neither. The check makes up for that, in three steps:
+verifies each *copy* (the version as it is stored here), and saves the outcome as a *record*
+(`TakenVersion`). Release 0.5.0 did neither. The check makes up for that, in three steps:
 
 1. It *walks* the keys of each imported bucket. It compares the copies with MinIO's checksums, and
    fetches wrong or missing versions again. The *catalog*, a list of all versions on the drives,
    says what should exist. The bucket's `TakenBucket` row goes from `UNCHECKED` to `WALKED`.
-2. It searches all buckets for copies that S3 clients have made of wrong objects (`client_copies`).
+2. It searches all buckets for wrong objects that S3 clients have copied further (`client_copies`).
 3. It sends the repaired versions again to the other *regions* (clusters) to which this one
    replicates, if they may have refused them while they ran 0.5.0 (`older_regions`). All walked
    buckets then become `CHECKED`.
+
+`CHECKED` does not mean that all is well. A version that could not be repaired or verified keeps a
+record that says so, and the job's result names such versions.
 
 The node calls `adopt_unrecorded_imports` and `start_if_needed` when it starts. A worker then calls
 `work` for one time slice (`Turn`) after another. The check is a `HealingJob` of the kind `RECHECK`,
@@ -128,11 +131,13 @@ def _is_ours(job: CopyJob) -> bool:
 
     This is asked for imports of which this node has no records. The check falls to the node that
     has the drives. A node without the drives takes it on only if no other node of the cluster can
-    have run the import, which means that the importing node is this one or is gone.
+    have run the import, which means that the importing node is this one or is gone. That node can
+    compare the copies only with their entity tags, and cannot fetch anything again.
     """
     if job.options.get("verifies_all"):
-        # The import has verified its copies and kept records, which this node does not have. They
-        # matter only while MinIO's files are there.
+        # The import has verified its copies and kept records, which this node does not have. The
+        # copies need no second check. But MinIO's files cannot be removed without the records, so
+        # the check must make them anew if this node still has those files.
         return _has_minio_files(settings.RS3GW_MINIO_DRIVES)
     others = {node.node_id for node in cluster_selectors.registered_peers()}
     # `job.node` is the node that has run the import. If it is "", any node may have.
@@ -152,6 +157,7 @@ def check_again(buckets: Collection[str] | None = None) -> None:
 
     def mark() -> None:
         # A client's wrong copy may be in any bucket, so the search for copies is repeated too.
+        # The buckets that were not chosen go back only to `WALKED`, and are not walked again.
         all_rows.filter(stage=CheckStage.CHECKED).update(stage=CheckStage.WALKED)
         chosen_rows.update(stage=CheckStage.UNCHECKED, cursor_key="")
         # A worker can save a job only while it holds the job's lease. Clearing the lease keeps a
@@ -206,6 +212,7 @@ def work(turn: Turn[HealingJob]) -> None:
 def _check(turn: Turn[HealingJob]) -> None:
     """Run one turn of the check, which continues the three steps in the module's docstring."""
     has_current_catalog = _has_current_catalog()
+    # Without MinIO's files the check still runs, but can only verify and mark what is stored here.
     has_files = _has_minio_files(open_drives.answering())
     if has_files and not has_current_catalog:
         turn.set_error(_NO_CATALOG)
@@ -226,7 +233,8 @@ def _check(turn: Turn[HealingJob]) -> None:
             # If MinIO's files are there, the catalog is usable too, as was tested above.
             _BucketWalk(turn, threads, taken, job, has_catalog=has_files).run()
     _announce_checked(jobs.values())
-    # This queries the database again, and so finds only a bucket that is still unchecked.
+    # This queries the database again, and so finds only a bucket that is still unchecked. The job
+    # then stays open, and a later turn goes on from that bucket's cursor.
     if waiting := unchecked.first():
         # If the turn still has time, the usual reason is that the bucket's import is still copying.
         if turn.should_continue():

@@ -8,7 +8,8 @@ each step. This module deletes nothing.
 The takeover has a `TakenVersion` record for each object version. A version is *settled* if MinIO's
 files of it are no longer needed: its copy here was verified or repaired, or a client has deleted or
 overwritten it. The removal deletes the files of a key (an object's name) only if all versions of
-the key are settled.
+the key are settled. The unsettled states are `WRONG` and `UNVERIFIED`, in which a copy is here, and
+`MISSING` and `UNEXPLAINED`, in which none is.
 
 The *catalog* (`minio_catalog`) is the list of what a scan has found on the drives.
 `minio_catalog.state()` has its general facts, such as the buckets, and is None without a usable
@@ -45,6 +46,8 @@ _UNSETTLED_STATES = [state for state in TakenState if state not in SETTLED_STATE
 # The catalog also lists things that cannot be imported, each with a "remark" that says why. These
 # are the texts for users, by the kind of remark.
 _REMARKS = {
+    # These versions remain on so few drives that they cannot be read, because MinIO has deleted
+    # them or has never completed them.
     minio_catalog.LEFTOVER: "Versions that too few drives have to be read",
     minio_catalog.OTHER_FILE: "Files that are no objects of MinIO",
 }
@@ -76,13 +79,15 @@ def current() -> RemovalPlan:
     """Return what a removal would delete and keep now, according to the versions' records."""
     records = TakenVersion.objects.filter(is_removed=False)
     # One file describes all versions of a key, so leave out each key with an unsettled version.
+    # `in_state` omits the records that no longer apply. A wrong or unverified version that a client
+    # has since deleted or overwritten therefore blocks nothing, and counts as removable.
     for state in _UNSETTLED_STATES:
         unsettled_of_same_key = taken_versions.in_state(state).filter(
             bucket=OuterRef("bucket"), key=OuterRef("key")
         )
         records = records.exclude(Exists(unsettled_of_same_key))
-    # These two unsettled states mean that no copy of the version is here. The loop misses such
-    # records if a client has deleted their bucket, because `in_state` then leaves them out.
+    # `in_state` also omits the missing and unexplained versions of a bucket that a client has
+    # deleted. But those were never copied and their files stay, so they are excluded separately.
     never_here = (TakenState.MISSING, TakenState.UNEXPLAINED)
     # The removal visits only the buckets that have an import job.
     imported_buckets = [job.bucket for job in takeover_status.jobs()]
@@ -114,6 +119,7 @@ def why_not_now() -> str:
     if catalog is not None and traces.have_changed(catalog.traces, present_traces):
         return "MinIO has run on these drives. Stop it, and restart the node."
     if catalog is None or not takeover.may_remove:
+        # The takeover's status says what is still to be done, such as an import that has not ended.
         return f"{takeover.headline}. {takeover.advice}"
     # A degraded object has fewer copies or pieces here than it should. Their number is None until
     # they are counted, which is an obstacle too.
