@@ -65,6 +65,7 @@ class BackupNeeds(NamedTuple):
     Attributes:
         hashes: The bodies that must not be deleted yet.
         is_certain: False if a member has not answered. `hashes` then has all bodies asked about.
+            The caller keeps the bodies in either case; this only sets when it asks again.
     """
 
     hashes: set[str]
@@ -74,9 +75,13 @@ class BackupNeeds(NamedTuple):
 def among(names: Collection[str]) -> set[str]:
     """Return the hashes, among `names`, of the bodies that a running member's index refers to.
 
-    `names` are the hashes of bodies that nothing on this node refers to. The members are asked only
-    about a body that has never had an object here, or that has pieces or several copies on one
-    node. If any member does not answer, all the bodies that were asked about are returned.
+    `names` are the hashes of bodies that nothing on this node refers to. `steps.deletes` postpones
+    the delete of the returned bodies, and asks again later.
+
+    The members are asked only about a body that has never had an object here, or that has pieces or
+    several copies on one node. Any other body is never returned: its objects have arrived here and
+    were deleted, and the whole copies of other nodes are readable without this node's copy.
+    If any member does not answer, all the bodies that were asked about are returned.
     """
     peers = body_requests.reachable_peers()
     if not peers:
@@ -92,8 +97,9 @@ def needed_by_backups(hashes: Sequence[str]) -> BackupNeeds:
     """Return the unused bodies whose pieces the backup of a running member may need.
 
     Pass only hashes that `among` has not returned, because a member that still has the object could
-    begin a backup after it was asked. A body is left out if one of its files is on a nearly full
-    disk of this node.
+    begin a backup after it was asked. If one of a body's files is on a nearly full disk of this
+    node, nobody is asked about the body. It is then deleted even if another member's backup needs
+    its pieces.
     """
     # There is a plan for pieces only if the operator has set how many disks or nodes may fail.
     # Without that setting, the cluster uses no erasure coding.

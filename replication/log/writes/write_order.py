@@ -69,6 +69,8 @@ class WriteOrder:
         later timestamp than theirs.
         """
         if self.evidence is Evidence.MAJORITY:
+            # Any two majorities share a member, so the fetch before the write has found every
+            # write that a majority had confirmed.
             return True
         try:
             timeout_seconds = settings.RS3GW_WRITE_TIMEOUT_SECONDS
@@ -77,6 +79,7 @@ class WriteOrder:
             if self.evidence is Evidence.NONE:
                 # Without promises, nothing can show that a rival was concurrent.
                 return not rivals
+            # The evidence is `PROMISES`. Without rivals, the result is True.
             return _were_all_promised(self.bucket, rivals)
         except Rs3gwError, OperationalError:
             # The write is stored already. Raising would tell its client that it was refused.
@@ -121,7 +124,8 @@ def fetch_promised_writes(bucket: Bucket, key: str) -> bool:
     """
     if not change_notes.is_client_request() or bucket_consistency.has_local_reads(bucket):
         return False
-    # With `is_read=False`, a fetch that takes too long does not raise `ReadRefused`.
+    # The result names each member whose promise is not valid, or whose announced writes could not
+    # all be fetched. With `is_read=False`, a slow fetch counts as failed, and raises no error.
     members_with_missing_writes = latest_changes.fetch_key(bucket.name, key, is_read=False)
     return not members_with_missing_writes
 
@@ -186,7 +190,8 @@ def _were_all_promised(bucket: Bucket, writes: list[Entry]) -> bool:
         member = members.get(entry.origin_node)
         if member is None:
             return False
-        # `held` has the promises that this node has received from the member.
+        # `held` has the promises that this node has received from the member. `has_promised` is
+        # False if the member may have acknowledged this write without notifying this node.
         promises_from_member = member.held
         if not promises_from_member.has_promised(entry.actor, entry.seq):
             return False

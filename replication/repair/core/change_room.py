@@ -120,7 +120,8 @@ def needed_bytes(stored_bytes: int, room_before_bytes: int) -> int:
 def nodes_too_full_to_begin(plan: PiecePlan, space: Space, bodies: Stored) -> list[str]:
     """Return the nodes that lack the free space to hold bodies in the old and new form at once.
 
-    Callers let the conversion begin if the list is empty. Only large bodies are considered.
+    Callers let the conversion begin if the list is empty. Only large bodies are considered. Whether
+    the region has enough disks and nodes for the new form is a separate check, in `plan_room`.
     """
     new_form = goal_costs.large_form(plan)
     groups_to_convert = {
@@ -133,12 +134,13 @@ def nodes_too_full_to_begin(plan: PiecePlan, space: Space, bodies: Stored) -> li
     body_bytes = max(average_sizes, default=0)
     file_bytes = body_bytes // new_form.k
     # First, the region as a whole must have room for one body in the new form. If it has not, name
-    # the nodes that have a disk too full for a new file.
+    # every node on which even one disk (`min`) is too full for a new file.
     nodes_that_may_fail = plan.node_copies - 1
     free_bytes_in_new_form = schemes.capacity_bytes(new_form, nodes_that_may_fail, space.free)
     if free_bytes_in_new_form < body_bytes:
         return [node.node_id for node in space.free if min(node.disks) <= file_bytes]
-    # Second, with an erasure code, each node must have room for its own pieces.
+    # Second, with an erasure code, each node must have room for its own pieces. A piece can go to
+    # any disk of its node, so here the emptiest disk (`max`) decides.
     if plan.scheme is None:
         return []
 
@@ -176,6 +178,8 @@ def was_never_reached(plan: PiecePlan, earlier: PiecePlan, bodies: Stored) -> bo
         fatal_disks, fatal_nodes = holdings.failures_to_lose(group, plan.working_disks)
         # `copies` and `node_copies` are the values that a plan wants for these two numbers: one
         # more than the disks, and one more than the nodes, that may fail.
+        # For example, three copies on three disks of one node are behind if `plan` wants to survive
+        # two disks and one node, and `earlier` wanted to survive no failed node.
         is_behind = fatal_disks >= plan.copies and fatal_nodes <= earlier.node_copies
         if is_behind:
             is_erasure_coded = max(_k_values_in(group)) > 1

@@ -15,7 +15,8 @@ Two types describe the space of a node:
 
 - A `Room` is the free and the total bytes of a node, or of one disk.
 - A `Machine` is a node with a number of bytes for each of its disks. Depending on the function,
-  these numbers are capacities or free bytes.
+  these numbers are capacities or free bytes. Disks that fail together, because they are on one
+  *drive* (the hardware), have one number between them.
 """
 
 from collections import Counter
@@ -82,7 +83,8 @@ def lack_of_room(
         return too_few_message
     # Second, all bodies must fit once the change is complete.
     if before and bodies.to_write(plan).bodies > 0:
-        # The new plan needs files that do not exist yet, so also require room for growth.
+        # `to_write` has counted files that the plan needs and that do not exist yet, so also
+        # require room for growth. Files that only move to another node are not counted.
         needed_bytes = change_room.needed_bytes(stored_bytes, _room_bytes(before, rooms))
     space = _space(after, rooms, disk_id)
     room_bytes = change_room.room_bytes(plan, space, large_share)
@@ -215,6 +217,7 @@ def _rooms(plan: PiecePlan, new: NewRooms) -> dict[str, Room]:
     """Return the space of each node of a plan: from `new` if listed there, or else as reported.
 
     A node that has announced its disks, but has not reported its free space yet, counts as full.
+    A node that has done neither counts as having unlimited space.
     """
     rooms = {}
     for machine in plan.machines:

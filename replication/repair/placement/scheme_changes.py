@@ -49,6 +49,8 @@ def decide(present: PlanInputs) -> PlanInputs:
     if not is_change(present, best):
         # The protection and the scheme stay the same, so new nodes are admitted without a check.
         return best
+    # While some files are not counted, nothing can be judged, and the change waits as if it did not
+    # fit. The next call of `decide` tries again.
     fitting = first_that_fits(present) if _knows_all_files(present) else None
     return fitting or _as_it_is(present)
 
@@ -135,6 +137,7 @@ def _options(present: PlanInputs) -> Iterator[PlanInputs]:
     for factor in dict.fromkeys((present.factor, present.factor_in_force)):
         for admitted_count in range(len(by_size), -1, -1):
             option = _admit(present, without=by_size[admitted_count:], factor=factor)
+            # `_admit` leaves the recorded scheme alone, so `option` still has the present scheme.
             yield option.with_best_scheme()
             yield option
 
@@ -176,6 +179,7 @@ def _first_decision(present: PlanInputs) -> PlanInputs:
     if scheme_in_use is not None and scheme_in_use != best_scheme:
         # The upgrade itself calls for another scheme, as when it finds that two of a node's disks
         # are on one physical device. Admit the present state, and check the change like any other.
+        # `_as_it_is` records the admitted nodes, so `decide` does not come here again.
         return decide(_as_it_is(present))
     if not _knows_all_files(present):
         return present
@@ -186,6 +190,7 @@ def _admit_all_or_go_back(present: PlanInputs, best: PlanInputs) -> PlanInputs:
     """Make the first decision: `best` if it fits, or else a smaller plan if there is one.
 
     Return `present`, and so put the decision off, if a failure may be why `best` does not fit.
+    If there is no smaller plan to go back to, return `best` although it does not fit.
     """
     # Without a goal there is no erasure coding, so no rewriting into pieces can be stuck.
     if present.goal is None or _fits_without_spare_room(best):

@@ -185,6 +185,11 @@ def state_of(body: Body, view: View) -> BodyState:
 
     - `files`: all of this node's files of the body, even those on failed disks.
     - `held`: each node's *holding*, which is its usable files, grouped by device.
+    - `use`: `NEEDED` if the body belongs on the nodes' disks, `UNUSED` if nothing refers to it, and
+      `KEPT` if something refers to it but wants no copies on the nodes, as in a storage class.
+    - `is_small`: whether the body is so small that it belongs in the database of every node.
+    - `was_protected`: whether the body has once had all its files, or is too old to be a new write.
+      A missing file is then a rebuild or a move, and not the rest of a write.
 
     Take care when you add an input. The census reuses one decision for all bodies that have equal
     `facts` and look alike to `core.likeness.Likeness`. So make the new input a field of
@@ -247,6 +252,7 @@ def _apply_request(state: BodyState, item: Item) -> set[Piece]:
     it instead. For example, `Step.CHECK` asks to verify the body's files on one disk.
 
     A file is suspect if it is known to be damaged, or if it is on the disk of a requested check.
+    Known damage turns any item into a request for a check, even if another step was requested.
     Suspect files do not count as copies until the check has run.
     """
     if item.is_requested:

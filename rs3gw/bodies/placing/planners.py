@@ -134,6 +134,7 @@ def for_body(name: str, size_bytes: int, need: Need, learnt: Obstacles) -> Write
     unreachable = {node for node in (*others, *plan.given_up) if node not in need.reachable}
     rooms = {node: write_room.free_bytes(node) for node in others}
     # `has_its_disks` is True if a member has a working disk, and is not under maintenance.
+    # A member that stays in `free_bytes` with too little room is what the planner takes for full.
     free_bytes = {
         node: room_bytes
         for node, room_bytes in rooms.items()
@@ -195,11 +196,13 @@ def has_ample_room(planner: WritePlanner) -> bool:
     # Earlier asynchronous writes still wait here to be encoded, and will then take room on the
     # other nodes. Their whole size is subtracted from the room of each node.
     due_bytes = _waiting_bytes(own_id, int(clock.monotonic())) if is_erasure_coded else 0
+    # The keys of `free_bytes` are the other members, except those that have no usable disks.
     rooms = {
         node: _room_beyond_margin(node, plan) - due_bytes for node in planner.obstacles.free_bytes
     }
     # If this node has no room for a spare copy, wait for the holders, but only if they are all
-    # near. `is_near` means that the round trip to a node is as short as within one site.
+    # near. `is_near` means that the round trip to a node is as short as within one site. If
+    # a holder is far away, this node's margin is ignored, and only the others' room decides.
     if is_spare and _room_beyond_margin(own_id, plan) < size_bytes and all(map(is_near, holders)):
         return False
     if all(room >= size_bytes for room in rooms.values()):

@@ -8,13 +8,14 @@ the next start scans the drives again. Its tables are:
 - `versions`: a row for each version. `tag` is the ETag, `is_delete` is set for a delete marker, and
   `place` orders versions with the same date. A version that cannot be read has an empty
   `version_id`, and its reason in `obstacle`: the name of an `Obstacle`, such as `COMPRESSED`. So
-  a key has at most one such row.
+  a key has at most one such row. `keys_from` returns that row too, but S3 listings leave it out.
 - `remarks`: keys and files that the operator is told about.
 - `unread_folders`: the folders that an unfinished scan has yet to read.
 - `state`: one `State`, as JSON.
 
-A catalog that rs3gw 0.5.0 wrote may lack versions, so a new scan replaces it. The old file is kept
-as the *earlier* catalog, because it shows which versions the imports of that release knew.
+A catalog that rs3gw 0.5.0 wrote may lack versions, so `scan` reads the doubtful keys again and
+replaces the file. The old file is kept as the *earlier* catalog, because it shows which versions
+the imports of that release knew.
 """
 
 import os
@@ -104,7 +105,7 @@ class State:
         scanned_ms: When the scan began, as Unix time in milliseconds.
         format: The `FORMAT` with which the catalog was written; 0 for a catalog of 0.5.0.
         buckets: The names of the buckets. After the scan, these are all of MinIO's buckets. When
-            `report` is set, the list is narrowed to those that should exist in this cluster.
+            `report` is set, the empty buckets whose names are invalid in rs3gw are left out.
         outdated_buckets: The buckets whose import lacks versions, because it is based on an older
             scan and MinIO has written to them since. A bucket is listed if its import could not be
             restarted, for example because the bucket was deleted in rs3gw.
@@ -265,7 +266,8 @@ def was_listed_earlier(bucket: str, version: ListedVersion, scanned_ms: int) -> 
     """Return whether the catalog that release 0.5.0 made at `scanned_ms` lists a version.
 
     None means that this is unknown: the earlier catalog is lost or unreadable, or comes from a scan
-    at another time than `scanned_ms`.
+    at another time than `scanned_ms`. `absent_versions` asks this about a version that is missing
+    in rs3gw, to tell whether the import has missed the version or a client has deleted it.
     """
     try:
         with _opened(file=earlier_path()) as database:

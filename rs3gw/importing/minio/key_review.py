@@ -81,6 +81,8 @@ def run(say: Callable[[str], None]) -> None:
     if not is_due:
         return
     config, contents, gaps = _read_minio()
+    # Despite gaps, the keys are judged by the settings that could be read. A repeated review only
+    # adds records, so a stored record, which may have a person's decision, is never overwritten.
     new_records = {
         name: record for name, record in _find(config, contents) if name not in stored_records
     }
@@ -182,8 +184,10 @@ def _replaced_root_key(root_user: str) -> Iterator[Restriction]:
     replaced_user = os.environ.get(minio_variables.REPLACED_ROOT_USER, "")
     key = access_keys.find_key(replaced_user)
     if key is None:
+        # There was no override, or no key here has the name of the replaced user.
         return
     root_password = minio_drives.variable(_ROOT_PASSWORD_VARIABLE)
+    # `root_user` and `root_password` are the values after the override, which MinIO accepted.
     if (replaced_user, access_keys.decrypt_secret(key)) != (root_user, root_password):
         reason = (
             f"MinIO refused this key, because {minio_variables.CONFIG_FILE} named another root "

@@ -93,7 +93,8 @@ def take_over(say: Say, protect: Callable[[int], None]) -> None:
     # check.
     volume_contents.review_earlier_takeover(say)
     unrecorded_jobs = recheck.adopt_unrecorded_imports()
-    # There are traces only if at least one drive with MinIO's files can be read.
+    # There are traces only if at least one drive with MinIO's files can be read. With no traces but
+    # an open import, neither branch applies: the node starts, and keeps its catalog.
     if present_traces:
         _update_old_catalog(say, was_served=bool(jobs))
         _import_what_is_new(say, protect, jobs, present_traces)
@@ -133,7 +134,7 @@ def _import_what_is_new(
     if state and _is_imported(state, present_traces):
         return
     if not was_served:
-        # This is the first takeover.
+        # This is the first takeover, even if an earlier start was refused or broke off during it.
         survey = look_first(say)
         if not selectors.list_buckets():
             # The parity is how many drives may fail: as many as under MinIO, if room allows.
@@ -144,7 +145,8 @@ def _import_what_is_new(
     elif not settings.RS3GW_CLUSTER_ENABLED:
         _import_changes(say, has_minio_run=has_minio_run)
     elif not has_minio_run:
-        # The node is in a cluster, where no import can run. So if MinIO has run, nothing is done.
+        # The node is in a cluster, where no import can run. So if MinIO has run, no branch applies:
+        # MinIO's changes are not imported, and the catalog stays as it is.
         # If MinIO has not run, the catalog may still be lost, or lack a drive that has returned.
         is_catalog_current = bool(
             state and state.report and volume_survey.is_current(state, present_traces)
@@ -156,8 +158,12 @@ def _import_what_is_new(
 def _update_old_catalog(say: Say, *, was_served: bool) -> None:
     """Bring a catalog that release 0.5.0 has written up to date.
 
-    If no import job exists (`was_served` is False), the old catalog is simply deleted. Otherwise a
-    copy of the old catalog is kept, because it shows which versions that release has seen.
+    If the update fails, the error is only logged, and the old catalog stays in use.
+
+    Args:
+        was_served: Whether any import job exists, which is a looser test than the `was_served` of
+            `_import_what_is_new`. If False, the old catalog is simply deleted. If True, a copy is
+            kept, because it shows which versions that release has seen.
     """
     state = minio_catalog.state()
     if state is None or state.format == minio_catalog.FORMAT:

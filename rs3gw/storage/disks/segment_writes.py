@@ -8,15 +8,17 @@ one. Afterwards `new_files` moves the complete files into place, or `discard` de
   piece of an erasure code in which any `k` pieces restore the body.
 - A `Segment` has the next bytes for each of the files. Only the last segment has an `ending`, with
   the final headers and checksums.
-- A *disk* is a `Folder` in which the node stores files. A *device* is a group of disks that fail
-  together, and so gets at most one of the new files. In this module a device is mostly the list of
-  its folders, in the order in which to try them; the first is called the best.
+- A *disk* is a directory that the node was given for its files, and a `Folder` is the object that
+  accesses it; both have the same ID. A node without disks has one folder, its data directory.
+- A *device* is a group of disks that fail together, such as two partitions of one drive. It gets
+  at most one of the new files. In this module a device is mostly the list of its folders, in the
+  order in which to try them; the first is called the best.
 - The *collector* is the garbage collection, which deletes abandoned temporary files.
 
 The files are opened anew for each segment, so any process of the node can write the next one, and a
-slow client occupies no thread. A file is synced once, with its last segment. Until then, the
-process that has created it *holds* it open through `held_files`, because Linux may forget the write
-errors of a file that nobody has open.
+slow client occupies no thread. But Linux may forget the write errors of a file that nobody has
+open. So the process that has created a file *holds* it: `held_files` keeps a descriptor open.
+A held file is synced only with its last segment, and any other file after every segment.
 """
 
 import errno
@@ -82,11 +84,14 @@ class Terms:
     """The options for writing one node's files of a body.
 
     Attributes:
-        name: The text from which the order of the disks is computed, so that equal bodies get the
-            same disks. It is the body's hash, or another text that equal bodies share.
+        name: The body's hash, or a substitute while the hash is not known. It seeds the random
+            order of the disks, so that equal names get the same disks. `begin` also looks the
+            node's existing files up by it, and finds none for a substitute.
         file_bytes: The size of each file; 0 if it is not known.
-        apart_from: Files that the node has already, and whose disks must get no new one.
-        kept_share: The fraction of each disk that must stay free for the writes of clients.
+        apart_from: Files that the node has already, and whose devices must get no new file. A file
+            is ignored if `begin` does not know its disk (see `recorded` there).
+        kept_share: The fraction of each disk that must stay free for the writes of clients, on top
+            of the disk's reserve. Only repairs set it, in `piece_making`.
         may_lose: How many of the files may be given up because their disks are slow.
     """
 
@@ -126,7 +131,7 @@ def begin(
 
     Args:
         recorded: The disk's ID for each file that the node already has of the body. By default
-            this is read from the database.
+            this is read from the database, or is empty if the node has fewer than two disks.
     """
     written, missing = Written(), list(files)
     disk_count = len(disk_list.all_disks())
@@ -134,6 +139,8 @@ def begin(
         # The database is asked only if there are several disks to choose from.
         rows = body_locations.files_of([terms.name]) if disk_count > 1 else {}
         recorded = rows.get(terms.name, {})
+    # For a node without disks, `_devices_for` returns the data directory too, unless `recorded`
+    # shows that a file of `apart_from` is there. In that case, no device is left.
     if disk_count or terms.apart_from:
         devices = _devices_for(missing, terms, recorded)
     else:
@@ -384,15 +391,19 @@ class _FileWrite:
             _write_at(descriptor, self.segment.data[self.piece], start)
             if self.segment.ending:
                 self._finish(file, self.segment.ending, end)
-                # A file that is written in a single segment was never held.
+                # A file that is written in a single segment was never held. If another process
+                # holds the file, `release` does nothing. That process polls its held files, and
+                # closes this one after the file has been moved into place or deleted.
                 if not is_new:
                     held_files.release(path)
                 return
             if is_new:
+                # `hold` keeps a duplicate of the descriptor, if the process has one to spare.
                 held_files.hold(path, descriptor)
+            # `is_held` asks about all processes of the node: the holder has a lock on the file.
             if not held_files.is_held(path, descriptor):
-                # No process could keep the file open. Once it is closed, Linux may forget that it
-                # failed to write these bytes, so sync them now.
+                # Once the file is closed, Linux may forget that it failed to write these bytes, so
+                # sync them now.
                 os.fdatasync(descriptor)
             if self.terms.purpose is not Purpose.SPOOL:
                 # Let the kernel begin to write now, so that the final sync has little left to do.
