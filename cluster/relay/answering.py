@@ -124,6 +124,8 @@ def _call_view(request: HttpRequest) -> HttpResponse:
         Http404: There is no such view, or the view cannot be used through the relay.
     """
     match = request.resolver_match = resolve(request.path_info, settings.ROOT_URLCONF)
+    # Only the pages of the admin site are restricted here. Any other view, such as a REST view, is
+    # called as it is.
     is_admin_page = match.namespace == admin.site.name
     if is_admin_page and not _may_be_relayed(match.route):
         raise Http404
@@ -151,11 +153,12 @@ def _may_be_relayed(route: str) -> bool:
     """
     route = route.removeprefix("admin/")
     is_ours = any(route == page_route for page_route, _view in pages.registered.values())
-    # The page with the route `node/...` is the page that relays a request. `_build_request` has
-    # removed one `node/NAME/` already, so this address names two nodes. Its request would be
-    # relayed for ever.
+    # One of rs3gw's own pages is excluded: the page at `node/...`, which itself relays requests.
+    # `_build_request` has removed one `node/NAME/` already, so only an address that names two nodes
+    # leads to that page. Such a request would be relayed for ever.
     if is_ours and not route.startswith("node/"):
         return True
+    # A model is listed as `APP/MODEL/`, which is the prefix of the routes of all its pages.
     return route.startswith(tuple(pages.node_owned_routes))
 
 

@@ -66,6 +66,9 @@ def _measure(_reports_version: bytes) -> _Measured:
     # An idle result must be dropped from the cache when this node begins to send. Sending commits
     # to the "traffic tables", which `cached_while_quiet` ignores unless this call is made.
     traffic_tables.record_use()
+    # This node's use is measured in two ways. `rates` has the bytes per second that its processes
+    # have lately sent, and gives the reported rate and peak. `demands` comes from each limit's own
+    # byte counter, and is what the loans are computed from.
     rates = {name: rate for name, rate in recent_rates.rates().items() if name in limits}
     peer_reports = member_limits.fresh_reports()
     demands = _own_demands(limits, rates)
@@ -79,7 +82,8 @@ def _measure(_reports_version: bytes) -> _Measured:
         for name in sorted(names_in_use)
     }
     noteworthy = [(name, report) for name, report in own_reports.items() if _is_noteworthy(report)]
-    # A link report has room for at most `LIMITS_MAX` limits.
+    # A link report has room for at most `LIMITS_MAX` limits, which are the first by name. Of a
+    # limit that is left out, this node lends nothing and asks for nothing.
     return _Measured(dict(noteworthy[:LIMITS_MAX]), is_watching=bool(names_in_use or peer_reports))
 
 
@@ -162,7 +166,9 @@ def _report(
     """Return this node's report for one limit: its rate, its demand and its loans.
 
     Args:
-        peer_reports: The latest reports of the other nodes, by node ID.
+        peer_reports: The latest reports of the other nodes, by node ID. A node whose report is too
+            old, or lacks this limit, gets no loan. It still owns its part of the limit, even if it
+            seems to be down, because it may only be cut off and still be sending.
     """
     own_id = cluster_selectors.self_info().node_id
     demands = {

@@ -123,15 +123,17 @@ def observe() -> None:
         # A node without other members keeps no record.
         _path().unlink(missing_ok=True)
         return
+    # The stored record is in one of three states: None (no valid file), empty (`since_ms` is None,
+    # because the testimony was interrupted), or running since `since_ms`.
     record = _load()
     if not _all_writes_wait():
         updated = Testimony()
     elif record and record.since_ms is not None:
         updated = _with_updated_gaps(record)
     elif cluster.self_info().has_all_writes:
-        # This member has all writes from before it joined, so it becomes a witness now. If the
-        # file exists already, the node has restarted, or some writes did not wait until just now.
-        # Only then does the margin apply.
+        # This member has all writes from before it joined, so a new period begins. A member's very
+        # first period begins at once. If a file exists, an earlier record has ended or is invalid,
+        # as after a restart or a change of a write mode. The period then begins after the margin.
         margin_ms = MARGIN_MS if _path().exists() else 0
         updated = _with_updated_gaps(Testimony(since_ms=clock.now_ms() + margin_ms))
     else:
@@ -169,6 +171,9 @@ def _with_updated_gaps(record: Testimony) -> Testimony:
 def ask_witnesses() -> Testimony | None:
     """Ask the members for their records, and return the period in which no write was lost.
 
+    A member that is known to be unreachable is not asked, and counts as no witness. For a time
+    outside the returned period nothing is proven, which does not mean that a write was lost.
+
     Returns:
         The proven period, which is empty if the witnesses are too few or if a member runs a release
         below 0.6.0. None if a reachable member has failed to answer; the caller should try again.
@@ -197,6 +202,7 @@ def ask_witnesses() -> Testimony | None:
     # A member that was removed may have been the last node that knew of a write. So nothing is
     # proven for the time before the latest removal.
     removed_ms = max((removal.at_ms + MARGIN_MS for removal in snapshot.removals), default=0)
+    # A gap in any one member's record is left out of the proven period.
     gaps = tuple(gap for record in records for gap in record.gaps)
     return Testimony(max(removed_ms, int(since_ms)), gaps)
 
@@ -240,6 +246,7 @@ def _own_testimony() -> Testimony:
 def _all_writes_wait() -> bool:
     """Return whether every write in the region waits until a majority of members has it."""
     # Each member tells the others its settings, packed into one string (a label) in its metadata.
+    # A member whose mode is unknown adds None to `modes`, and so makes the result False.
     labels = (node.metadata.get(LABEL_SETTINGS, "") for node in cluster.registered_peers())
     modes = {from_label(label).get("RS3GW_REPLICATION_MODE") for label in labels}
     modes.add(settings.RS3GW_REPLICATION_MODE)

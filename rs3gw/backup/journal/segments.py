@@ -107,7 +107,11 @@ class Segment:
 
 
 def mark_passed_over(folder: Folder, key_id: str) -> None:
-    """Leave a marker on a disk, which tells a recovery that later records may be missing there."""
+    """Leave a marker on a disk, which tells a recovery that later records may be missing there.
+
+    The disk has just failed a write or been slow, so this call may fail too. The journal then goes
+    on without the marker. A missing marker therefore does not prove that a disk has all records.
+    """
     path = _new_path(folder, key_id, PASSED_OVER_SUFFIX)
     folder.make_directory(path.parent)
     path.touch(0o600)
@@ -125,10 +129,12 @@ class OnDisk:
 
     Attributes:
         records: The intact records of all segments, in no particular order.
-        damaged: The paths of the segments that cannot be read or are damaged. A half-written end
-            does not count as damage.
-        may_lack_end: Whether the newest records may be missing here, because the journal has gone
-            on without this disk, or a damaged file has yielded no record at all.
+        damaged: The paths of the segments that cannot be read, or that have bad bytes before an
+            intact record. Bad bytes after a segment's last intact record do not count, because
+            they look like an append that a crash has interrupted.
+        may_lack_end: Whether the newest records may be missing here: the disk has a "passed over"
+            marker, or a segment cannot be read. A recovery then does not accept this disk as proof
+            of where the journal ends.
     """
 
     records: list[Record] = field(default_factory=list)
@@ -164,6 +170,7 @@ def read_disk(path: str, key_ids: Iterable[str] = ("*",)) -> OnDisk:
                 on_disk.records += records
                 if is_damaged:
                     on_disk.damaged.append(str(file))
+                # This is an unreadable file, which may have had any records, even the newest.
                 if is_damaged and not records:
                     on_disk.may_lack_end = True
     return on_disk

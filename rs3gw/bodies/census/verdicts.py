@@ -12,8 +12,13 @@ most bodies that the census looks at are new writes. They differ only in their *
 that should store them), and in which holders have reported their copy so far. A region of five
 nodes has a few dozen such cases, however many bodies it gets. So one verdict is cached per case.
 
-A body is *protected* if it has all its copies or pieces, and *settled* if it needs no repair and no
-move. It is *needed* if an object or an upload requires its files on the nodes.
+A body is *protected* if its files on the running nodes are worth as many copies as it should have,
+wherever those files are. It is *settled* if it needs no repair and no move. Its `Use` is one of:
+
+- `NEEDED`: an object or an upload requires the body's files on the nodes.
+- `KEPT`: something refers to the body but wants no copies on the nodes, such as an object that has
+  moved to an external store.
+- `UNUSED`: nothing refers to the body, so its files are to be deleted.
 """
 
 from collections.abc import Hashable
@@ -122,6 +127,8 @@ class Verdicts:
         # `pieces_in` gives the set of files, whole copies too, without their disks. So a file that
         # has only moved to another disk is not lost.
         lost_files = holdings.pieces_in(own_files_before) - holdings.pieces_in(own_files_now)
+        # `decision.wanted` compares the files that should exist with those that do. So its
+        # `is_protected` is about the files that exist now, not about the planned files.
         return Verdict(
             decision=decision,
             step=step,
@@ -164,11 +171,14 @@ def _request_for(facts: Facts, state: BodyState, by_job: Step | None) -> Step | 
 
 
 def _decide(state: BodyState, region: RegionState) -> Decision:
-    """Return the decision for a body, and set `state.was_protected` if it has all its files now.
+    """Return the decision for a body, and set `state.was_protected` if the body is protected now.
 
-    `was_protected` says that the body has had all its files at some time. The flag is an input of
-    the decision, so the decision is made again if the flag has just been set and the body is not
-    settled.
+    `was_protected` tells a repair from the completion of a new write. The flag is set if the body
+    has ever been protected, or is too old to be a new write. Further files of such a body must
+    leave some disk space free for clients, while the files of a new write may use that space.
+
+    The flag is thus an input of the decision. So the decision is made again if the flag has just
+    been set and the body still needs work.
     """
     decision = Decision(state, region)
     if state.was_protected or not decision.wanted.is_protected:
@@ -183,7 +193,8 @@ def _new_count(facts: Facts, decision: Decision, region: RegionState) -> Count |
     No row is kept for a small body that is stored only in the database, nor for a body that is not
     needed and of which no node has a file.
     """
-    # `state.held` has the files of each node, and `state.nodes` the nodes with a whole copy.
+    # `state.held` has the files of each node. `state.nodes` is the set of the nodes that have a
+    # whole copy. It differs from `Count.nodes` below, which is a text and lists pieces too.
     state = decision.body
     is_needed = state.use is Use.NEEDED
     if state.is_inline and state.nodes <= {region.own}:
@@ -198,8 +209,11 @@ def _new_count(facts: Facts, decision: Decision, region: RegionState) -> Count |
         holdings=holdings_text,
         is_needed=is_needed,
         is_settled=decision.is_settled,
+        # True if the body is settled, or has the right files but some are on substitute nodes.
         has_right_count=decision.has_right_count,
         was_protected=state.was_protected,
+        # Whether an object has ever referred to the body. If none has, the object may still be on
+        # its way to this node, so the other nodes are asked before the body is deleted.
         had_object=facts.has_object or bool(facts.last_count and facts.last_count.had_object),
     )
 
@@ -208,25 +222,30 @@ def _keeps_time(old: Count, new: Count, decision: Decision, region: RegionState)
     """Return whether a body's new count keeps the timestamp of its old count.
 
     The timestamp says since when the body has been in its present condition, such as unused or
-    short of copies. So the timestamp is kept while nothing changes, and while a body that was
-    already short of copies gains or loses files. It restarts when the body becomes needed or
-    unneeded, and when the files of a body that lacked nothing change.
+    short of copies. It restarts when the body becomes needed or unneeded. Otherwise it is kept if
+    the counted files are the same, or if they have changed while the body was already lacking
+    something. The three last branches differ in what counts as lacking.
     """
     if old.is_needed != new.is_needed:
         return False
-    # In a `Count`, `nodes` is a string that has one word, the node's ID, for each counted file.
+    # `Count.nodes` is a text with one word for each counted file: the node's ID for a node's first
+    # whole copy, and `ID/k/n` for any other file.
     if old.nodes == new.nodes:
         return True
-    # The files have changed. Each branch asks whether the body was lacking something before.
     wanted_files = decision.wanted
     if wanted_files.is_plain:
-        # The simple case: no node has, or is to get, anything but one whole copy.
+        # No node has, or is to get, anything but one whole copy, so it is enough to count words.
+        # Copies on stopped nodes count too. A pending move is no lack here: if the body had all its
+        # copies, each change of its files restarts the timestamp.
         old_copy_count = len(old.nodes.split())
         return old_copy_count < wanted_files.copy_count
     if wanted_files.is_protected:
-        # The body has enough files now. The time stays if the body still needed work before.
+        # The body has pieces or several copies on a node, and is protected now. Here any pending
+        # work counts as a lack, so the timestamp is kept during a move too.
         return not old.is_settled
-    # `strength` says how many whole copies the old files on running nodes are worth. For example,
-    # six pieces of which four are needed survive two failed disks, as three copies do.
+    # The body is short of files now, and keeps its timestamp only if it was short before. Words
+    # cannot be counted, because a piece is worth less than a copy. `strength` says how many copies
+    # the old files on running nodes are worth: six pieces of which four are needed survive two
+    # failed disks, as three copies do.
     old_worth_in_copies = strength(old.held, region.up, region)
     return old_worth_in_copies < wanted_files.copy_count

@@ -74,12 +74,16 @@ class SegmentWrite:
 class WriteAnswer(TypedDict):
     """A node's answer to one segment.
 
+    The answer carries no error. A file that could not be written is only missing from `files`, or
+    from `holding` after the last segment.
+
     Attributes:
         files: The temporary files to which the segment was written. The key is a `Piece` as text,
-            and the value is the file's disk and name.
+            and the value is the file's disk and name. The sender passes them back with the next
+            segment. Empty after the last segment, when the files have been moved into place.
         full_disks: How many disks had no room.
-        holding: After the last segment, all files that the node has of the body, in the compact
-            form that `holdings.from_report` parses.
+        holding: After the last segment, the node's new files of the body and its reliable older
+            files, in the compact form that `holdings.from_report` parses.
     """
 
     files: dict[str, tuple[str, str]]
@@ -151,7 +155,10 @@ def _sum_of(blocks: Any) -> int:
 
 
 def _decode(request: bytes) -> Sequence[SegmentWrite]:
-    """Decode the segments of a request; raise `ValueError` if it is malformed or damaged."""
+    """Decode the segments of a request; raise `ValueError` if it is malformed or damaged.
+
+    One bad segment fails the whole request, before any of its segments is written.
+    """
     writes: list[SegmentWrite] = []
     rest = memoryview(request)
     # An empty request enters the loop too, and fails there because it has no JSON head.
@@ -161,6 +168,7 @@ def _decode(request: bytes) -> Sequence[SegmentWrite]:
         head_length = int.from_bytes(rest[: _HEAD_LENGTH.size], "little")
         data_start = _HEAD_LENGTH.size + head_length
         head = json.loads(bytes(rest[_HEAD_LENGTH.size : data_start]))
+        # `sums` has one entry for each file whose bytes were sent, so its length counts them.
         data_end = data_start + int(head["size"]) * len(head["sums"])
         writes.append(_decode_one(head, rest[data_start:data_end]))
         rest = rest[data_end:]

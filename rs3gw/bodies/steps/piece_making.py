@@ -44,6 +44,8 @@ def make(body: Body, decision: Decision, paced: Paced) -> None:
 
     When the body has to be encoded, the missing pieces of other nodes may be made in the same pass.
 
+    The call succeeds if this node has stored at least one file, so files may still be missing.
+
     Args:
         decision: Says what repair the body needs. Its `to_make` has the files that this node lacks,
             and must not be empty. Its `to_make_for_others` has the files that other nodes lack.
@@ -57,8 +59,10 @@ def make(body: Body, decision: Decision, paced: Paced) -> None:
     missing = decision.to_make
     # All missing files have the same `k`.
     k = missing[0].k
+    # `kept_share` is the fraction of each disk that the new files must leave free for clients.
     own_terms = _terms(body, k, _own_files_to_avoid(decision), decision.room.kept_share(k))
     # Copy the pieces if the census (the periodic count of all files) has seen them on other nodes.
+    # Whole copies (`k` = 1) get no sources here, and so are always made by `_compute`.
     seen_elsewhere = piece_places.by_census(sha256) if k > 1 else []
     source_of = {source.piece: source for source in seen_elsewhere}
     if all(piece in source_of for piece in missing):
@@ -80,8 +84,8 @@ def _own_files_to_avoid(decision: Decision) -> list[Piece]:
     """Return this node's existing files whose disks must not get one of the new files.
 
     Of the existing files (`present.here`), this node should keep those in `wanted.own`. The others
-    are *spare*, and will be deleted later. All existing files are avoided if enough disks have no
-    file of this code yet. Otherwise a new file may share a disk with a spare file.
+    are *spare*, and will be deleted later. All existing files are avoided if enough disks have room
+    and no file of this code yet. Otherwise a new file may share a disk with a spare file.
     """
     # A device is a group of disks that fail together, and counts as one disk.
     unused_devices, _devices_with_spare_files = decision.devices_for(decision.to_make[0])
@@ -135,7 +139,8 @@ def _compute(body: Body, files: Files, terms: Mapping[str, Terms], paced: Paced)
     )
     # `read_checked` raises an error at the end if the bytes do not match the hash.
     stream.send_all(paced(read_checked(body)), sha256)
-    # A share is one node's part of the write, and the first share is this node's.
+    # `shares` has each node's part of the write, this node's first; it has nothing to do with
+    # `kept_share`. The other nodes record their new files themselves.
     _record(stream.shares[0].result)
 
 

@@ -73,12 +73,14 @@ def send_bodies(
         PeerError: The peer does not answer, or refuses the bodies.
         TransferInterrupted: The transfer had to end. The peer keeps what it has got.
     """
+    # In this module, `files` are the bodies that are stored as files and not in the database.
     files, sent = _distinct_files(offered), SentBytes()
     # A single body needs no repeated offer, because it does not wait at the peer for later bodies.
     pacing = _renewing(client, files, pacing) if len(files) > 1 else pacing
     new_push = partial(Push, coding=coding, carried=carried)
     if are_new:
-        # `claimed` has the bodies that no other transfer is sending to this peer.
+        # `claimed` has the bodies that no other thread of this process is sending to this peer. The
+        # others stay in `files`, and are offered below. Other processes do not see these claims.
         with bodies_under_way.claim(_peer_key(client, pacing), files) as claimed:
             # There was no offer, so there is no answer to pass.
             push = new_push(client, claimed, None)
@@ -160,8 +162,9 @@ def _offer_and_push(
 ) -> SentBytes:
     """Offer one group of bodies, and send those that the peer wants.
 
-    A body that another transfer is sending to the same peer is offered only after that transfer
-    has ended. While only such bodies remain, `claim` waits a moment, so the loop does not spin.
+    A body that another thread of this process is sending to the same peer is offered only after
+    that transfer has ended. The loop exists only for these bodies, and retries no failed body.
+    While only such bodies remain, `claim` waits a moment, so the loop does not spin.
     """
     peer_key, sent = _peer_key(client, pacing), SentBytes()
     while offered:
@@ -200,7 +203,11 @@ def _without_proven(
 
 
 def _run(pushes: Sequence[Push], pacing: Pacing) -> SentBytes:
-    """Carry out transfers side by side, and return the bytes sent; raise the first error."""
+    """Carry out transfers side by side, and return the bytes sent; raise the first error.
+
+    Only an error that has ended a whole transfer is raised. A single body that the peer has failed
+    to store is listed in `push.failed`, which this module does not look at.
+    """
     transfer_runs.run(pushes, pacing)
     sent = SentBytes()
     for push in pushes:

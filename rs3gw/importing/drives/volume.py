@@ -89,8 +89,10 @@ class Volume:
 
     Attributes:
         sets: The erasure sets. Each key is stored in one of them.
-        pools: The number of pools of which at least one drive was found.
-        absent: Maps each folder that was named as a drive, but cannot be used, to the reason.
+        pools: The number of pools of which at least one drive was found. A pool without any such
+            drive has no entry in `sets`, so `is_whole` and `may_hide_objects` do not notice it.
+        absent: Maps each folder that was named as a drive, but cannot be used, to the reason. Such
+            a drive is *missing* ("") in its set, and so is a drive that was not named at all.
         healing: The replaced drives that MinIO had not finished filling. A version that a healing
             drive lacks may still exist.
         master_key: The secret that decrypts MinIO's encrypted objects and settings, if it is set.
@@ -140,8 +142,12 @@ class Volume:
     def versions(self, bucket: str, key: str) -> dict[str, Found]:
         """Return the versions of a key by their ids; the result is empty if the key is absent.
 
+        A version that is on too few drives to be read is left out without an error, as long as
+        another version of the key can be read from the same erasure set.
+
         Raises:
-            ValueError: The key may exist, but too few drives have readable metadata for it.
+            ValueError: Some erasure set may have the key, but has no readable version of it. This
+                is raised even if another set has the key.
         """
         found: dict[str, Found] = {}
         # The key may be in any erasure set, so every set is searched.
@@ -154,7 +160,8 @@ class Volume:
             copies = list(map(_parse, files))
             agreement = agreed_versions.agree(copies, self.healing_places(drives))
             # `agreement.versions` can be read. `agreement.doubtful` has the versions that may
-            # exist, but are on too few drives to be read.
+            # exist, but are on too few drives to be read. `is_unknown` is not given the healing
+            # drives here, so it counts only the drives that are missing, hang or have a bad file.
             are_most_drives_unreadable = agreed_versions.is_unknown(copies)
             key_may_exist = bool(agreement.doubtful) or are_most_drives_unreadable
             if key_may_exist and not agreement.versions:

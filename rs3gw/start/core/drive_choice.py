@@ -48,9 +48,10 @@ class Layout:
 
     Attributes:
         is_beside_minio: Whether the node uses the hidden folders instead of the top folders.
-        folders: The node's folder on each drive, in the order of the drives.
+        folders: The node's folder on each drive, in the order of the drives, `strangers` included.
         index: The folder that has the index or can recover it; None if no drive does.
-        data_dir: The same as `index`, or else the folder that a new node would use.
+        data_dir: The same as `index`, or else the folder that a new node would use. Only in the
+            second case can this be the folder that `choose` was given as `failed`.
         strangers: The paths of the drives that have another node's files, and were outvoted.
         tie: The paths of two drives that contradict each other, if the vote has no winner. The
             caller must then refuse to start.
@@ -107,7 +108,8 @@ def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> L
     prefers_top = len(drives) == 1
     place_vote = partial(_is_beside_minio, prefers_top=prefers_top)
     place_winners, tie = _majority(drives, place_vote)
-    # All winners have voted alike, so the first one tells the result.
+    # All winners have voted alike, so the first one tells the result. If all drives abstain, as
+    # empty drives do, there are no winners and no tie, and the top folders are used.
     is_beside_minio = bool(place_winners and place_vote(place_winners[0]))
 
     def folder_of(drive: Drive) -> Folder:
@@ -122,6 +124,8 @@ def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> L
 
     def is_stranger(drive: Drive) -> bool:
         """Return whether a drive has the files of a node that lost one of the two votes."""
+        # Of the losers of the first vote, only a drive with a node in its top folder counts. If the
+        # top folders have won, a node that is only in a drive's hidden folder is ignored.
         has_outvoted_node = drive not in place_winners and drive.top.name is not None
         names_other_node = bool(name_winners) and folder_of(drive).name not in accepted_names
         return has_outvoted_node or names_other_node
@@ -186,7 +190,8 @@ def _majority(
 ) -> tuple[list[Drive], tuple[str, ...]]:
     """Count the votes of the drives, and return the winning drives and the tie.
 
-    The tie is empty, or has the path of one drive from each of the two leading sides. A drive for
+    The tie is empty, or has the path of one drive from each of the two leading sides. In a tie,
+    the leading side that comes first in `drives` is still returned as the winners. A drive for
     which `vote_of` returns None abstains.
 
     The side with the most mounted file systems wins, and only then the side with the most drives.

@@ -23,12 +23,13 @@ The parts of the evidence that many rules use:
 - `is_new` says that the data directory has no identity yet, which is the file that names the node.
 - `database.contents` says whose rows the database has: those of this data directory (`OWN`), of
   another one (`FOREIGN`), or none (`EMPTY`). `FORMER` is a database that this data directory has
-  used before, and `UNKNOWN` is one that cannot be used.
+  used before. A database can also be `DAMAGED`, or `UNKNOWN` if it cannot be used at all.
 - `database.tables` says whether the schema is `OLDER` or `NEWER` than that of this release.
 - `database.is_named` says that RS3GW_DATABASE_URL is set. Otherwise the database lies in the data
   directory.
 - `peers` is `NONE` for a lone node, and `AWAITED` for a node that has a join token and has yet to
   join. `UNKNOWN` means a member: the node has peers, and only their state is unknown.
+  `UNDECIDED` means that the settings leave open whether the node belongs to a cluster.
 - `history.is_marked` says that the node is marked as unconfirmed already, and
   `history.stays_unconfirmed` that it can never be confirmed, as in the rehearsal of a restore.
 """
@@ -67,7 +68,8 @@ class Action(StrEnum):
     """What a start does. The values are the words of `rs3gw check` and of the manual.
 
     `TAKE_OVER` creates a node on the drives of a stopped MinIO. `GO_ON` is an ordinary start.
-    `REJOIN` makes a member catch up from the other members. `RECOVER` restores a backup.
+    `REJOIN` makes a member catch up from the other members. `RECOVER` restores a backup. `UPGRADE`
+    only migrates the tables; a start that goes on after that asks for a new verdict.
     """
 
     CREATE = "create"
@@ -276,6 +278,7 @@ def _lost_index(evidence: Evidence) -> Verdict | None:
     A node that ran with such a database would overwrite the better backup on its drives.
     """
     database, history = evidence.database, evidence.history
+    # A node that can never be confirmed overwrites no backup, so any database will do here.
     if history.stays_unconfirmed:
         return None
     # An unconfirmed node overwrites no backup, so it may start with an old database of its own. The
@@ -359,6 +362,7 @@ def _new_node(evidence: Evidence) -> Verdict | None:
     if unexamined and not is_member and not evidence.settings.takes_over:
         # The drive that could not be examined may hold all that is left of an earlier node. A web
         # process waits for a drive that hangs (`SILENT`). In all other cases the start is refused.
+        # A new member, or a node that takes over from MinIO, is created in spite of such a drive.
         may_return = unexamined.reach is Reach.SILENT and evidence.way.serves
         return Verdict(
             Action.WAIT if may_return else Action.REFUSE, new_nodes.why_unknown(unexamined)
@@ -454,11 +458,13 @@ def _existing_node(evidence: Evidence) -> Verdict:
     database, doubt = evidence.database, _doubt(evidence)
     if database.tables is Tables.OLDER and database.contents is not Contents.EMPTY:
         # A copy may still name its original's database, whose tables an upgrade would change.
+        # Only a plain `rs3gw serve` is refused. `serve --init` and `rs3gw server` do upgrade.
         if doubt and database.is_named and evidence.way is Way.SERVE:
             return _refuse(
                 f"This node may be a copy that shares the database of its original. {doubt.reason} "
                 "If the database is its own, upgrade the tables with:\n  rs3gw migrate"
             )
+        # This verdict carries no doubt. The verdict that follows the migration marks the node.
         return Verdict(Action.UPGRADE, "The tables are migrated to this release.")
     if database.contents is Contents.EMPTY and not _has_had_an_index(evidence):
         return Verdict(Action.CREATE, "The node has a name already, and gets its tables.", doubt)

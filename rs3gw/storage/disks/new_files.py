@@ -106,6 +106,7 @@ class NewFiles:
         rows = self._rows() if self._lacks_rows else []
         # `record_first` adds a row unless the file has one, and returns whether it did.
         were_added = [body_locations.record_first(disk, name, size) for name, disk, size in rows]
+        # `_lacks_rows` is cleared only when the transaction commits, so it survives a rollback.
         # If any file had a row already, `_lacks_rows` stays set, and `record` replaces the rows.
         if were_added and all(were_added):
             database.thread_connection().on_commit(self._mark_recorded)
@@ -119,6 +120,8 @@ class NewFiles:
         if self._lacks_rows:
             # A row existed already, because another request has stored the same body at the same
             # time. If all files of this request are still there, their rows replace the others.
+            # If one is gone, the existing rows stay, and no error is raised. Any marks stay too, so
+            # that a background task later finds the files that have no row.
             with self._exclusively(self.folders):
                 if self._are_all_on_disk():
                     self._replace_rows()
@@ -248,6 +251,8 @@ class NewFiles:
 
     def _move(self, arrivals: _Arrivals) -> None:
         """Rename the files on all disks in parallel, and set `folders` and `error`."""
+        # With older files, `_install` commits the rows without the object, so even a client's write
+        # on a lone node needs marks.
         if self.has_older_files or self._needs_marks:
             for piece, (folder, _) in arrivals.items():
                 self._create_mark(piece, folder)
@@ -275,6 +280,10 @@ class NewFiles:
         `folders` has the folder of each new file. An older file is replaced if it has the same name
         as a new file, but lies on another disk. The older file gets a mark before the `with` block
         runs, and is deleted after the block if the new file is in place.
+
+        Raises:
+            BodyLocked: Another writer has held one of the locks for too long. This is the `OSError`
+                that `install` names, and `record` can raise it too.
         """
         lock = NamedLock(body_locations.LOCK_NAME, f"files {self.sha256}")
         # Do not hold a pooled database connection while waiting for the locks.

@@ -50,6 +50,7 @@ class Agreement:
         versions: The versions that are on enough drives to be read, the oldest first.
         doubtful: The versions that are on too few drives to be read, but may not have been deleted:
             unreadable drives may have them, or drives that were replaced may have had them.
+            The scan of the drives reports these versions as damaged.
         has_leftovers: Whether some drives have a version that was deleted, or never completed.
     """
 
@@ -79,14 +80,17 @@ def agree(copies: Sequence[Copy], healing: Collection[int] = ()) -> Agreement:
         if version_id in decided_ids:
             continue
         groups = by_write[version_id, modified_ns]
+        # Every drive that has this write counts, even if its metadata differs from the others'.
         holders = {place: record for group in groups for place, record in group.items()}
         # The metadata on which most drives agree is used.
         largest_group = max(groups, key=len)
         version = xl_meta.parse_version(next(iter(largest_group.values())))
         read_quorum, write_quorum = _quorums(version, len(copies))
         if version.is_deleted:
-            # This is no delete marker. The version is deleted, and MinIO keeps its record only
-            # until a replica or the data in a remote tier is deleted too.
+            # `is_deleted` does not mean a delete marker, which is judged below like any version.
+            # This version itself was deleted, and MinIO keeps its record only until a replica or
+            # the data in a remote tier is deleted too. It is neither returned nor counted as a
+            # leftover, and an older write with the same id is still considered.
             continue
         # The number of readable healing drives that lack this version. The drives that they replace
         # may have had it.
