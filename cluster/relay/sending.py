@@ -250,13 +250,15 @@ def _copy_of(request: HttpRequest) -> RequestEnvelope:
 
 
 def _query_for(node_id: str, query: Mapping[str, Any]) -> str:
-    """Encode a query for one node, with the node's name as the value of the parameter `node`.
+    """Encode a query for one node, with the node's name in place of `node=all`.
 
-    This is meant for `node=all`, so that the links to further pages of the answer name that node.
-    Any other value of `node` is replaced too. A query without `node` stays as it is.
+    The links to further pages of the answer then name that node. Any other value of `node` stays,
+    because an admin page may have a filter of that name.
     """
     parameters = dict(query)
-    if NODE_PARAMETER in parameters:
+    # A value of the query is a text, or a list of texts of which the last counts.
+    value = parameters.get(NODE_PARAMETER)
+    if (value[-1] if isinstance(value, list) else value) == ALL_NODES:
         parameters[NODE_PARAMETER] = node_id
     return urlencode(parameters, doseq=True)
 

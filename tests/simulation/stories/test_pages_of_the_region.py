@@ -155,6 +155,16 @@ def test_failed_changes_are_listed_and_retried_by_node(region):
     assert count(first, parked) == 0
 
 
+def test_changes_are_filtered_by_the_node_that_wrote_them(region):
+    admin = Admin(region.nodes[0])
+    for node in region.nodes:
+        node.api("POST", "buckets/", {"name": f"of-{node.name}"})
+
+    for node in region.nodes:
+        page = admin.get(f"/admin/events/?log=1&node={node.name}")
+        assert set(re.findall(r'data-label="Written on"><div>([^<]+)', page)) == {node.name}
+
+
 def test_job_and_link_of_another_node_are_paused_there(region):
     first, second = region.nodes
     admin = Admin(first)
