@@ -194,10 +194,9 @@ def _notes(
         yield f"These objects {Obstacle.DAMAGED}: {damaged}."
     leftovers = minio_catalog.with_remark(minio_catalog.LEFTOVER)
     if leftovers.count:
-        # These versions exist on so few drives that they cannot be read. They are the remains of
-        # versions that were deleted or never completely written.
+        # These are the remains of versions that were deleted or never completely written.
         yield (
-            "Versions that too few drives have to be read are left out, as MinIO does, and their "
+            "Versions that are on too few drives to be read are left out, as MinIO does, and their "
             f"files are never removed: {leftovers}."
         )
     files = minio_catalog.with_remark(minio_catalog.OTHER_FILE)

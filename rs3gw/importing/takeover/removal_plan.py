@@ -46,9 +46,8 @@ _UNSETTLED_STATES = [state for state in TakenState if state not in SETTLED_STATE
 # The catalog also lists things that cannot be imported, each with a "remark" that says why. These
 # are the texts for users, by the kind of remark.
 _REMARKS = {
-    # These versions remain on so few drives that they cannot be read, because MinIO has deleted
-    # them or has never completed them.
-    minio_catalog.LEFTOVER: "Versions that too few drives have to be read",
+    # MinIO has deleted these versions, or has never completed them.
+    minio_catalog.LEFTOVER: "Versions that are on too few drives to be read",
     minio_catalog.OTHER_FILE: "Files that are no objects of MinIO",
 }
 
