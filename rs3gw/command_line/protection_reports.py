@@ -26,7 +26,7 @@ def status(report: Report) -> Iterator[str]:
         # These lines say how many disks and nodes may fail now, and how much room is left.
         yield from shared_reports.answers(report)
     elif guide:
-        # The response of a node with an older release lacks `may_fail`.
+        # The response of a node of release 0.5.0 lacks `may_fail`.
         yield f"{guide['headline']}."
     yield f"Wanted:   {_summary(wanted)}"
     # "Counted" is the protection that the stored objects really have.

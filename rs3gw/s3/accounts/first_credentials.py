@@ -140,7 +140,7 @@ def ask_region() -> dict[str, Report | None]:
     return answers
 
 
-# The decorator changes nothing. It only labels code that exists for nodes of an older release.
+# The decorator changes nothing. It only labels code that exists for nodes of release 0.5.0.
 @fallback_for(Level.V0_5_0)
 def _report_of_0_5_0(address: str) -> Report:
     """Return a stand-in report for a node of release 0.5.0, which does not know the request.
