@@ -167,7 +167,11 @@ def update(name: str, record: LoginRecord) -> None:
 
 
 def end(name: str) -> None:
-    """End a login on all nodes, by emptying its register or else by listing it as revoked."""
+    """Log a browser out on all nodes of the region.
+
+    This deletes the login's replicated record. If that is not possible, the login is added to the
+    list of revoked logins instead.
+    """
     register, value = _find(name)
     if value is not None:
         with suppress(WriteRefused):

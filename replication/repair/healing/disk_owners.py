@@ -71,8 +71,9 @@ def tend() -> None:
 
 
 def take_back() -> None:
-    """Put those refused disks back into use that this node had before it lost its data directory.
+    """Use this node's own disks again, after the node has lost its data directory.
 
+    The node's list of disks was lost too, so the node has refused these disks as unknown at first.
     A disk that cannot be added is logged and skipped.
     """
     for disk in disk_list.all_disks():

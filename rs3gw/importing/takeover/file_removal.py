@@ -72,7 +72,9 @@ def start(author: str) -> HealingJob:
 
 
 def work(turn: Turn[HealingJob]) -> None:
-    """Work on the job until its time slice ends, it has to wait, or it is finished.
+    """Run one turn of the background job that deletes MinIO's files of the imported objects.
+
+    The turn ends when its time is used up, when the job has to wait, or when the job is finished.
 
     An obstacle, such as that MinIO has run on the drives again, is shown as the job's error. The
     job stays open, and the next turn tries again.

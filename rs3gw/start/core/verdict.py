@@ -65,7 +65,9 @@ CLUSTER_INCOMPLETE = (
 
 
 class Action(StrEnum):
-    """What a start does. The values are the words of `rs3gw check` and of the manual.
+    """What a starting node decides to do, after it has examined its folders and its database.
+
+    The values are the words that `rs3gw check` prints, and that the manual uses.
 
     `TAKE_OVER` creates a node on the drives of a stopped MinIO. `GO_ON` is an ordinary start.
     `REJOIN` makes a member catch up from the other members. `RECOVER` restores a backup. `UPGRADE`

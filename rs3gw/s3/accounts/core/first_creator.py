@@ -111,7 +111,9 @@ def choose(credential: Credential, own: Report, answers: Mapping[str, Report | N
 
 
 def _eligible_nodes(own: Report, answers: Mapping[str, Report | None]) -> list[Report]:
-    """Return the nodes that may be chosen: those that are known to every node that they know.
+    """Return the nodes that may be chosen to create the cluster's first admin login or S3 key.
+
+    A node is eligible if all the nodes that it knows also know it.
 
     A node knows the nodes that it reaches by following seeds, directly or through other nodes. For
     example, let A and B be each other's seeds, and let C have the seed A. Then C knows A and B, but
