@@ -72,7 +72,7 @@ class _Locks:
         self.record: dict[str, str] = {}
 
     def take_later(self, paths: Sequence[str]) -> None:
-        """Start to lock those of the folders that have no socket yet, and return at once."""
+        """Start to lock the given folders that have no socket yet, and return at once."""
         with _new_sockets(paths) as senders:
             # `start_each` calls the function for each path in a child process, and does not wait.
             silent_drives.start_each(list(senders), partial(_lock_and_report, senders))
@@ -109,7 +109,7 @@ def take(data_dir: str, drives: Sequence[str], purpose: str, seconds_max: float)
     }
     paths = [data_dir, *drives] if data_dir else list(drives)
     with _new_sockets(paths) as senders:
-        # `senders` has only the folders for which this process has no socket yet.
+        # `senders` has only the folders for which this process had no socket yet.
         lock = partial(_lock_and_report, senders)
         outcomes = [lock(data_dir)] if data_dir in senders else []
         if Outcome.IN_USE not in outcomes:
@@ -146,7 +146,7 @@ def change(*, released: Sequence[str], kept: Sequence[str]) -> None:
 
 
 def holder_of(folder: Path) -> str:
-    """Describe the other process that has locked a folder; "" if none is known to have."""
+    """Describe the other process that has locked a folder; "" if no such process is known."""
     try:
         with (folder / FILE_NAME).open("rb") as file:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
@@ -200,7 +200,7 @@ def _lock(folder: Path, sender: socket.socket) -> Outcome:
     """Lock a folder, send the locked file into `sender`, and write the holder into the file."""
     # Try read-only access first, because a file that is open for writing keeps its file system from
     # being remounted read-only. NFS grants an exclusive lock only on a file that is open for
-    # writing, and fails with EBADF otherwise.
+    # writing, and fails with EBADF otherwise. Only that error leads to the loop's second pass.
     for access in (os.O_RDONLY, os.O_RDWR):
         try:
             descriptor = os.open(folder / FILE_NAME, access | os.O_CREAT, 0o644)

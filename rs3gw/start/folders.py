@@ -64,7 +64,7 @@ def silent(path: Path) -> Folder:
 
 
 def look(path: Path, own_folders: Collection[Path] = ()) -> Folder:
-    """Examine one folder. This call hangs if the folder's drive hangs.
+    """Examine one folder, and return its `Folder`. This call hangs if the folder's drive hangs.
 
     A folder that is absent, or that no node seems to have used, gets two more checks before it is
     taken for free. It may belong on a file system that is not mounted, or it may contain the files
@@ -125,6 +125,7 @@ def _read(path: Path) -> Folder:
         path=str(path),
         # `node` and `disk_of` are both a node's name, from the identity and from the marker.
         node=None if identity is None else str(identity.get("node_id", "")),
+        # This is the time at which the folder became a data directory.
         index_made_at=0.0 if identity is None else (path / IDENTITY).stat().st_mtime,
         disk_of=None if marker is None else str(marker.get("node_id", "")),
         cluster_id=str((marker or {}).get("cluster_id", "")),
@@ -139,7 +140,7 @@ def _read(path: Path) -> Folder:
         # The test needs an existing file, so only a data directory is tested.
         can_map=identity is None or can_map(path / IDENTITY),
         free_bytes=shutil.disk_usage(path).free,
-        # 0 stands for the root file system.
+        # The root file system gets the number 0, so that a mounted drive can be told from it.
         device=0 if status.st_dev == Path("/").stat().st_dev else status.st_dev,
     )
 

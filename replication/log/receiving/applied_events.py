@@ -10,6 +10,7 @@ the events 1, 2, 3, 7 and 8, the frontier is 3, and the only island is (7, 8).
 A writer is *remote* if it belongs to another region, that is, to another cluster. A region may send
 only some of a writer's events, so the frontier of a remote writer can stay behind for good. The
 column `settled` therefore has the number up to which no more of its events are going to arrive.
+The module `member_progress` reads that column.
 
 For each batch of events, `applier` calls `lock_and_load`, applies the events that are new, and
 calls `save`, all in one transaction. These two functions use raw SQL because they run so often.

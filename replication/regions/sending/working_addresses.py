@@ -1,4 +1,4 @@
-"""Saves the ping before a batch of replicated changes, if the address has just accepted a batch.
+"""Remembers which addresses of other regions have just worked, so that they need no ping.
 
 A node replicates changes in batches to other regions (other clusters). If a region has several
 addresses, the node pings them to choose one, which costs a round trip before each batch.

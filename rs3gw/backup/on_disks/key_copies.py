@@ -32,6 +32,7 @@ def renew(disk: Disk) -> None:
     """Bring the key file on a disk up to date: write the secret key, or remove a needless copy.
 
     The key is written only if the node has generated it and its data directory is one of its disks.
+    `is_key_on_disks` tests these two conditions, and does not look for existing copies.
     """
 
     def write(folder: Path) -> None:

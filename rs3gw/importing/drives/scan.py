@@ -1,22 +1,25 @@
 """Walks the drives of a stopped MinIO, and writes the catalog of all object versions on them.
 
 A node that takes over such drives calls `write_catalog` at its start. The import jobs then learn
-from the catalog what to copy. The catalog is an SQLite file (see `minio_catalog`). The scan writes
-a draft of that file, and renames the draft at the end. The queue of unread folders is a table in
-the draft, so a scan that was killed resumes where it was.
+from the catalog, an SQLite file (see `minio_catalog`), what to copy.
 
-MinIO's layout:
+MinIO groups its drives (together a `Volume`) into erasure sets, and stores each key on all drives
+of one set. A `DriveSet` has the paths of one set's drives, with "" for a missing drive. On each
+drive, the key `2024/cat.jpg` of the bucket `photos` looks like this:
 
-- The drives (together a `Volume`) are grouped into *erasure sets*. A `DriveSet` has the paths of
-  one set's drives, with "" for a missing drive. Each key is stored on all drives of one set.
-- On each drive, a key is the folder `BUCKET/KEY`. Its file `xl.meta` has a *record* of each
-  version. Its subfolders hold either the shards (the erasure-coded data) of a version, or further
-  keys.
+    photos/2024/cat.jpg/xl.meta        a record of each version of the key
+    photos/2024/cat.jpg/UUID/part.1    this drive's shard of one version's data
 
-The drives of a set can disagree. For example, a *healing* drive is a replacement that MinIO had not
-finished filling. So the scan reads each folder from all drives of its set, and `agreed_versions`
-decides which versions exist. A version that exists but cannot be imported is listed with the
-reason, an `Obstacle`.
+The scan builds a draft of the catalog, which also has a queue of unread folders:
+
+1. `_open_draft` queues the top folder of each bucket.
+2. `_read_queued_folders` takes a batch of folders from the queue, and `read_folders` reads each
+   folder from all drives of its set.
+3. `_scan_folders` turns what was read into catalog rows. The drives can disagree, for example if
+   one is *healing*: a replacement that MinIO had not finished filling. So they vote on which
+   versions exist. A version that cannot be imported gets a row with the reason, an `Obstacle`.
+4. The rows are committed, and the subfolders are queued. A killed scan resumes from that commit.
+5. When the queue is empty, `_publish_draft` makes the draft the catalog.
 
 Wherever a function has the parameter `say`, that callback writes a line to the log.
 """
@@ -65,8 +68,10 @@ _OLDER_FILE = "xl.json"
 # The beginnings of file names that are MinIO's own, and so are not reported as foreign files:
 # shards, and the backup of `xl.meta` with which MinIO would have undone a failed write.
 _MINIO_FILE_PREFIXES = ("part.", xl_meta.FILE_NAME)
-# The columns: bucket, key, version_id, modified_ns, place, is_delete, tag, size_bytes, obstacle.
-# `place` is the index among the key's versions, from the oldest, and `tag` is the ETag.
+# A version's row is joined from three groups of columns:
+#   bucket, key
+#   version_id, modified_ns, place (the index among the key's versions, from the oldest)
+#   is_delete (for a delete marker), tag (the ETag), size_bytes, obstacle ("" if there is none)
 # If two sets have the same version, the newer write wins. Unreadable versions all have the id "",
 # so only the newest of them keeps a row for its key.
 _ADD_VERSION = (
@@ -77,8 +82,8 @@ _ADD_VERSION = (
 )
 _ADD_FOLDER = "INSERT INTO unread_folders VALUES (?, ?, ?)"
 _NEXT_FOLDERS = "SELECT rowid, * FROM unread_folders ORDER BY rowid DESC LIMIT ?"
-# The keys that `update_old_catalog` reads again: those with a remark of the given kind, and those
-# with an unreadable version, which has no version ID.
+# The keys that `update_old_catalog` reads again: those with an unreadable version, and those with
+# a remark (a note for the operator) of the given kind.
 _MISJUDGED_KEYS = (
     "SELECT bucket, key FROM remarks WHERE kind = ? "
     "UNION SELECT bucket, key FROM versions WHERE version_id = ''"
@@ -180,13 +185,13 @@ def write_catalog(volume: Volume, before: traces.Traces, say: Callable[[str], No
 def update_old_catalog(volume: Volume, say: Callable[[str], None]) -> None:
     """Correct a catalog that rs3gw 0.5.0 has written, by reading some keys from the drives again.
 
-    That release may have wrongly listed a key as unreadable, or as a leftover of a delete. Reading
-    only such keys, and not all keys, keeps the start of an upgraded node short.
+    That release may have wrongly listed a key as unreadable, or as a `LEFTOVER`: the remains of a
+    deleted version on a few drives. Reading only such keys keeps an upgraded node's start short.
     """
-    _draft().unlink(missing_ok=True)
-    _draft().touch(0o600)
-    shutil.copyfile(minio_catalog.path(), _draft())
-    with closing(sqlite3.connect(_draft())) as database:
+    _draft_path().unlink(missing_ok=True)
+    _draft_path().touch(0o600)
+    shutil.copyfile(minio_catalog.path(), _draft_path())
+    with closing(sqlite3.connect(_draft_path())) as database:
         with database:
             keys = database.execute(_MISJUDGED_KEYS, [minio_catalog.LEFTOVER]).fetchall()
             database.execute("DELETE FROM versions WHERE version_id = ''")
@@ -212,12 +217,13 @@ def _read_queued_folders(
     """
     [(count,)] = database.execute("SELECT COUNT(*) FROM versions")
     last_progress_at = clock.monotonic()
+    # `state` is the catalog's one row of facts about the scan as a whole.
     state = minio_catalog.read_state(database)
     while batch := database.execute(_NEXT_FOLDERS, [FOLDERS_PER_BATCH]).fetchall():
         folders = [(drive_set, bucket, folder) for _, drive_set, bucket, folder in batch]
         # The batch is the end of the queue, in descending order.
         lowest_row_id, _, last_bucket, _ = batch[-1]
-        rows_per_process = _read_batch(volume, folders)
+        rows_per_process = _scan_batch(volume, folders)
         hanging = {drive for rows in rows_per_process for drive in rows.hanging_drives}
         if hanging:
             volume = _go_on_without(hanging, volume, say)
@@ -259,20 +265,20 @@ def _go_on_without(hanging: set[str], volume: Volume, say: Callable[[str], None]
     return volume
 
 
-def _draft() -> Path:
+def _draft_path() -> Path:
     """Return the path at which the catalog is built until the scan is complete."""
     return minio_catalog.path().with_suffix(".draft")
 
 
 def _publish_draft() -> None:
     """Make the finished draft the catalog, atomically and durably."""
-    _draft().replace(minio_catalog.path())
-    sync_directory(_draft().parent)
+    _draft_path().replace(minio_catalog.path())
+    sync_directory(_draft_path().parent)
 
 
 def _open_draft(volume: Volume, before: traces.Traces) -> sqlite3.Connection:
     """Return the draft of an interrupted scan of the same drives, or else a new one."""
-    file = _draft()
+    file = _draft_path()
     database = sqlite3.connect(file)
     with suppress(sqlite3.Error, ValueError, msgspec.DecodeError):
         state = minio_catalog.read_state(database)
@@ -312,14 +318,13 @@ def _buckets_of(volume: Volume, drives: DriveSet) -> list[str]:
         """Tell a bucket from the folder of a deleted bucket that remains on outdated drives."""
         drives_without = {drive for drive, names in folders.items() if name not in names}
         # A healing drive may just not have received the folder yet, so it does not count against
-        # the bucket. The bucket is dropped only if at least half of the set's drives lack it, and
-        # more lack it than have it.
+        # the bucket.
         having_count = len(folders) - len(drives_without)
         lacking_count = len(drives_without - volume.healing)
         return agreed_versions.is_bucket(having_count, lacking_count, len(drives))
 
     candidates = {name for names in folders.values() for name in names if not name.startswith(".")}
-    return [_as_text(name) for name in candidates - {"lost+found"} if is_bucket(name)]
+    return [_as_valid_utf8(name) for name in candidates - {"lost+found"} if is_bucket(name)]
 
 
 def _folders_and_links(drive: str) -> list[str]:
@@ -337,9 +342,7 @@ class _Rows:
     Attributes:
         versions: The rows for `_ADD_VERSION`.
         folders: The subfolders to queue, as rows for `_ADD_FOLDER`.
-        remarks: The catalog's notes on what is not imported, as (kind, bucket, key or path). The
-            kind `OTHER_FILE` is a file that MinIO did not write. `LEFTOVER` is a key with a version
-            that remains on a few drives, although the version was deleted or never completed.
+        remarks: Notes for the operator on what is not imported, as (kind, bucket, key or path).
         hanging_drives: The drives that have stopped answering.
     """
 
@@ -349,45 +352,48 @@ class _Rows:
     hanging_drives: list[str] = field(default_factory=list)
 
 
-def _read_batch(volume: Volume, folders: Sequence[Unread]) -> list[_Rows]:
+def _scan_batch(volume: Volume, folders: Sequence[Unread]) -> list[_Rows]:
     """Read folders in forked processes, which use several cores and keep several drives busy."""
     share_size = max(FOLDERS_PER_PROCESS_MIN, math.ceil(len(folders) / PROCESSES))
     shares = [folders[start : start + share_size] for start in range(0, len(folders), share_size)]
-    read = partial(_rows_of, volume)
+    read = partial(_scan_folders, volume)
     return map_in_forks(read, shares) if len(shares) > 1 else [read(folders)]
 
 
-def _rows_of(volume: Volume, folders: Sequence[Unread]) -> _Rows:
+def _scan_folders(volume: Volume, folders: Sequence[Unread]) -> _Rows:
     """Read folders from the drives, and return the rows that they add to the catalog."""
     rows = _Rows()
     locations = [
-        (volume.sets[set_number], f"{bucket}/{os.fsdecode(raw_name)}")
-        for set_number, bucket, raw_name in folders
+        (volume.sets[set_number], f"{bucket}/{os.fsdecode(encoded_path)}")
+        for set_number, bucket, encoded_path in folders
     ]
-    # `copies` is the same folder as each drive of the set has it.
-    for (set_number, bucket, raw_name), copies in zip(
+    for (set_number, bucket, encoded_path), folder_per_drive in zip(
         folders, read_folders(locations), strict=True
     ):
-        name = os.fsdecode(raw_name)
+        folder_path = os.fsdecode(encoded_path)
         healing_indexes = volume.healing_places(volume.sets[set_number])
-        agreement, obstacle = _agree(copies, healing_indexes)
-        key = xl_meta.key_of(name)
-        prefix = f"{name}/" if name else ""
-        bucket_and_key = bucket, _as_text(key)
+        agreement, obstacle = _vote_on_versions(folder_per_drive, healing_indexes)
+        # The key equals the path, except that MinIO stores a key's final "/" as a special suffix.
+        key = xl_meta.key_of(folder_path)
+        prefix = f"{folder_path}/" if folder_path else ""
+        bucket_and_key = bucket, _as_valid_utf8(key)
         # A folder that is only a prefix of other keys has no versions, and adds no rows here.
-        rows.versions += (bucket_and_key + row for row in _versions(volume, bucket, key, agreement))
+        rows.versions += (
+            bucket_and_key + row for row in _version_rows(volume, bucket, key, agreement)
+        )
         if obstacle:
             # The key's versions are unknown, so one row without a date stands for all of them.
-            rows.versions.append(bucket_and_key + _unreadable(0, obstacle))
-        if children := {child for copy in copies for child in copy.folders}:
+            rows.versions.append(bucket_and_key + _unreadable_row(0, obstacle))
+        if subfolders := {name for folder in folder_per_drive for name in folder.folders}:
             # Queue the subfolders, except those that hold the shards of a version.
-            children -= _shard_folders(agreement)
-            paths = (os.fsencode(prefix + child) for child in sorted(children, reverse=True))
+            subfolders -= _shard_folders(agreement)
+            paths = (os.fsencode(prefix + name) for name in sorted(subfolders, reverse=True))
             rows.folders += ((set_number, bucket, path) for path in paths)
         if agreement.has_leftovers:
+            # A few drives still have a version that was deleted, or never completed.
             rows.remarks.append((minio_catalog.LEFTOVER, *bucket_and_key))
-        for file in (file for copy in copies for file in copy.other_files):
-            rows.remarks.append((minio_catalog.OTHER_FILE, bucket, _as_text(prefix + file)))
+        for file in (file for folder in folder_per_drive for file in folder.other_files):
+            rows.remarks.append((minio_catalog.OTHER_FILE, bucket, _as_valid_utf8(prefix + file)))
     rows.hanging_drives = list(filter(drive_reads.is_hanging, volume.drives))
     return rows
 
@@ -395,11 +401,11 @@ def _rows_of(volume: Volume, folders: Sequence[Unread]) -> _Rows:
 def _shard_folders(agreement: Agreement) -> set[str]:
     """Return the names of the subfolders that hold the shards of the agreed versions."""
     # `version.stored` says how a version's data is laid out. A delete marker has None.
-    objects = [version.stored for version, _records in agreement.versions if version.stored]
-    return {xl_meta.id_text(stored.data_dir) for stored in objects}
+    layouts = [version.stored for version, _records in agreement.versions if version.stored]
+    return {xl_meta.id_text(layout.data_dir) for layout in layouts}
 
 
-def _versions(volume: Volume, bucket: str, key: str, agreement: Agreement) -> Iterator[Row]:
+def _version_rows(volume: Volume, bucket: str, key: str, agreement: Agreement) -> Iterator[Row]:
     """Yield a catalog row, without bucket and key, for each readable or unreadable version."""
     for place, (version, _records) in enumerate(agreement.versions):
         try:
@@ -407,17 +413,17 @@ def _versions(volume: Volume, bucket: str, key: str, agreement: Agreement) -> It
                 version.version_id,
                 version.modified_ns,
                 place,
-                *_facts(volume, bucket, key, version),
+                *_content_columns(volume, bucket, key, version),
             )
         except Unreadable as error:
-            yield _unreadable(version.modified_ns, error.obstacle)
+            yield _unreadable_row(version.modified_ns, error.obstacle)
     # A version is doubtful if it is on too few drives to be read, and missing or healing drives may
     # be the reason. Such a version is reported as damaged, and not dismissed as a leftover.
     for version in agreement.doubtful:
-        yield _unreadable(version.modified_ns, Obstacle.DAMAGED)
+        yield _unreadable_row(version.modified_ns, Obstacle.DAMAGED)
 
 
-def _facts(volume: Volume, bucket: str, key: str, version: Version) -> Row:
+def _content_columns(volume: Volume, bucket: str, key: str, version: Version) -> Row:
     """Return a version's columns `is_delete`, `tag`, `size_bytes` and `obstacle`.
 
     Raises:
@@ -428,41 +434,48 @@ def _facts(volume: Volume, bucket: str, key: str, version: Version) -> Row:
     if version.stored is None:
         # The version is a delete marker.
         return True, "", 0, ""
+    # This raises `Unreadable` if, for example, the data is compressed or cannot be decrypted.
     opened = stored_objects.open_object(bucket, key, version, volume.master_key)
     if len(version.stored.raw_headers) > _SHORT_HEADERS_BYTES:
-        # The result is not needed: the call raises `Unreadable` if the headers are not allowed.
+        # The result is not needed: the call raises `Unreadable` for damaged or oversized metadata.
         opened.describe()
+    # `listed` is the version as a listing of the bucket shows it.
     return False, opened.listed.tag, opened.listed.size_bytes, ""
 
 
-def _unreadable(modified_ns: int, obstacle: Obstacle) -> Row:
-    """Return the row of a version that cannot be read. It has no id, so no listing shows it."""
+def _unreadable_row(modified_ns: int, obstacle: Obstacle) -> Row:
+    """Return the row, without bucket and key, of an unreadable version. S3 listings skip it."""
     # The columns: version_id, modified_ns, place, is_delete, tag, size_bytes, obstacle.
     return "", modified_ns, 0, False, "", 0, obstacle.name
 
 
-def _agree(copies: Sequence[Folder], healing: Sequence[int]) -> tuple[Agreement, Obstacle | None]:
-    """Return the versions on which the drives agree, and an obstacle to report for the whole key.
+def _vote_on_versions(
+    folder_per_drive: Sequence[Folder], healing_indexes: Sequence[int]
+) -> tuple[Agreement, Obstacle | None]:
+    """Let the drives of a set vote on which versions of a key exist.
 
-    There is an obstacle if a record cannot be decoded. There is also one if no version is readable,
-    over half of the drives are unreadable or healing, and some drive has given a reason.
+    Args:
+        healing_indexes: The indexes in `folder_per_drive` of the healing drives.
 
-    Drives that are merely missing give no reason. A key that only they have is therefore not in the
-    catalog at all. The catalog's `hiding_drives` warns of that for the scan as a whole.
-
-    `healing` has the indexes in `copies` of the healing drives.
+    Returns:
+        The `Agreement` and, if the key as a whole is unreadable, the obstacle. The agreement's
+        `versions` are those that enough drives have, each paired with the drives' records of it.
     """
-    records = [copy.records for copy in copies]
+    records = [folder.records for folder in folder_per_drive]
     try:
-        agreement = agreed_versions.agree(records, healing)
+        agreement = agreed_versions.agree(records, healing_indexes)
     except xl_meta.BadFormat as error:
         return Agreement(), _obstacle_of(error)
-    are_most_drives_unusable = agreed_versions.is_unknown(records, healing)
+    are_most_drives_unusable = agreed_versions.is_unknown(records, healing_indexes)
     if are_most_drives_unusable and not agreement.versions:
-        return agreement, next((copy.obstacle for copy in copies if copy.obstacle), None)
+        # The key may exist on the unusable drives, so report the first obstacle found. Missing
+        # drives have none; `state.hiding_drives` warns of them for the scan as a whole.
+        return agreement, next(
+            (folder.obstacle for folder in folder_per_drive if folder.obstacle), None
+        )
     return agreement, None
 
 
-def _as_text(name: str) -> str:
+def _as_valid_utf8(name: str) -> str:
     """Replace the bytes of a file name that are not UTF-8, so that SQLite can store the name."""
     return name.encode(errors="replace").decode()

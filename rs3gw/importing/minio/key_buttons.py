@@ -5,7 +5,7 @@ rs3gw does not have, such as an authorization plugin. After an import, these *do
 buckets could allow more than they did in MinIO. So the page lists them in a table, the *review*.
 
 A doubtful key is normally imported turned off, but release 0.5.0 imported such keys turned on. Each
-of the three buttons applies to all fitting rows on which nobody has decided yet:
+of the three buttons acts only on the rows about which nobody has decided yet:
 
 - "turn-off" turns off the doubtful keys that are on, and makes the doubtful buckets private.
 - "turn-on" turns on the keys that were imported turned off, unless MinIO is known to refuse them.

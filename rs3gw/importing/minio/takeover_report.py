@@ -4,7 +4,8 @@ In a takeover, a node copies the objects on the drives of a stopped MinIO into t
 ("here"). Each of MinIO's object versions gets a `TakenVersion` record with a state. A version is
 *settled* if MinIO's files of it are no longer needed: its copy is verified or repaired, or a client
 has deleted or overwritten it here. The *check* is a background job that verifies the unsettled
-versions, and copies them again where needed. A later *removal* deletes MinIO's settled files.
+versions, and copies them again where needed. It goes bucket by bucket, and keeps its progress in
+a `TakenBucket` row for each. A later *removal* deletes MinIO's settled files.
 
 The REST API and the admin page call `current` for the report, and `start_check` for the check.
 """

@@ -66,7 +66,7 @@ def _is_ready(folder: Folder) -> bool:
       database does not know, as after a restore. The module `unknown_files` has yet to search the
       disk for those files, and needs the marks to tell them from the remains of unfinished writes.
     """
-    # `disk` is None for a folder that is not in the node's list of disks, like the data directory.
+    # The data directory can hold such files too. Its `Folder` has no `disk`.
     is_slow = folder.disk is not None and folder.disk.state == DiskState.SLOW
     return not is_slow and folder.id not in blind_periods.open_periods()
 
