@@ -17,10 +17,12 @@ erasure code of which any `k` restore the body. Whole copies count as the form w
 Two arguments recur:
 
 - `plan` says how the bodies are to be stored after the change. `plan.scheme` is the erasure code,
-  or None for whole copies only.
+  or None for whole copies only. It takes `plan.copies` failed disks, or `plan.node_copies` failed
+  nodes, to lose a body. So with `node_copies` = 2, one node may fail.
 - `bodies` counts the bodies as they are stored now. `bodies.small` and `bodies.large` each map a
   *group* to its *load*. A group is all bodies that have the same number and form of files on the
-  same nodes, and its load is the number and the total size of those bodies.
+  same nodes, such as "one whole copy on node A and two on node B". Its load is the number
+  (`load.bodies`) and the total size (`load.size_bytes`) of those bodies.
 """
 
 from collections.abc import Mapping, Sequence
@@ -39,10 +41,9 @@ GROWTH_SHARE = 0.25
 # without the change. So a nearly full region may still make a change that costs little space.
 KEPT_SHARE = 0.9
 # Before a conversion to a new form begins, each node needs free space for its pieces of this many
-# large bodies. The reason is that converting a body frees space only on the nodes that had its old
-# files. So a node may receive pieces of several bodies in a row without deleting anything, and the
-# conversion would stall if the node filled up. The number should cover a long run of such bodies,
-# yet be small enough that a nearly full region can still begin a change that frees space.
+# large bodies. A node may receive pieces of several bodies in a row without having old files of
+# them to delete, and the conversion would stall if the node filled up. A much larger number would
+# keep a nearly full region from beginning a change that frees space.
 BODIES_AHEAD = 16
 
 
@@ -69,16 +70,15 @@ class Space:
 def room_bytes(plan: PiecePlan, space: Space, large_share: float) -> int:
     """Return the total size of the bodies that fit on the disks if they are stored by this plan.
 
-    The result counts each body once, however many copies or pieces it has.
+    The result counts each body once, however many copies or pieces it has. Usually the first node
+    to fill up sets the limit: a node with 3 TB and a share of 0.75 is full at 4 TB of bodies.
 
     Args:
         large_share: The fraction of all bytes that is in bodies large enough for erasure coding.
     """
     # What fits on all disks together, regardless of the share that each node is meant to get.
     region_limit = piece_room.storable_bytes(plan, space.usable, large_share)
-    # `plan.factor` nodes get a whole copy of a body, and any further nodes are spare. A spare node
-    # can take the whole copies of a full node, but not its pieces. So the first node to fill up
-    # limits the result, unless there are spare nodes and no pieces.
+    # `plan.factor` is the number of nodes that get a whole copy of a body. Other nodes are spare.
     has_spare_nodes = len(space.usable) > plan.factor
     has_pieces = plan.scheme is not None and large_share != 0
     # For each node, the total size of all bodies at which its share fills its disks.
@@ -88,6 +88,8 @@ def room_bytes(plan: PiecePlan, space: Space, large_share: float) -> int:
         if node_share:
             node_limits.append(int(sum(node.disks) / node_share))
     if has_spare_nodes and not has_pieces:
+        # A spare node can take the whole copies of a full node (unlike its pieces), so no single
+        # node sets a limit.
         return region_limit
     return min([region_limit, *node_limits])
 
@@ -120,8 +122,11 @@ def needed_bytes(stored_bytes: int, room_before_bytes: int) -> int:
 def nodes_too_full_to_begin(plan: PiecePlan, space: Space, bodies: Stored) -> list[str]:
     """Return the nodes that lack the free space to hold bodies in the old and new form at once.
 
-    Callers let the conversion begin if the list is empty. Only large bodies are considered. Whether
-    the region has enough disks and nodes for the new form is a separate check, in `plan_room`.
+    A conversion writes a body's new files before it deletes the old files. It may begin if the list
+    is empty, which takes two things:
+
+    1. The region as a whole has room for one large body in the new form.
+    2. With an erasure code, each node has room for its pieces of the next few large bodies.
     """
     new_form = goal_costs.large_form(plan)
     groups_to_convert = {
@@ -132,15 +137,15 @@ def nodes_too_full_to_begin(plan: PiecePlan, space: Space, bodies: Stored) -> li
     # Estimate the size of one body as the largest average size in any of these groups.
     average_sizes = [load.size_bytes // load.bodies for load in groups_to_convert.values()]
     body_bytes = max(average_sizes, default=0)
-    file_bytes = body_bytes // new_form.k
-    # First, the region as a whole must have room for one body in the new form. If it has not, name
-    # every node on which even one disk (`min`) is too full for a new file.
+    new_file_bytes = body_bytes // new_form.k
+    # Condition 1: room in the region.
     nodes_that_may_fail = plan.node_copies - 1
     free_bytes_in_new_form = schemes.capacity_bytes(new_form, nodes_that_may_fail, space.free)
     if free_bytes_in_new_form < body_bytes:
-        return [node.node_id for node in space.free if min(node.disks) <= file_bytes]
-    # Second, with an erasure code, each node must have room for its own pieces. A piece can go to
-    # any disk of its node, so here the emptiest disk (`max`) decides.
+        # Name each node that has a disk without room for a new file. If there is none, the region
+        # lacks disks or nodes instead of space, which `plan_room` checks separately.
+        return [node.node_id for node in space.free if min(node.disks) <= new_file_bytes]
+    # Condition 2: room on each node.
     if plan.scheme is None:
         return []
 
@@ -148,14 +153,15 @@ def nodes_too_full_to_begin(plan: PiecePlan, space: Space, bodies: Stored) -> li
         """Return whether a node has room for one new piece, and for the margin `BODIES_AHEAD`."""
         # Add up the bodies of which the node has no old files. Converting those frees nothing on
         # the node, so only they need a margin.
-        new_to_node = total_of(
+        load_new_to_node = total_of(
             load
             for group, load in groups_to_convert.items()
             if node.node_id not in holdings.nodes_in(group)
         )
-        ahead_bytes = min(new_to_node.size_bytes, BODIES_AHEAD * body_bytes)
-        margin_bytes = space.shares.get(node.node_id, 0) * ahead_bytes
-        return max(node.disks) >= file_bytes and sum(node.disks) >= margin_bytes
+        next_bodies_bytes = min(load_new_to_node.size_bytes, BODIES_AHEAD * body_bytes)
+        margin_bytes = space.shares.get(node.node_id, 0) * next_bodies_bytes
+        # A piece can go to any disk of its node, so the emptiest disk decides whether one fits.
+        return max(node.disks) >= new_file_bytes and sum(node.disks) >= margin_bytes
 
     return [node.node_id for node in space.free if not has_room(node)]
 
@@ -163,31 +169,36 @@ def nodes_too_full_to_begin(plan: PiecePlan, space: Space, bodies: Stored) -> li
 def was_never_reached(plan: PiecePlan, earlier: PiecePlan, bodies: Stored) -> bool:
     """Return whether the stored bodies show that they never got the protection of `plan`.
 
-    The change to `plan` is stuck, and `scheme_changes` considers going back to `earlier`, a plan
-    that survives fewer failed nodes. That gives up nothing if the change was never completed.
+    The change to `plan` is stuck, and the caller considers going back to `earlier`. That plan
+    survives as many failed disks, but fewer failed nodes. Going back gives up nothing if the
+    change was never completed.
 
-    The evidence is bodies that are *behind*: they survive as many failed disks as `plan` asks for,
-    but no more failed nodes than `earlier` asked for. One erasure-coded body that is behind is
-    proof enough. Whole copies are weaker evidence, because the last writes to a full region may
-    leave copies that look the same. So they count only if they are more than a tenth of all bytes.
+    The evidence is *unconverted* bodies, which still have just the protection of `earlier`. For
+    example, `plan` wants three copies spread over two nodes, but a body still has its three copies
+    on one node.
+
+    One unconverted body that is erasure-coded is proof enough. Whole copies are weaker evidence,
+    because the last writes to a full region may leave copies that look the same. So they count
+    only if they are more than a tenth of all bytes.
     """
-    behind_bytes = 0
+    unconverted_bytes = 0
     for group, load in (*bodies.small.items(), *bodies.large.items()):
         # The fewest disks, and the fewest nodes, whose failure would lose a body of this group.
-        # Only the files on the nodes that `working_disks` names are counted.
-        fatal_disks, fatal_nodes = holdings.failures_to_lose(group, plan.working_disks)
-        # `copies` and `node_copies` are the values that a plan wants for these two numbers: one
-        # more than the disks, and one more than the nodes, that may fail.
-        # For example, three copies on three disks of one node are behind if `plan` wants to survive
-        # two disks and one node, and `earlier` wanted to survive no failed node.
-        is_behind = fatal_disks >= plan.copies and fatal_nodes <= earlier.node_copies
-        if is_behind:
+        # The keys of `working_disks` are the nodes whose files count.
+        disks_to_lose_body, nodes_to_lose_body = holdings.failures_to_lose(
+            group, plan.working_disks
+        )
+        # A body that survives too few failed disks meets neither plan, and so is no evidence.
+        is_unconverted = (
+            disks_to_lose_body >= plan.copies and nodes_to_lose_body <= earlier.node_copies
+        )
+        if is_unconverted:
             is_erasure_coded = max(_k_values_in(group)) > 1
             if is_erasure_coded:
                 return True
-            behind_bytes += load.size_bytes
+            unconverted_bytes += load.size_bytes
     all_bytes = bodies.small_bytes + bodies.large_bytes
-    return 10 * behind_bytes > all_bytes
+    return 10 * unconverted_bytes > all_bytes
 
 
 def _k_values_in(group: holdings.Group) -> list[int]:

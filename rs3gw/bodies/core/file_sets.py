@@ -78,7 +78,8 @@ def copies_on(
     """
     if copies <= len(nodes):
         return {node: [WHOLE] for node in nodes}
-    # List the nodes once for each further round, leaving out those that have no disk left.
+    # The order in which the nodes take further copies: round after round, each node that still has
+    # an unused disk. If A has three disks and B has two, the order is A, B, A.
     turns = [node for turn in range(1, copies) for node in nodes if turn < disks_of(node)]
     # The number of further copies of each node.
     further = Counter(turns[: copies - len(nodes)])

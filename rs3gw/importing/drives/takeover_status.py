@@ -4,10 +4,9 @@ In a takeover, a node starts on the drives of a stopped MinIO, and moves the obj
 ("here" in the messages). The steps are:
 
 1. A scan lists all object versions on the drives in the *catalog* (`minio_catalog`).
-2. One *import* job (a `CopyJob`) for each bucket copies the objects. Its phases are `COUNT`,
-   `COPY`, `READY` (it waits for an operator), `LAST` (a final pass) and `PROTECT` (it waits until
-   the copies have their redundancy). `taken_versions` records each version's `TakenState`, such as
-   verified, missing or wrong.
+2. One *import* job (a `CopyJob`) for each bucket copies and verifies the objects. Its phases are
+   `COUNT`, `COPY`, `READY` (it waits for an operator), `LAST` (a final pass) and `PROTECT` (it
+   waits until the copies have their redundancy). The outcome for each version is a `TakenState`.
 3. The *check* job verifies the copies that were made without verification, as by rs3gw 0.5.0.
 4. The operator lets the *removal* job delete MinIO's files.
 
@@ -42,13 +41,17 @@ from rs3gw.importing.drives import minio_catalog, open_drives, taken_versions, t
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket, ObjectVersion
 
-# MinIO's "traces" are file times on its drives that change whenever MinIO runs. They are cached for
-# this long, so that not every request reads the drives.
+# How long `_traces` caches its result, so that not every request reads MinIO's drives.
 FRESH_SECONDS = 3.0
 # How many buckets a headline names.
 BUCKETS_NAMED = 5
-# The states of versions that the operator is told about.
-_NOTABLE_STATES = [
+# The outcomes of copying a version that the operator is told about:
+# - MISSING: The version could not be copied.
+# - WRONG: The copy has wrong bytes, and is not served.
+# - UNEXPLAINED: The version is not here, and it is unknown whether a client has deleted it.
+# - REPAIRED: The copy was wrong or missing, and was fetched again.
+# - UNVERIFIED: The version is here, but MinIO has recorded nothing that could verify its bytes.
+_REPORTED_OUTCOMES = [
     state for state in TakenState if state not in (TakenState.VERIFIED, TakenState.REPLACED)
 ]
 
@@ -117,7 +120,7 @@ def is_copying(job: CopyJob) -> bool:
 
 
 def buckets_without_import(state: minio_catalog.State) -> list[str]:
-    """Return the buckets in the catalog for which no import job exists."""
+    """Return the scanned buckets that have no import job, whether from drives or over S3."""
     imported = set(CopyJob.objects.filter(kind=CopyKind.IMPORT).values_list("bucket", flat=True))
     return [name for name in state.buckets if name not in imported]
 
@@ -139,82 +142,86 @@ def open_job(kind: JobKind) -> HealingJob | None:
     return HealingJob.objects.filter(kind=kind, state__in=OPEN_STATES).first()
 
 
-def _read_state() -> tuple[minio_catalog.State | None, list[str]]:
-    """Return the catalog's state, and the buckets whose import is missing or outdated.
+def _read_scan_and_skipped_buckets() -> tuple[minio_catalog.State | None, list[str]]:
+    """Return the summary of the scan, and the buckets whose import is missing or outdated.
 
-    The state has the facts about the scan, and is None if the catalog is missing or damaged. An
-    import is outdated if MinIO wrote to the bucket after the import began, and the import could not
-    be restarted.
+    The summary is None if the catalog is missing or damaged. An import is outdated if MinIO wrote
+    to the bucket after the import began, and the import could not be restarted.
     """
-    state = minio_catalog.state()
-    if state is None:
+    scan = minio_catalog.state()
+    if scan is None:
         return None, []
-    return state, [*buckets_without_import(state), *state.outdated_buckets]
+    return scan, [*buckets_without_import(scan), *scan.outdated_buckets]
 
 
-def _read_notable() -> dict[TakenState, minio_catalog.Named]:
-    """Return, for each notable state, the number of its versions and the names of some of them.
+def _read_versions_by_outcome() -> dict[TakenState, minio_catalog.Named]:
+    """Return the number of versions, and the first few names, for each reported outcome.
 
     Each name has the form `bucket/key`. In an f-string, a `Named` value prints its names.
     """
-    return {state: taken_versions.named(state) for state in _NOTABLE_STATES}
+    return {state: taken_versions.named(state) for state in _REPORTED_OUTCOMES}
 
 
-# `cached_while_quiet` makes a function that caches its result until the database changes. `_jobs`
-# leaves out the imports whose buckets were deleted.
-_jobs = cached_while_quiet(lambda: list(filter(bucket_of, jobs())))
-_state = cached_while_quiet(_read_state)
-_unchecked = cached_while_quiet(unchecked_buckets)
-_notable = cached_while_quiet(_read_notable)
-# The traces are read from all of MinIO's drives except those that are known to hang.
+# `cached_while_quiet` makes a function that caches its result until the database changes.
+_jobs_of_existing_buckets = cached_while_quiet(lambda: list(filter(bucket_of, jobs())))
+_scan_and_skipped_buckets = cached_while_quiet(_read_scan_and_skipped_buckets)
+_cached_unchecked_buckets = cached_while_quiet(unchecked_buckets)
+_versions_by_outcome = cached_while_quiet(_read_versions_by_outcome)
+# A drive's *trace* is the time at which MinIO last used that drive. `_traces.get()` has a trace for
+# each drive that answers and still has MinIO's files.
 _traces = Expiring(lambda: traces.read(open_drives.answering()), FRESH_SECONDS)
 
 
 def current() -> Takeover | None:
     """Return the state of the takeover, or None if there is nothing to report.
 
-    There is something to report while the node has MinIO's files or still needs them, and while
-    objects from MinIO are unchecked or wrong.
+    The first of these cases that applies is reported:
+
+    1. MinIO has run since the scan.
+    2. An import is copying, but the setting with the paths of MinIO's drives is empty.
+    3. Some buckets await the check.
+    4. The takeover is over. Only objects with wrong bytes are still reported, if there are any.
+    5. MinIO's drives cannot be read.
+    6. The normal case: the drives are readable, and the result shows the progress or a problem.
     """
-    # The traces are empty if MinIO's files are gone, or if no drive can be read.
-    present_traces = _traces.get() if settings.RS3GW_MINIO_DRIVES else {}
-    state, skipped_buckets = _state()
-    # `state.traces` were read when the drives were scanned. A difference shows that MinIO has run.
-    if state and traces.have_changed(state.traces, present_traces):
+    # This is empty if MinIO's files are gone, or if no drive can be read.
+    traces_now = _traces.get() if settings.RS3GW_MINIO_DRIVES else {}
+    scan, skipped_buckets = _scan_and_skipped_buckets()
+    if scan and traces.have_changed(scan.traces, traces_now):
         return _after_minio_has_run()
-    # `RS3GW_MINIO_DRIVES` lists the paths of MinIO's drives. An import cannot go on without them.
-    if not settings.RS3GW_MINIO_DRIVES and any(map(is_copying, _jobs())):
+    if not settings.RS3GW_MINIO_DRIVES and any(map(is_copying, _jobs_of_existing_buckets())):
         return Takeover(
             Stage.INCOMPLETE,
             "The takeover has stopped, because the node does not know MinIO's drives",
             "Name all of them in RS3GW_MINIO_DRIVES, set RS3GW_CLUSTER_ENABLED=false, and restart "
             "the node. Keep MinIO's files.",
         )
-    if _unchecked():
-        return _while_checking(has_files=bool(present_traces))
-    needs_files = bool(settings.RS3GW_MINIO_DRIVES) and any(job.is_open for job in _jobs())
-    if not present_traces and not needs_files:
-        # The takeover is over. Drives that cannot be read look the same here as removed files.
-        # Only objects with wrong bytes remain to be reported; without any, the result is None.
+    if _cached_unchecked_buckets():
+        return _while_checking(has_files=bool(traces_now))
+    imports_need_drives = bool(settings.RS3GW_MINIO_DRIVES) and any(
+        job.is_open for job in _jobs_of_existing_buckets()
+    )
+    # Case 4: no files of MinIO are visible, and no import needs them.
+    if not traces_now and not imports_need_drives:
         return _warn_of_wrong_bytes(has_files=False)
-    # Three cases get the same message: an open import needs drives that cannot be read, the catalog
-    # is missing or damaged, or MinIO's buckets and users have not been imported yet. That import
-    # sets `state.report`.
-    if not present_traces or state is None or not state.report:
+    # Case 5 also covers a missing or damaged catalog, and a takeover that has not yet created
+    # MinIO's buckets and users here. `scan.report` is empty until they are created.
+    if not traces_now or scan is None or not scan.report:
         return Takeover(
             Stage.INCOMPLETE,
             "MinIO's drives cannot be read",
             "Mount them, and restart the node: its log says more. Keep MinIO's files.",
         )
-    return _while_drives_are_readable(state, skipped_buckets, _jobs())
+    return _while_drives_are_readable(scan, skipped_buckets, _jobs_of_existing_buckets())
 
 
 def _while_drives_are_readable(
-    state: minio_catalog.State, skipped_buckets: Sequence[str], all_jobs: Sequence[CopyJob]
+    scan: minio_catalog.State, skipped_buckets: Sequence[str], all_jobs: Sequence[CopyJob]
 ) -> Takeover:
-    """Return the state of a takeover whose drives are readable, and that awaits no check.
+    """Return the state of a takeover whose drives are readable and whose check is not pending.
 
-    A problem is reported if there is one, and otherwise the progress.
+    A problem is reported if there is one. Otherwise the takeover goes through four stages: the
+    objects are being copied, they wait for redundancy, all is done, and MinIO's files are removed.
 
     Args:
         skipped_buckets: MinIO's buckets whose import is missing or outdated.
@@ -225,17 +232,17 @@ def _while_drives_are_readable(
         _warn_of_wrong_bytes(has_files=True)
         or _warn_of_missing_objects(skipped_buckets, all_jobs)
         or _warn_of_unexplained_versions()
-        or _warn_of_missing_drives(state)
+        or _warn_of_missing_drives(scan)
     )
     if trouble:
         # A removal is allowed despite the trouble, because it concerns only the settled versions.
         return Takeover(
             trouble.stage, trouble.headline, trouble.advice, may_remove=have_imports_ended
         )
-    # Unlike in `is_copying`, an import that waits for an operator counts as copying here.
+    # Every phase before `PROTECT` is reported as copying, even the wait for an operator.
     if any(job.is_open and job.phase != Phase.PROTECT for job in all_jobs):
-        return _while_copying(state, all_jobs)
-    if state.are_files_removed:
+        return _while_copying(scan, all_jobs)
+    if scan.are_files_removed:
         return _after_removal()
     # Any import that is still open is in the phase `PROTECT`. `degraded_objects` counts all objects
     # with too little redundancy, and not just MinIO's. It is None if that number is not known,
@@ -243,7 +250,7 @@ def _while_drives_are_readable(
     if not have_imports_ended or protection_status.current().degraded_objects != 0:
         advice = "Keep MinIO's files until they are. The page Protection says what is missing."
         return Takeover(Stage.COPYING, "MinIO's objects are here, but not protected yet", advice)
-    return _when_done(state)
+    return _when_done(scan)
 
 
 def _after_minio_has_run() -> Takeover:
@@ -268,7 +275,7 @@ def _while_checking(*, has_files: bool) -> Takeover:
     """
     why = "The check looks for objects that are wrong or missing here."
     # "verifies_all" marks an import that verifies all its copies. The imports of 0.5.0 lack it.
-    if not all(job.options.get("verifies_all") for job in _jobs()):
+    if not all(job.options.get("verifies_all") for job in _jobs_of_existing_buckets()):
         why = "Release 0.5.0 could store wrong bytes and miss objects."
     if has_files:
         why += " Such objects are fetched again from MinIO's files, so keep those."
@@ -286,7 +293,7 @@ def _while_checking(*, has_files: bool) -> Takeover:
 
 def _warn_of_wrong_bytes(*, has_files: bool) -> Takeover | None:
     """Return a warning about the copies with wrong bytes, or None if there are none."""
-    wrong = _notable()[TakenState.WRONG]
+    wrong = _versions_by_outcome()[TakenState.WRONG]
     if not wrong.count:
         return None
     if has_files:
@@ -307,7 +314,7 @@ def _warn_of_missing_objects(
     cancelled_buckets = [job.bucket for job in all_jobs if job.state == JobState.CANCELLED]
     # `left` counts what a job has failed to copy, and not what it has yet to do.
     failing_buckets = [job.bucket for job in all_jobs if job.is_open and job.left]
-    missing = _notable()[TakenState.MISSING]
+    missing = _versions_by_outcome()[TakenState.MISSING]
     # The names have the form `bucket/key`, and cover only the first few missing versions.
     buckets_with_gaps = [name.partition("/")[0] for name in missing.names]
     buckets = sorted({*skipped_buckets, *buckets_with_gaps, *cancelled_buckets, *failing_buckets})
@@ -327,7 +334,7 @@ def _warn_of_missing_objects(
 
 def _warn_of_unexplained_versions() -> Takeover | None:
     """Return a request to decide about versions that are absent for an unknown reason, or None."""
-    absent = _notable()[TakenState.UNEXPLAINED]
+    absent = _versions_by_outcome()[TakenState.UNEXPLAINED]
     if not absent.count:
         return None
     return Takeover(
@@ -339,17 +346,17 @@ def _warn_of_unexplained_versions() -> Takeover | None:
     )
 
 
-def _warn_of_missing_drives(state: minio_catalog.State) -> Takeover | None:
+def _warn_of_missing_drives(scan: minio_catalog.State) -> Takeover | None:
     """Return a warning if missing drives may hold objects that the scan could not see."""
     # `hiding_drives` were absent during the scan. The list is empty if too few were absent to hide
     # an object.
-    if not state.hiding_drives:
+    if not scan.hiding_drives:
         return None
     return Takeover(
         Stage.INCOMPLETE,
         "It is unknown whether all of MinIO's objects are here",
         "MinIO was still healing drives, so some objects may be only on those that are missing: "
-        f"{', '.join(state.hiding_drives)}. Mount them, and restart the node.",
+        f"{', '.join(scan.hiding_drives)}. Mount them, and restart the node.",
     )
 
 
@@ -363,15 +370,15 @@ def _copied_keys_and_bytes(job: CopyJob) -> tuple[int, int]:
     return job.total_objects, job.total_bytes
 
 
-def _while_copying(state: minio_catalog.State, all_jobs: Sequence[CopyJob]) -> Takeover:
+def _while_copying(scan: minio_catalog.State, all_jobs: Sequence[CopyJob]) -> Takeover:
     """Return the state of a takeover whose imports are still copying.
 
     The progress is worked out both by keys and by bytes, and the lower percentage is shown.
     """
     key_counts, byte_counts = zip(*map(_copied_keys_and_bytes, all_jobs), strict=True)
     percent = min(
-        percent_done(sum(key_counts), state.total_keys, is_over=False),
-        percent_done(sum(byte_counts), state.total_bytes, is_over=False),
+        percent_done(sum(key_counts), scan.total_keys, is_over=False),
+        percent_done(sum(byte_counts), scan.total_bytes, is_over=False),
     )
     return Takeover(
         Stage.COPYING,
@@ -381,18 +388,18 @@ def _while_copying(state: minio_catalog.State, all_jobs: Sequence[CopyJob]) -> T
     )
 
 
-def _when_done(state: minio_catalog.State) -> Takeover:
+def _when_done(scan: minio_catalog.State) -> Takeover:
     """Return the state after all imports have ended, with the advice to remove MinIO's files."""
-    # How many disks may fail here without a loss. `state.parity` says how many could under MinIO.
+    # How many disks may fail here without a loss. `scan.parity` says how many could under MinIO.
     tolerated_failures = region_answers.expected_margin().disks
     advice = _describe_verification()
     if HealingJob.objects.filter(kind=JobKind.REMOVAL).exists():
         advice += " The removal of MinIO's files has begun: `rs3gw takeover remove-files` goes on."
     else:
         advice += " If you will not go back to MinIO, run `rs3gw takeover remove-files`."
-    if tolerated_failures < state.parity:
+    if tolerated_failures < scan.parity:
         advice += (
-            f" Under MinIO, {state.parity} of the drives could fail, and here "
+            f" Under MinIO, {scan.parity} of the drives could fail, and here "
             f"{tolerated_failures or 'none'}: afterwards, raise that on the page Protection."
         )
     headline = f"All of MinIO's objects are here{', and protected' if tolerated_failures else ''}"
@@ -411,19 +418,15 @@ def _after_removal() -> Takeover:
 
 
 def _describe_verification() -> str:
-    """Return sentences that say how many versions were unverifiable, or needed a repair.
-
-    `UNVERIFIED` does not mean that the check is still to come. Such a version was copied, but MinIO
-    has recorded nothing against which the copy could be verified.
-    """
+    """Return sentences that say how many versions were unverifiable, or needed a repair."""
     text = "Each was verified against what MinIO recorded when it was written."
-    unverified = _notable()[TakenState.UNVERIFIED]
+    unverified = _versions_by_outcome()[TakenState.UNVERIFIED]
     if unverified.count:
         text = (
             f"Versions that nothing at MinIO can verify: {unverified.count:,} ({unverified}). "
             "All others were verified."
         )
-    if repaired := _notable()[TakenState.REPAIRED].count:
+    if repaired := _versions_by_outcome()[TakenState.REPAIRED].count:
         text += (
             f" Versions that were wrong or missing until they were repaired: {repaired:,}. What "
             "clients downloaded of those, or copied in parts or with another encryption, is still "
