@@ -6,5 +6,6 @@ decides which nodes have which files.
 
 `placing` stores a new body, and `body_reads` reads a body from its `sources`. The `census` counts
 the files and fills `body_queue` with repairs, which `steps` carries out. `transfers` sends bodies
-to other nodes, where `peer_views` receives them. `core` has the decisions.
+to other nodes, where `peer_views` receives them. `core` decides, without I/O, which files a body
+needs and where they belong.
 """

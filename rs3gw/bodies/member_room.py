@@ -48,7 +48,7 @@ def room_of(node_id: str) -> Room:
 
 
 def own_room() -> Room:
-    """Return the space of this node: on its working disks, or in its data directory if it has none.
+    """Return this node's space: on its working disks, or without disks in its data directory.
 
     A node that stores its bodies at an S3 endpoint has unlimited space.
     """
@@ -106,7 +106,8 @@ def own_devices() -> dict[int, Room]:
 def room_on_all(disks: Sequence[Disk]) -> Room:
     """Return the space on some disks together, counting each file system once.
 
-    A disk that takes no writes adds to the total bytes, but not to the free bytes.
+    A disk that takes no writes adds to the total bytes, but not to the free bytes. Of several
+    writable disks on one file system, the last in `disks` supplies the free bytes.
     """
     writable = [disk for disk in disks if disk.takes_writes]
     free_bytes = sum_by_file_system(writable, lambda disk: room_on(disk).free_bytes)

@@ -4,10 +4,10 @@ The journal is a log of changed database rows. A node writes it to several of th
 its objects, so that it can recover a lost database. The module `writing` appends to the journal,
 and `replay` reads it during a recovery.
 
-The journal's files are called *segments*, and lie in `<folder.root>/index/journal-<key ID>/`. There
-`folder` is the node's `Folder` on the disk, and the key is the one that encrypts the segments. Each
-process appends to a segment of its own. A segment is never continued after a failed write, so only
-its end can be half written.
+The journal's files are called *segments*. They lie in `index/journal-<key ID>/` below the node's
+directory on the disk (a `Folder`), where the key is the one that encrypts them. Each process
+appends to a segment of its own. A segment is never continued after a failed write, so only its end
+can be half written.
 
 A segment is a series of encrypted *records*, each with a batch of changes. Every change has a
 *position*, a number that only grows, and a record's `span` is the range of its positions. So the
@@ -45,7 +45,7 @@ UNCHECKED_BYTES = 128 * 1024
 
 
 def folder_name(key_id: str) -> str:
-    """Return the name of the folder for the segments that are encrypted with this key."""
+    """Return the name of the folder for the segments that are encrypted with the key `key_id`."""
     return f"{JOURNAL}{key_id}"
 
 
@@ -99,7 +99,7 @@ class Segment:
         self._size_bytes += len(data)
 
     def _require_room(self, size_bytes: int) -> None:
-        """Raise `OSError` if this many bytes would take the space that the journal leaves free."""
+        """Raise `OSError` if `size_bytes` more would take space that the journal leaves free."""
         disk = shutil.disk_usage(self._folder.root)
         kept_free_bytes = RESERVE_KEPT * disk_reserve.reserve_bytes(disk.total)
         if disk.free - size_bytes < kept_free_bytes:
@@ -170,7 +170,7 @@ def read_disk(path: str, key_ids: Iterable[str] = ("*",)) -> OnDisk:
                 on_disk.records += records
                 if is_damaged:
                     on_disk.damaged.append(str(file))
-                # This is an unreadable file, which may have had any records, even the newest.
+                # Only an unreadable file is damaged without records. It may have had the newest.
                 if is_damaged and not records:
                     on_disk.may_lack_end = True
     return on_disk

@@ -9,6 +9,9 @@ objects) and the bodies (the objects' bytes). Deleted objects leave unused parts
 no room to compact all packs at once, so each step uses the room that the earlier steps have freed.
 A step copies the used parts of some packs into new packs, replaces the head, and then deletes the
 old packs. In this order, the backup can be restored at any moment.
+
+For example, take packs of 10 MB of which 2 MB each are used. The first step compacts one pack, and
+frees 8 MB. That is room for the used parts of four packs, which the second step compacts.
 """
 
 from itertools import accumulate
@@ -24,38 +27,39 @@ def shrink(packs: PackSet, name: HeadName, head: Head) -> None:
     to be lost, or if the old packs cannot be deleted.
 
     Args:
-        packs: The packs at the destination, with their catalog. `packs.claim` announces to other
-            nodes that this node is writing there, and is used to replace and delete files.
+        packs: The packs at the destination. `packs.catalog` is their catalog, and `packs.claim`
+            replaces and deletes files there in coordination with other nodes.
         name: The name of the backup's head file.
         head: The contents of that file. The catalog of `packs` must describe this backup, so no
             later backup may have been made with that catalog.
     """
-    # The steps may fill only the room that they have freed. The first step has none, and takes one
-    # pack anyway: in a folder, the caller lets it use the space that backups normally leave free.
+    # A step may fill only the room that the steps before it have freed. The first step compacts one
+    # pack anyway. For that, the caller lets it use the reserve of free space on a folder's disk.
     freed_bytes = 0
     # Another backup would keep the old packs in use, so compacting would cost room and free none.
     while _is_only_backup(packs, name):
-        gains_by_pack = _next_step(packs, room_bytes=freed_bytes)
-        if not gains_by_pack:
+        freed_bytes_by_pack = _choose_packs(packs, room_bytes=freed_bytes)
+        if not freed_bytes_by_pack:
             return
-        # Write the new packs, and build a head that names them in place of the old packs. `finish`
-        # takes the list of packs from the catalog, so every step can start from the original head.
-        new_head = packs.finish(head, compacted=gains_by_pack)
-        # Count the bodies that the backup needs but that no pack has. The catalog calls those
-        # "wanted", and the head has recorded their earlier number as "damaged".
-        lacking_count, _lacking_bytes = packs.catalog.uses.wanted_amount()
-        lacking_count_before = head.totals.damaged
-        if new_head.index != head.index or lacking_count > lacking_count_before:
-            # Compacting must not change the index or lose bodies, so a pack has been lost at the
-            # destination meanwhile. Keep the old head. The next backup stores the lost data again.
+        # `finish` writes the new packs, and returns a head that names them in place of the old
+        # ones. It takes the list of packs from the catalog, so each step can pass the same `head`.
+        new_head = packs.finish(head, compacted=freed_bytes_by_pack)
+        # Count the bodies that the backup needs but that no pack has, now and before compacting.
+        missing_bodies_now, _missing_bytes = packs.catalog.uses.wanted_amount()
+        missing_bodies_before = head.totals.damaged
+        # `index` lists the blocks of the backed-up index. Compacting only moves blocks and bodies
+        # between packs, so a difference means that the destination has lost a pack meanwhile.
+        if new_head.index != head.index or missing_bodies_now > missing_bodies_before:
+            # Keep the old head. The next backup stores the lost data again.
             return
+        # Replace the head file, which leaves the old packs unused.
         packs.claim.commit_compacted(name, new_head)
         packs.claim.delete_unused_packs()
         # The catalog reports the size None for a pack that has been deleted.
-        if any(packs.catalog.state(pack).size_bytes for pack in gains_by_pack):
+        if any(packs.catalog.state(pack).size_bytes for pack in freed_bytes_by_pack):
             # The old packs are still there: nothing is deleted while another node makes a backup.
             return
-        freed_bytes += sum(gains_by_pack.values())
+        freed_bytes += sum(freed_bytes_by_pack.values())
 
 
 def _is_only_backup(packs: PackSet, name: HeadName) -> bool:
@@ -63,12 +67,12 @@ def _is_only_backup(packs: PackSet, name: HeadName) -> bool:
     return packs.inventory.store.heads() == [name]
 
 
-def _next_step(packs: PackSet, room_bytes: int) -> dict[str, int]:
-    """Choose the packs to compact next, and return for each how many bytes that frees.
+def _choose_packs(packs: PackSet, room_bytes: int) -> dict[str, int]:
+    """Choose the packs to compact next, and return the bytes that each pack will free.
 
-    These are the emptiest packs whose used parts together fit into `room_bytes`. If not even one
-    fits, the emptiest pack is chosen anyway. The result is empty if no pack has enough unused
-    space.
+    The packs with the fewest used bytes are chosen, as long as those bytes together fit into
+    `room_bytes`. If not even one pack fits, the first is chosen anyway. The result is empty if no
+    pack has enough unused space.
     """
     emptiest = packs.catalog.uses.emptiest_packs(COMPACTED_PER_STEP)
     running_totals = accumulate(used_bytes for _pack, used_bytes, _size_bytes in emptiest)

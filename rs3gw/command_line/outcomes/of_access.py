@@ -121,8 +121,8 @@ def _new_channel(channel: Facts) -> Outcome:
     A channel receives alerts. It is a webhook or a list of mail addresses, and the fact `place` is
     the webhook's host or those addresses. `answer` is the webhook's reply to the test message.
 
-    The signing secret is shown only for a channel in the format `json`. A warning names each region
-    (cluster) whose alerts may still have no recipient.
+    Only messages in the format `json` are signed, so only such a channel's secret is shown. A
+    warning names each region (cluster) whose alerts may still have no recipient.
     """
     lines = []
     if channel["secret"] and channel.get("format", "json") == "json":
@@ -169,6 +169,7 @@ def _tested_channel(test: Facts) -> Outcome:
 OUTCOMES: Outcomes = {
     "users create": _new_user,
     "keys create": _showing_access_key("Created an access key for {owner}.", f"{_STORE_SECRET}."),
+    # The overlap is the time for which the old key still works, as set by `--overlap`.
     "keys replace": _showing_access_key(
         "Created a new access key for {owner}; the old one ends after the overlap.",
         f"{_STORE_SECRET}, and give it to the clients.",

@@ -20,15 +20,15 @@ from rs3gw.common.errors import SettingError
 from rs3gw.common.text_files import decode_text
 
 CONFIG_FILE = "MINIO_CONFIG_ENV_FILE"
-# The next two constants name variables of rs3gw's own. They are notes for `key_review`, which looks
-# for imported access keys that MinIO may have refused. The notes are kept in the environment so
+# The next two constants name variables of rs3gw's own. The module `key_review` reads them to find
+# imported access keys that work here but did not work in MinIO. They are kept in the environment so
 # that they survive when the process replaces itself with `exec`.
 #
 # `rs3gw server` sets this variable to say that the process has all of MinIO's variables. A node
 # that was made by `rs3gw setup` has only the variables which that command has copied.
 ARE_COMPLETE = "_RS3GW_HAS_MINIO_VARIABLES"
-# If the file of variables sets a root user or password, this variable keeps the root user that the
-# environment had before. MinIO used the file's values, and so may have refused that earlier key.
+# If the file of variables overrides the root user or password, this variable keeps the root user
+# from before the override. MinIO accepted only the file's values.
 REPLACED_ROOT_USER = "_RS3GW_REPLACED_MINIO_ROOT_USER"
 # MinIO's container image sets these defaults. MinIO ignores a default whose file does not exist.
 _DEFAULTS_OF_IMAGE = {

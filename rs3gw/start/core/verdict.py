@@ -1,37 +1,24 @@
 """Decides what a starting node does: create itself, upgrade, recover, serve, wait or refuse.
 
-Every command that starts a node first collects the `Evidence`: facts about the node's data
-directory, its drives (which store the objects), its database and its settings. The pure function
-`decide` turns the evidence into a `Verdict`, which the start then carries out. `decide` tries a
-list of rules in order. Each rule returns a verdict, or None to leave the decision to the later
-rules, so a rule may assume that no earlier rule applied. docs/reference/starts.md has the outcomes
-as a table.
+A node has a data directory, a database with the *index* (the metadata of all objects), and often
+drives (the "disks" of the messages), which store the objects. Any of these can be lost, unmounted
+or replaced by an old copy, and a node that simply started could then destroy data.
 
-Terms:
+So every command that starts a node first collects facts about them, the `Evidence`, and calls the
+pure function `decide`. The command then carries out the returned `Verdict`. The usual cases are:
 
-- The *index* is the metadata of all objects in the database.
-- A *member* is a node of a cluster (a region), and can fetch a lost index from the other members. A
-  *lone* node has no other members, but can keep a backup of the index on its drives.
-- An *unconfirmed* node is a restored or copied node. It deletes and sends nothing until an operator
-  confirms that it replaces the original.
+    No node in the data directory, and an empty database        CREATE
+    A node with its own database                                GO_ON
+    The same, but the tables lack this release's migrations     UPGRADE
+    A member of a cluster (a region) with an empty database     REJOIN: fetch the index from peers
+    A lone node whose database is lost                          RECOVER from its drives, or REFUSE
+    A node that was copied, or restored from a backup           UNCONFIRMED
 
-The parts of the evidence that many rules use:
+An *unconfirmed* node deletes and sends nothing until an operator confirms that it replaces the
+original. docs/reference/starts.md has the full table.
 
-- `way` is the command that is starting, such as `Way.WORK` for a worker, or `Way.SERVE_DRIVES` for
-  `rs3gw server`. `Way.COMMAND` is any command without a value of its own. `way.serves` is true for
-  the node's web process, and `way.initialises` for a command that may create a missing node.
-- `is_new` says that the data directory has no identity yet, which is the file that names the node.
-- `database.contents` says whose rows the database has: those of this data directory (`OWN`), of
-  another one (`FOREIGN`), or none (`EMPTY`). `FORMER` is a database that this data directory has
-  used before. A database can also be `DAMAGED`, or `UNKNOWN` if it cannot be used at all.
-- `database.tables` says whether the schema is `OLDER` or `NEWER` than that of this release.
-- `database.is_named` says that RS3GW_DATABASE_URL is set. Otherwise the database lies in the data
-  directory.
-- `peers` is `NONE` for a lone node, and `AWAITED` for a node that has a join token and has yet to
-  join. `UNKNOWN` means a member: the node has peers, and only their state is unknown.
-  `UNDECIDED` means that the settings leave open whether the node belongs to a cluster.
-- `history.is_marked` says that the node is marked as unconfirmed already, and
-  `history.stays_unconfirmed` that it can never be confirmed, as in the rehearsal of a restore.
+The verdict also depends on which command is starting. That is `evidence.way`, such as `Way.WORK`
+for `rs3gw worker`. `way.serves` is true for the commands that run the node's web process.
 """
 
 import shlex
@@ -117,10 +104,14 @@ class Verdict:
 
 
 def decide(evidence: Evidence) -> Verdict:
-    """Return the verdict of the first rule that applies to the evidence."""
+    """Return the verdict of the first rule that applies to the evidence.
+
+    Each rule is named after the case that it handles, and returns None in all other cases. A
+    rule may assume that no rule before it applied.
+    """
     rules = (
-        _only_tables_elsewhere,
-        _wrong_name,
+        _migration_of_named_database,
+        _identity_conflict,
         _folders_in_use,
         _unusable_data_directory,
         _restore,
@@ -128,9 +119,9 @@ def decide(evidence: Evidence) -> Verdict:
         _join_by_token,
         _missing_cluster_secret,
         _unusable_database,
-        _lost_index,
+        _lost_or_outdated_index,
         _new_node,
-        _mismatched_stores,
+        _missing_key_or_wrong_database,
     )
     for rule in rules:
         if verdict := rule(evidence):
@@ -152,17 +143,19 @@ def _refuse(reason: str) -> Verdict:
     return Verdict(Action.REFUSE, reason)
 
 
-def _only_tables_elsewhere(evidence: Evidence) -> Verdict | None:
+def _migration_of_named_database(evidence: Evidence) -> Verdict | None:
     """Let `migrate` upgrade the database of RS3GW_DATABASE_URL without checking the folders."""
     database = evidence.database
+    # `is_named` says that RS3GW_DATABASE_URL is set. Otherwise the data directory has the database.
     if evidence.way is not Way.MIGRATE or not database.is_named:
         return None
+    # `problem` is a message, if the database cannot be used or its tables are too new.
     if database.problem:
         return _refuse(database.problem)
     return Verdict(Action.UPGRADE, "The tables of the named database are brought up to date.")
 
 
-def _wrong_name(evidence: Evidence) -> Verdict | None:
+def _identity_conflict(evidence: Evidence) -> Verdict | None:
     """Refuse a node whose stored identity does not fit its settings, except for a restore."""
     problem = evidence.settings.name_problem
     return _refuse(problem) if problem and evidence.way is not Way.RESTORE else None
@@ -174,7 +167,7 @@ def _folders_in_use(evidence: Evidence) -> Verdict | None:
     A web process or a worker waits for the lock, and other starts are refused. The rule does not
     apply in two cases:
 
-    - `Way.COMMAND` ignores all locks.
+    - `Way.COMMAND`, which stands for any command without a `Way` of its own, ignores all locks.
     - If the data directory itself is locked, this same node is running. Only a second web process
       or a restore must then stay out.
     """
@@ -182,8 +175,8 @@ def _folders_in_use(evidence: Evidence) -> Verdict | None:
     locked = next((folder for folder in evidence.own_folders if folder.holder), None)
     if locked is None or evidence.way is Way.COMMAND:
         return None
-    needs_folders_alone = evidence.way.serves or evidence.way is Way.RESTORE
-    if evidence.data_dir.holder and not needs_folders_alone:
+    needs_exclusive_use = evidence.way.serves or evidence.way is Way.RESTORE
+    if evidence.data_dir.holder and not needs_exclusive_use:
         return None
     owner = f"the node {locked.name}" if locked.name else "another node"
     reason = (
@@ -217,9 +210,14 @@ def _worker_before_its_node(evidence: Evidence) -> Verdict | None:
     """
     if evidence.way is not Way.WORK:
         return None
+    # `AWAITED` says that the node has a join token, and has yet to join its cluster.
     if evidence.peers is Peers.AWAITED:
         return Verdict(Action.WAIT, NOT_JOINED, wait_seconds=JOIN_SECONDS_MAX)
     database = evidence.database
+    # `is_new` says that the data directory has no identity.json yet, the file that names the node.
+    # `contents` says whose rows the database has. Normally they are this data directory's (`OWN`),
+    # and not another's (`FOREIGN`). `FORMER` is a database that this data directory used before,
+    # and `UNKNOWN` one that cannot be used. `tables` compares the schema with this release's.
     is_prepared = (
         not evidence.is_new
         and database.contents not in {Contents.EMPTY, Contents.FORMER, Contents.UNKNOWN}
@@ -236,7 +234,7 @@ def _worker_before_its_node(evidence: Evidence) -> Verdict | None:
 
 
 def _join_by_token(evidence: Evidence) -> Verdict | None:
-    """Let a node that has a join token join its cluster, unless its folders are unfit for that.
+    """Let a node that has a join token join its cluster, unless its folders are unfit.
 
     The join comes before anything is stored, because the node needs the region's secret to encrypt
     what it stores.
@@ -274,27 +272,29 @@ def _unusable_database(evidence: Evidence) -> Verdict | None:
     return _refuse(database.problem)
 
 
-def _lost_index(evidence: Evidence) -> Verdict | None:
+def _lost_or_outdated_index(evidence: Evidence) -> Verdict | None:
     """Recover or refuse if the database is lost, or is older than the index on the drives.
 
-    A node that ran with such a database would overwrite the better backup on its drives.
+    A lone node can keep a backup of its index on its drives. If the node ran with a database that
+    is behind that backup, it would overwrite the backup. An unconfirmed node overwrites no backup,
+    which allows two exceptions.
     """
     database, history = evidence.database, evidence.history
-    # A node that can never be confirmed overwrites no backup, so any database will do here.
+    # First, a node that can never be confirmed, as in a rehearsed restore, may have any database.
     if history.stays_unconfirmed:
         return None
-    # An unconfirmed node overwrites no backup, so it may start with an old database of its own. The
-    # operator is warned of the newer index before confirming the node. `copy_reason` is set if the
-    # data directory is proven to be a copy, and this start then marks the node as unconfirmed.
-    is_unconfirmed = database.contents is Contents.OWN and bool(
+    # Second, an unconfirmed node may have an old database of its own; the operator is warned before
+    # confirming. The node either `is_marked` as unconfirmed already, or is about to be marked,
+    # because `copy_reason` proves that its data directory is a copy.
+    allows_old_database = database.contents is Contents.OWN and bool(
         history.is_marked or history.copy_reason
     )
     # The node's own database is gone, and the data directory says that the drives have a backup.
     # That counts even if no backup is found now, because those drives may not be mounted.
-    expects_drive_backup = database.contents is not Contents.OWN and database.expects_backups
+    lost_database_had_backup = database.contents is not Contents.OWN and database.expects_backups
     # `newer_index` is not empty if the drives have a newer index than the database.
-    is_behind = not is_unconfirmed and bool(database.newer_index or expects_drive_backup)
-    if _recovers_unasked(evidence, is_behind=is_behind):
+    is_behind = not allows_old_database and bool(database.newer_index or lost_database_had_backup)
+    if _may_recover_automatically(evidence, is_behind=is_behind):
         return Verdict(Action.RECOVER, "The index is lost or old, and the drives have a backup.")
     if not is_behind:
         return None
@@ -306,8 +306,8 @@ def _refuse_lost_index(evidence: Evidence) -> Verdict:
     database = evidence.database
     # Each value of `Contents` is a text that completes the sentence "The database ...". The text of
     # `OWN` would name no problem, and a `FORMER` database is described like a `FOREIGN` one.
-    replaced_texts = {Contents.OWN: "is older than the disks", Contents.FORMER: Contents.FOREIGN}
-    database_state = replaced_texts.get(database.contents, database.contents)
+    wording_overrides = {Contents.OWN: "is older than the disks", Contents.FORMER: Contents.FOREIGN}
+    database_state = wording_overrides.get(database.contents, database.contents)
     found = "It has kept a backup of its index on its disks: mount them."
     # `newer_index` is a text such as "from 2026-01-02 03:04:05 UTC", or "" if there is none.
     if database.newer_index:
@@ -320,12 +320,15 @@ def _refuse_lost_index(evidence: Evidence) -> Verdict:
     )
 
 
-def _recovers_unasked(evidence: Evidence, *, is_behind: bool) -> bool:
+def _may_recover_automatically(evidence: Evidence, *, is_behind: bool) -> bool:
     """Return whether the start may recover the index from the drives without an operator's order.
 
-    Only `rs3gw server` with SQLite does that, and only if a drive has a backup. It then recovers if
-    the data directory has no node, or an earlier recovery did not finish. It also recovers if the
-    database is behind, unless that database is `FOREIGN` or `FORMER`.
+    Only `rs3gw server` (`Way.SERVE_DRIVES`) with SQLite does that, and only if a drive has a
+    backup. It then recovers in each of these cases:
+
+    - The data directory has no node.
+    - A previous recovery was interrupted.
+    - The database is behind, and is neither `FOREIGN` nor `FORMER`.
 
     Args:
         is_behind: Whether the drives have, or should have, a newer index than the database.
@@ -346,7 +349,8 @@ def _new_node(evidence: Evidence) -> Verdict | None:
     # the data directory's identity is not final yet. Such a node is not new, in spite of `is_new`.
     if not evidence.is_new or database.contents is Contents.OWN:
         return None
-    is_member = evidence.peers in {Peers.UNKNOWN, Peers.AWAITED}
+    # `Peers.UNKNOWN` means a member of a cluster: it has peers, and only their state is unknown.
+    will_have_peers = evidence.peers in {Peers.UNKNOWN, Peers.AWAITED}
     if database.contents is not Contents.EMPTY:
         return _refuse(
             f"The database is not empty, but {data_dir.path} has no identity.json, which says "
@@ -354,20 +358,20 @@ def _new_node(evidence: Evidence) -> Verdict | None:
             "correct that. If it is lost, see docs/guide/disasters.md. A new node needs an empty "
             "folder and database:\n  RS3GW_DATA_DIR=/another/folder rs3gw serve"
         )
-    if reason := _why_no_new_node(evidence, is_member=is_member):
+    if reason := _why_no_new_node(evidence, is_member=will_have_peers):
         return _refuse(reason)
     may_create = evidence.way.initialises or evidence.way is Way.MIGRATE
     if not may_create:
         return _refuse(f"{data_dir.path} has no node. This creates one:\n  rs3gw init-node")
     unexamined = next((drive for drive in evidence.drives if drive.is_unknown), None)
     # `takes_over` says that the node is to take over the drives of a stopped MinIO.
-    if unexamined and not is_member and not evidence.settings.takes_over:
+    if unexamined and not will_have_peers and not evidence.settings.takes_over:
         # The drive that could not be examined may hold all that is left of an earlier node. A web
         # process waits for a drive that hangs (`SILENT`). In all other cases the start is refused.
         # A new member, or a node that takes over from MinIO, is created in spite of such a drive.
-        may_return = unexamined.reach is Reach.SILENT and evidence.way.serves
+        is_worth_waiting = unexamined.reach is Reach.SILENT and evidence.way.serves
         return Verdict(
-            Action.WAIT if may_return else Action.REFUSE, new_nodes.why_unknown(unexamined)
+            Action.WAIT if is_worth_waiting else Action.REFUSE, new_nodes.why_unknown(unexamined)
         )
     if evidence.settings.takes_over:
         return Verdict(Action.TAKE_OVER, "A new node is created beside MinIO's files.")
@@ -423,18 +427,19 @@ def _why_no_new_node(evidence: Evidence, *, is_member: bool) -> str:
     return new_nodes.why_no_room(data_dir)
 
 
-def _mismatched_stores(evidence: Evidence) -> Verdict | None:
+def _missing_key_or_wrong_database(evidence: Evidence) -> Verdict | None:
     """Refuse an existing node whose secret key is missing, or whose database is wrong or lost."""
     path, contents = evidence.data_dir.path, evidence.database.contents
-    # A node with other members may have an empty or a former database, because it catches up.
-    is_alone = evidence.peers is not Peers.UNKNOWN
+    # Only a member of a cluster (`Peers.UNKNOWN`) can replace an empty or a former database, by
+    # fetching the index from its peers.
+    has_no_peers = evidence.peers is not Peers.UNKNOWN
     if not evidence.settings.has_key and evidence.way is not Way.MIGRATE:
         return _refuse(NO_KEY)
-    if contents is Contents.FOREIGN or (contents is Contents.FORMER and is_alone):
+    if contents is Contents.FOREIGN or (contents is Contents.FORMER and has_no_peers):
         found = f"This database and the data directory {path} do not belong together."
     elif contents is Contents.DAMAGED:
         found = f"The database of the node in {path} is damaged."
-    elif contents is Contents.EMPTY and is_alone and _has_had_an_index(evidence):
+    elif contents is Contents.EMPTY and has_no_peers and _should_have_index(evidence):
         found = f"The node in {path} has run before, but its database is empty."
     else:
         return None
@@ -446,7 +451,7 @@ def _mismatched_stores(evidence: Evidence) -> Verdict | None:
     )
 
 
-def _has_had_an_index(evidence: Evidence) -> bool:
+def _should_have_index(evidence: Evidence) -> bool:
     """Return whether the node should have rows in its database, so that an empty one is a loss.
 
     This is false if no start of the node has ever been completed. It is also false for a node that
@@ -456,7 +461,7 @@ def _has_had_an_index(evidence: Evidence) -> bool:
 
 
 def _existing_node(evidence: Evidence) -> Verdict:
-    """Return the verdict for an existing node to which none of the other rules applied."""
+    """Return the verdict for an existing node to which no rule of `decide` applied."""
     database, doubt = evidence.database, _doubt(evidence)
     if database.tables is Tables.OLDER and database.contents is not Contents.EMPTY:
         # A copy may still name its original's database, whose tables an upgrade would change.
@@ -468,9 +473,10 @@ def _existing_node(evidence: Evidence) -> Verdict:
             )
         # This verdict carries no doubt. The verdict that follows the migration marks the node.
         return Verdict(Action.UPGRADE, "The tables are migrated to this release.")
-    if database.contents is Contents.EMPTY and not _has_had_an_index(evidence):
+    if database.contents is Contents.EMPTY and not _should_have_index(evidence):
         return Verdict(Action.CREATE, "The node has a name already, and gets its tables.", doubt)
-    # The earlier rules have left only a member with an empty or a former database for this case.
+    # Only a member with an empty or a former database meets this condition. The rule
+    # `_missing_key_or_wrong_database` has refused the other nodes.
     if database.contents is not Contents.OWN:
         reason = f"The database {database.contents}, so the node catches up from the other members."
         return Verdict(Action.REJOIN, reason, doubt)
