@@ -83,12 +83,12 @@ def waiting_nodes(
     # are also at least as many as were admitted, so that a new node can replace a node that left.
     exempt_count = max(len(admitted.nodes), needed_by_goal)
     # The further nodes do not wait either if they leave the number of copies as it is.
-    if _demand(goal, len(names), factor) == _demand(goal, exempt_count, factor):
+    if _redundancy(goal, len(names), factor) == _redundancy(goal, exempt_count, factor):
         return ()
     return tuple(sorted(names[exempt_count:]))
 
 
-def _demand(goal: Goal, node_count: int, factor: int) -> tuple[int, int]:
+def _redundancy(goal: Goal, node_count: int, factor: int) -> tuple[int, int]:
     """Return the two figures that set how much redundancy a region of `node_count` nodes stores.
 
     Returns:

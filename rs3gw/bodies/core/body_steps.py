@@ -1,17 +1,25 @@
 """Decides this node's next repair step for one body, such as to fetch, move or delete a file.
 
-A *body* is the stored bytes of an object. The nodes of the region (the cluster) keep it as *files*.
-A file is a whole copy, or a piece of an erasure code of which any `k` pieces restore the body. The
-type `Piece` names a file of either kind: whole copies have k = 1, and `WHOLE` is a node's first.
+A *body* is the stored bytes of an object. The nodes of the region (the cluster) keep it as files:
+whole copies, or pieces of an erasure code of which any `k` restore the body. The type `Piece` names
+a file of either kind. Whole copies have k = 1, and `WHOLE` is a node's first whole copy.
 
-A `Decision` compares the files that exist with the files that should exist (the *wanted* files).
-Each node makes its own missing files. It deletes a *spare* file, which is a file that is not
-wanted, only when all wanted files exist and give the full protection. `Decision.may_drop` explains
-why that is safe even if several nodes delete at once.
+Each node repairs only its own files. It compares the files that exist with the *wanted* files,
+which are those that the placement map asks for. It makes the wanted files that it lacks, and drops
+its *spare* (unwanted) files once all wanted files exist. For example, a body has copies on the
+nodes A and B, and the map changes to A and C:
 
-The census, a background task that counts the files of all bodies, puts the chosen step into the
-repair queue. The queue's workers decide again just before they act. This module does no I/O.
-Start reading at `Decision.step`, which returns one of these steps:
+1. A has nothing to do (`WATCH`). C fetches a copy (`FETCH`). B keeps its spare copy (`WAIT`).
+2. C lists the new copy in its *table* of files, which the other nodes read.
+3. B has A and C confirm their copies, and deletes its own (`DROP`). All is well again (`KEEP`).
+
+Such a body is *plain*: it has and needs at most one whole copy on each node, and no other files.
+Other bodies take more care, because their files on one node must be on different *devices* (groups
+of disks that fail together).
+
+The census, a background task that visits all bodies, puts the chosen step into the repair queue.
+The queue's workers decide again just before they act. This module does no I/O. Start reading at
+`Decision.step`, which returns one of these steps:
 
 - `KEEP`: do nothing, because all is well.
 - `WATCH`: do nothing, because this node cannot improve the body's state now.
@@ -25,15 +33,6 @@ Start reading at `Decision.step`, which returns one of these steps:
 - `FORGET`: stop listing a file that is on a failed disk.
 - `CHECK`: read a file and verify its bytes.
 - `STAT`: only test that the files exist and have the right size.
-
-These terms occur throughout:
-
-- The *placement map* names the nodes that should have a body's files, its *holders*. If a holder
-  is full, another node *stands in* for it.
-- A *plain* body is the simple case: at most one whole copy on each node, and no other files.
-- Each node lists its files in a *table*, which the other nodes read. A node `is_known` once all of
-  its table has been read.
-- A *device* is a group of disks that fail together, so two files of one code need two devices.
 """
 
 from collections.abc import Collection, Mapping
@@ -57,42 +56,35 @@ class Decision:
     """This node's next `step` for one body, and the files that the step concerns.
 
     Args:
-        region: The state of each node (`members`), and the region's settings. `own` is this node's
-            name, and `up` has the names of the running nodes. `k` is that of the region's code.
+        region: The region's settings, and the state of each node (`members`). `own` is this node's
+            name, `up` names the running nodes, and `k` is that of the wanted erasure code. A node
+            `is_known` once its whole table of files has been read.
 
     Attributes:
         body: What this node knows about the body.
 
             - `files`: this node's files, also those on failed disks.
             - `nodes`: the nodes that have a whole copy.
-            - `order`: the holders, followed by the nodes that may stand in.
             - `use`: `NEEDED`, `UNUSED` or `KEPT`. A kept body is still referred to, but needs no
               files on the nodes, for example because it has moved to an external store.
-            - `is_small`: whether the body belongs in the database of every node, and not in files.
-            - `is_inline`: whether the body is small or is in this node's database already, and this
-              node has no piece and no second copy. `place` says where its first whole copy is.
             - `requested`: a step that an error or a background job has asked for, or None.
         present: The files that exist.
 
             - `here`: this node's files on working disks. `failed` are its other files.
-            - `held`: the files of every node.
             - `live_copies`: how many whole copies the files on running nodes are worth; 0 if they
               are too few to read the body.
             - `is_lost`: whether the files are too few even with those on nodes that are down.
         wanted: The files that should exist.
 
             - `files`: the wanted files by node. `own` are those of this node.
-            - `pieces`: the coded pieces by node, even while whole copies are wanted for now.
-            - `are_coded`: whether the wanted files are those pieces, and not whole copies.
-            - `is_protected`: whether `live_copies` is as high as it should be.
+            - `are_coded`: whether the wanted files are pieces, and not whole copies.
         room: Which disks and nodes have room for further files of the body.
     """
 
     def __init__(self, body: BodyState, region: RegionState) -> None:
         self.body = body
         self._region = region
-        # `region.own` is this node's name, and `_own` is this node's state as a member.
-        self._own = region.members[region.own]
+        self._own_state = region.members[region.own]
         self.present = PresentFiles(body, region)
         self.room = FileRoom(body, region, self.present)
         self.wanted = WantedFiles(body, region, self.present, self.room)
@@ -109,16 +101,15 @@ class Decision:
         if self.body.use is Use.UNUSED:
             return self._step_when_unused()
         if self.body.is_inline and self.body.place is Place.DATABASE:
-            # The body is in this node's database, and has no files to look after. An inline body
-            # that has not arrived there yet goes on below, so that it can be fetched.
+            # The body's bytes are in this node's database, and it has no files here to look after.
             return Step.KEEP
-        if self._own.is_leaving:
+        if self._own_state.is_leaving:
             return self._step_when_leaving()
-        if self._own.is_under_maintenance and self.present.has_file_in(Place.FAILED_DISK):
+        if self._own_state.is_under_maintenance and self.present.has_file_in(Place.FAILED_DISK):
             # During maintenance a disk may be pulled for a while, so its files are not rebuilt yet.
             return Step.WATCH
         if self.is_settled and not self.body.requested and not self._may_have_work:
-            # This is only a shortcut for the most common case.
+            # This shortcut for the most common case saves computing the wanted files.
             return Step.KEEP
         return self._step_when_used()
 
@@ -163,9 +154,11 @@ class Decision:
         that lacks only a file that another node must make.
         """
         present, wanted = self.present, self.wanted
-        # Spare files matter only if they can go some time: the wanted files alone must give the
-        # full protection (`are_enough`), and their nodes must be able to confirm them.
-        has_spare = bool(self.spare) and wanted.are_enough(wanted.files) and self._can_all_confirm
+        # Spare files can go only if the wanted files alone would give the full protection
+        # (`are_enough`), and if their nodes can be asked to confirm them.
+        can_give_up_spare = (
+            bool(self.spare) and wanted.are_enough(wanted.files) and self._can_nodes_confirm
+        )
         # A file on a failed disk stays listed until the body does not depend on that file any more:
         # the other files protect the body fully, or the body is only kept and so needs no files.
         may_forget = bool(present.failed) and (wanted.is_protected or self.body.use is Use.KEPT)
@@ -173,21 +166,21 @@ class Decision:
             (Step.STAT, self.body.requested is Step.STAT and bool(present.here)),
             (Step.FETCH, bool(self.to_make)),
             # All wanted files are known to exist, each on a separate disk.
-            (Step.DROP, has_spare and wanted.are_present),
+            (Step.DROP, can_give_up_spare and wanted.are_present),
             (Step.MOVE, self.to_move is not None),
             (Step.FORGET, may_forget),
             # Some wanted files are missing, but their nodes have room to make them.
-            (Step.WAIT, has_spare and wanted.can_complete(wanted.files)),
+            (Step.WAIT, can_give_up_spare and wanted.can_complete(wanted.files)),
             (Step.KEEP, self.is_settled),
         )
         return next((step for step, is_due in steps_by_urgency if is_due), Step.WATCH)
 
     @property
     def _may_have_work(self) -> bool:
-        """Whether a settled body may still need a step: it is small, or is on a draining disk.
+        """Whether a settled body may still need a fetch or a move.
 
-        For all other settled bodies, which are the majority, `step` need not compute the wanted
-        files.
+        A small body belongs in the database of every node, and may have to be fetched into this
+        node's. A file on a draining disk has to move.
         """
         return self.body.is_small or self.present.has_file_in(Place.DRAINING_DISK)
 
@@ -217,8 +210,8 @@ class Decision:
         """
         # A plain body's copy can move off a draining disk to any other disk. Any other file may
         # have to wait for a disk that has no file of the same code, so the census must look again.
-        is_stuck = not self.wanted.is_plain and self.present.has_file_in(Place.DRAINING_DISK)
-        if is_stuck or self.present.failed:
+        waits_for_drain = not self.wanted.is_plain and self.present.has_file_in(Place.DRAINING_DISK)
+        if waits_for_drain or self.present.failed:
             return False
         # A body `stays_as_it_is` if the placement map does not apply to it, as for a body in the
         # database. A body `is_final` if it has exactly the files that the map asks for.
@@ -226,14 +219,16 @@ class Decision:
 
     @property
     def has_right_count(self) -> bool:
-        """Whether the body has the right number of files, even if some are on stand-ins.
+        """Whether the body has the right number of files, even if some are on stand-in nodes.
 
-        Such a body is settled, or only waits until a full holder has room again.
+        A *stand-in* takes the files of a node that the placement map names but that is full. So
+        such a body is settled, or only waits until the full node has room again.
         """
         if self.is_settled:
             return True
         if self.present.failed or self.wanted.is_final:
-            # The body is unsettled because of a failed or draining disk, not because of stand-ins.
+            # Stand-ins are not the cause: a file is on a failed disk, or the files are on the right
+            # nodes (`is_final`) and the body is unsettled because of a draining disk.
             return False
         return self.wanted.is_final_with_stand_ins
 
@@ -254,22 +249,24 @@ class Decision:
     def _can_check(self) -> bool:
         """Whether a requested check has anything to read on a working disk.
 
-        The check of a plain body runs even if no file is listed, because it also looks for a file
-        that the table lacks.
+        A plain body is checked unless its file is on a failed disk. That holds even if no file is
+        listed, because the check also looks for a file that the table lacks. Any other body needs a
+        file on the disk that the request names.
         """
         return not self.present.failed if self.wanted.is_plain else bool(self._requested_piece)
 
     @property
     def _must_send(self) -> bool:
         """Whether this leaving node has a file of the body that it must hand over to others."""
-        # A file on a failed disk may be the body's only file, so it counts until the disk is
-        # replaced.
-        has_any = any(file.place is not Place.REPLACED_DISK for file in self.body.files.values())
+        # A file on a failed disk may be the body's only file, so it counts until that disk is
+        # recorded as replaced, which means that the file is gone for good.
+        has_file = any(file.place is not Place.REPLACED_DISK for file in self.body.files.values())
         # If the body's use is `KEPT`, the other nodes may have deleted their pieces. The remaining
         # pieces then cannot restore the body, and are not worth sending.
         is_useless = self.body.use is Use.KEPT and self.present.is_lost and not self.present.failed
+        # `body.order` lists the nodes that may take the body.
         has_receiver = bool(self.body.order)
-        return has_any and has_receiver and not is_useless
+        return has_file and has_receiver and not is_useless
 
     # Making files
 
@@ -284,7 +281,8 @@ class Decision:
         present, wanted = self.present, self.wanted
         missing = sorted(set(wanted.own) - present.here.keys())
         if wanted.is_plain or present.is_lost:
-            # The pieces of a lost body cannot be computed, so only a whole copy can help.
+            # The pieces of a lost body cannot be computed, but a whole copy may still be found on a
+            # failed disk, in a backup or in another region.
             return [WHOLE] if WHOLE not in present.here and self._should_fetch_copy(missing) else []
         # `region.copies` is 0 until an operator has set how many disks or nodes may fail.
         is_protection_set = bool(self._region.copies)
@@ -293,7 +291,7 @@ class Decision:
             return []
         # While this node's table is incomplete, a file may only seem to be missing. A file on a
         # failed disk is certainly missing.
-        if not self._own.is_known and not present.failed:
+        if not self._own_state.is_known and not present.failed:
             return []
         if wanted.are_coded:
             # Nodes that are nearly full make their pieces one after the other (`is_own_turn`).
@@ -303,37 +301,39 @@ class Decision:
                 return []
         # Make the files of only one code at a time, and at most one file for each usable device.
         missing = [piece for piece in missing if piece.k == missing[0].k]
-        free, with_spare_files = self.devices_for(missing[0])
-        return missing[: len(free) + len(with_spare_files)]
+        free, devices_with_spare_files = self.devices_for(missing[0])
+        return missing[: len(free) + len(devices_with_spare_files)]
 
     def _should_fetch_copy(self, missing: Collection[Piece]) -> bool:
         """Return whether this node should fetch a whole copy of a plain body or of a lost body.
 
-        If no node of the region has the body, the fetch tries failed disks, backups and other
-        regions.
+        While a table of files is only partly read, a file may merely seem to be missing. So the
+        fetch normally waits for complete tables.
 
         Args:
             missing: The wanted files that this node lacks.
         """
         body, members = self.body, self._region.members
-        # This is about this node's file, and not about a lost body. After a disk failure or a
-        # requested fetch, there is no need to wait for complete tables as the later cases do.
-        is_loss_certain = bool(self.present.failed) or body.requested is Step.FETCH
-        if is_loss_certain:
+        # A failed disk or a requested fetch shows that this node really lacks its file.
+        is_surely_missing_here = bool(self.present.failed) or body.requested is Step.FETCH
+        if is_surely_missing_here:
             # Fetch a copy if this node should have one, or if the body is unreadable now.
             return WHOLE in missing or not self.present.live_copies
         if WHOLE not in missing:
             return False
         if not self.wanted.is_plain:
-            # The body seems lost, but more pieces may be in a table that has not been read yet.
+            # `to_make` asks about such a body only if it seems lost. But more pieces may be in a
+            # table that has not been read yet.
             return all(state.is_known for state in members.values() if state.is_up)
         # While this node's table is incomplete, the copy may be on a disk without being listed, so
         # the fetch waits. It does not wait if a node that had a copy is no longer in the region.
-        counts_as_missing = self._own.is_known or not body.nodes.issubset(members)
-        # If enough copies exist and a leaving node has one of them, that node will send its copy.
+        counts_as_missing = self._own_state.is_known or not body.nodes.issubset(members)
+        # If enough copies exist (one for each node in `wanted.files`) and a leaving node has one of
+        # them, that node will send its copy.
         will_be_sent = self.present.live_copies >= len(self.wanted.files) and any(
             members[node].is_leaving for node in body.nodes & self._region.up
         )
+        # A small body belongs in the database of every node, and is fetched without waiting.
         return body.is_small or (counts_as_missing and not will_be_sent)
 
     @property
@@ -347,6 +347,7 @@ class Decision:
         if not self._is_conversion:
             return {}
         members = self._region.members
+        # `present.held` has the existing files of every node.
         missing = file_sets.missing_from(self.wanted.pieces, self.present.held)
         return {
             node: pieces
@@ -367,7 +368,7 @@ class Decision:
         """Whether this node should wait, because another node is first in line for the same work.
 
         The work is either to encode the body for all nodes (see `to_make_for_others`), or to read
-        the new pieces back before older files are dropped (see `gives_up_form`).
+        the new pieces back before the files that they replace are dropped (`gives_up_form`).
         """
         region, wanted = self._region, self.wanted
         if self._is_conversion and self.room.is_ample(region.own, self.to_make):
@@ -378,8 +379,8 @@ class Decision:
             candidates = self.present.nodes_with_other_form(region.k)
         else:
             return False
-        # `body.order` differs from body to body, so the nodes share the work. Nodes with a whole
-        # copy come first, because they can read the body from their own disk.
+        # `body.order` ranks the nodes differently for each body, so they share the work. Nodes with
+        # a whole copy come first, because they can read the body from their own disk.
         order = sorted(self.body.order, key=lambda node: node not in self.body.nodes)
         in_line = (node for node in order if node in candidates and node in region.up)
         return next(in_line, region.own) != region.own
@@ -396,9 +397,12 @@ class Decision:
         requested = self._requested_piece if self.body.requested is Step.MOVE else None
         for piece, file in sorted(self.present.here.items()):
             is_due = (
-                file.place is Place.DRAINING_DISK or piece == requested or self._is_crowded(piece)
+                file.place is Place.DRAINING_DISK
+                or piece == requested
+                or self._shares_device(piece)
             )
-            # A plain body needs no particular disk. Any other file needs a device that can take it.
+            # A plain body needs no particular disk. Any other file needs a device that can take it,
+            # so at least one of the two sets of `devices_for` must not be empty.
             if is_due and (self.wanted.is_plain or any(self.devices_for(piece))):
                 return piece
         return None
@@ -416,19 +420,19 @@ class Decision:
             for other, file in here.items()
             if other.k == piece.k and other != piece
         }
-        with_room = self.room.own_devices(piece.k)
-        free = with_room.difference(device_by_sibling.values())
+        devices_with_room = self.room.own_devices(piece.k)
+        free = devices_with_room.difference(device_by_sibling.values())
         # A spare file may still protect the body until it is dropped. So its device is offered only
         # for a new file, and not for the move of a file that is `here` already. The nodes must also
         # have room for all wanted files.
         if piece in here or not wanted.can_complete(wanted.files):
             return free, set()
-        with_wanted_files = {
+        devices_with_wanted_files = {
             device for other, device in device_by_sibling.items() if other in wanted.own
         }
-        return free, with_room - free - with_wanted_files
+        return free, devices_with_room - free - devices_with_wanted_files
 
-    def _is_crowded(self, piece: Piece) -> bool:
+    def _shares_device(self, piece: Piece) -> bool:
         """Return whether a wanted file shares its device with another wanted file of its code."""
         here = self.present.here
         if len(here) == 1 or piece not in self.wanted.own:
@@ -441,21 +445,21 @@ class Decision:
     @cached_property
     def spare(self) -> list[Piece]:
         """This node's files that are not wanted, and can be dropped once the wanted files exist."""
-        # While whole copies are wanted for the time being, pieces of the final code stay too.
-        for_later = self.wanted.pieces.get(self._region.own, ())
-        return sorted(self.present.here.keys() - {*self.wanted.own, *for_later})
+        # Whole copies may be wanted only until the body can be coded. `wanted.pieces` has the
+        # pieces for that later time, and they stay too.
+        future_pieces = self.wanted.pieces.get(self._region.own, ())
+        return sorted(self.present.here.keys() - {*self.wanted.own, *future_pieces})
 
     @property
     def gives_up_form(self) -> bool:
-        """Whether this node has files of an older form, which the wanted pieces replace.
+        """Whether this node has whole copies or another code's pieces, which wanted pieces replace.
 
-        An older form is whole copies, or pieces of a code with another k. Before such files are
-        dropped, the new pieces must be proven to restore the body.
+        Before such files are dropped, the new pieces must be proven to restore the body.
         """
         return self.wanted.are_coded and any(p.k != self._region.k for p in self.body.files)
 
     @property
-    def _can_all_confirm(self) -> bool:
+    def _can_nodes_confirm(self) -> bool:
         """Whether this node and all nodes with wanted files are up, and their tables are known."""
         states = map(self._region.members.get, (self._region.own, *self.wanted.files))
         return all(state and state.is_up and state.is_known for state in states)

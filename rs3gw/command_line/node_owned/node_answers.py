@@ -187,8 +187,8 @@ def shows_each() -> bool:
     """
     has_node_option = bool(node_choice.given_node())
     if invocation.reader() is Reader.PERSON or has_node_option:
-        # This returns whether all nodes are to be shown, and otherwise chooses the one node. A
-        # script without `--node` must not get here: behind a load balancer, the result is True.
+        # `lists_region` returns True for all nodes, or else chooses the one node. A script without
+        # `--node` skips the call, which would give it all nodes behind a load balancer.
         return node_choice.lists_region()
     node_choice.choose_answering()
     return False

@@ -5,27 +5,24 @@ cluster, also called "here"). MinIO's files of a version may be removed only whe
 needed. So this audit compares each of MinIO's versions with what is stored here, repairs a wrong
 copy, and saves the outcome as a `TakenState` in a `TakenVersion` row, the version's "record".
 
-Three states are "settled", which means that MinIO's files are no longer needed: `VERIFIED`,
-`REPAIRED`, and `REPLACED` (a client has overwritten or deleted the version here). The audit skips a
-version whose record is already settled, and checks the versions in the other states again:
+The import calls `CopyAudit.check` after it has copied a batch of keys, and the module `recheck`
+calls it later for all keys. `check` pairs each of MinIO's versions (a `ListedVersion` from the
+"catalog", the result of scanning the drives) with the `Entry` that has the same version ID here.
+The state then depends on that entry:
 
-- `MISSING`: the version has not been copied.
-- `WRONG`: the copy has wrong bytes that could not be repaired, and is not served.
-- `UNVERIFIED`: the copy is here, but nothing proves its bytes right or wrong.
-- `UNEXPLAINED`: there is no copy, and it is unknown whether a client has deleted it. An admin
-  decides that (`recheck.decide_unexplained`).
+- There is no entry: `MISSING` if the version never arrived, `REPLACED` if a client has deleted it,
+  and `UNEXPLAINED` if it is unknown which of the two happened. An admin decides that last case.
+- A client has written the entry, by overwriting or deleting the version: normally `REPLACED`.
+- The entry is an imported copy, so its bytes decide: `VERIFIED` if they are right, `REPAIRED` if
+  they were wrong and have been fetched again, `WRONG` if the repair failed, and `UNVERIFIED` if
+  nothing proves them right or wrong.
 
-The import calls `CopyAudit.check` after it has copied a batch of keys. `recheck` calls it later for
-all keys of the takeover.
+`VERIFIED`, `REPAIRED` and `REPLACED` are the "settled" states, in which MinIO's files are no longer
+needed. The audit skips settled versions, and checks all others again.
 
-The two sides of the comparison are:
-
-- A `ListedVersion` is a version at MinIO. It comes from the "catalog", the list that was made by
-  scanning MinIO's drives.
-- An `Entry` is a version stored here, or the tombstone of a deleted version. If the import wrote
-  the entry, the dictionary `entry.headers.imported` has the version's ID, date and ETag at MinIO.
-
-In a bucket without versioning, every object has the version ID `null`.
+An entry is an object version, an S3 delete marker, or a "tombstone", which records that the version
+with that ID was deleted. If an import wrote the entry, the dictionary `entry.headers.imported` has
+the ID ("version"), ETag ("etag") and date (`MODIFIED_MS`) that the version had at MinIO.
 """
 
 from collections import defaultdict
@@ -122,33 +119,32 @@ class CopyAudit:
             Rs3gwError: A repaired copy cannot be stored now, or its transfer was interrupted.
         """
         records = taken_versions.of_keys(self.name, list(keys))
-        # `absent` tells why a version has no entry here: it never arrived, a client deleted it, or
-        # the evidence does not decide between the two.
-        absent = AbsentVersions(self.name)
+        # This tells why a version has no entry here, and whether release 0.5.0 imported the bucket.
+        import_history = AbsentVersions(self.name)
         # First decide the states that follow from metadata alone. Collect the other copies, whose
         # bytes must be read, by key.
         new_records = []
-        to_read = defaultdict(list)
-        for version, entry in _pairs(keys, versions_here(self.bucket, list(keys))):
+        copies_to_read = defaultdict(list)
+        for version, entry in _versions_with_entries(keys, versions_here(self.bucket, list(keys))):
             record = taken_versions.record_of(records, version)
             if record is not None and record.state in SETTLED_STATES:
                 continue
             if entry is None:
-                state = _STATE_OF_ABSENT[absent.explain(version, record)]
+                state = _STATE_OF_ABSENT[import_history.explain(version, record)]
             elif state_by_metadata := _state_without_reading(version, entry):
                 state = state_by_metadata
             elif version in fetched:
-                state = _state_of_fetched(version, entry, absent.earlier_import)
+                state = _state_of_fetched(version, entry, import_history.earlier_import)
             else:
-                to_read[version.key].append((version, entry))
+                copies_to_read[version.key].append((version, entry))
                 continue
-            # If a client has deleted the whole bucket, its versions must not be reported as
-            # missing. Only the state `REPLACED` is recorded then, and other records stay unchanged.
+            # Every state is recorded, unless a client has deleted the whole bucket. Then only
+            # `REPLACED` is recorded, so that the bucket's versions are not reported as missing.
             if self.bucket is not None or state is TakenState.REPLACED:
                 new_records.append(taken_versions.new_record(self.name, version, state))
         # Then read the other copies. A repair writes all newer versions of its key again, so one
         # thread takes a whole key.
-        copies_per_key = list(to_read.values())
+        copies_per_key = list(copies_to_read.values())
         for records_of_key in self.threads.run(self._read_copies, copies_per_key, size_of=_size_of):
             new_records += records_of_key
         taken_versions.save(new_records)
@@ -168,7 +164,7 @@ class CopyAudit:
         return new_records
 
 
-def _pairs(
+def _versions_with_entries(
     keys: Mapping[str, Sequence[ListedVersion]], here: Mapping[str, Versions]
 ) -> Iterator[tuple[ListedVersion, Entry | None]]:
     """Yield each of MinIO's versions with the entry or tombstone that has its id here, or None.
@@ -188,10 +184,11 @@ def _unlisted_copies(listed: Sequence[ListedVersion], here: Versions) -> Iterato
     """
     listed_ids = {version.version_id for version in listed}
     for version_id, entry in here.items():
-        # An exact copy has kept the id that the version had at MinIO, and has its date recorded.
+        # The takeover's copies keep MinIO's version id and date. An entry that does not is no such
+        # copy, and is not audited.
         at_minio = entry.headers.imported
-        is_exact_copy = at_minio.get("version") == version_id and MODIFIED_MS in at_minio
-        if is_exact_copy and version_id not in listed_ids and not entry.is_delete_marker:
+        has_minio_id_and_date = at_minio.get("version") == version_id and MODIFIED_MS in at_minio
+        if has_minio_id_and_date and version_id not in listed_ids and not entry.is_delete_marker:
             yield as_listed(entry)
 
 
@@ -201,40 +198,45 @@ def _state_without_reading(version: ListedVersion, entry: Entry) -> TakenState |
     The result is None if the entry is a copy of the version, whose bytes must be compared.
     """
     if not is_imported(entry):
-        # A client has written this entry, which normally replaces MinIO's version. The exception
-        # is when both have the id `null` and MinIO's version is the later write. The client's entry
-        # then hides a newer version that can never be imported. `MISSING` is not a settled state,
-        # so MinIO's files of that version still count as needed.
-        is_hidden = has_newer_unversioned([version], [entry])
-        return TakenState.MISSING if is_hidden else TakenState.REPLACED
+        # A client has written this entry, which normally replaces MinIO's version. But in a bucket
+        # without versioning both have the id `null`, and MinIO's version may be the later write. An
+        # import never overwrites a client's entry, so that version stays `MISSING`, and MinIO's
+        # files of it still count as needed.
+        is_minio_version_later = has_newer_unversioned([version], [entry])
+        return TakenState.MISSING if is_minio_version_later else TakenState.REPLACED
     if is_missing(version, {version.version_id: entry}):
         # The version must still be fetched. The entry is only a tombstone that an import wrote, or
         # a copy of an earlier write with the id `null`.
         return TakenState.MISSING
     if version.is_delete and entry.is_delete_marker:
+        # Both sides are delete markers, which have no bytes to compare.
         return TakenState.VERIFIED
-    # Only a version with the id `null` can be overwritten. If the two ETags differ at this point,
-    # the entry here was imported from a later write than the one that the drives show now.
-    # `version.mark` is what an import of this version would put into `headers.imported`.
+    # Only a version with the id `null` can be overwritten. A copy of an earlier write was handled
+    # above, so another ETag means that the entry is a copy of a later write than the drives show.
+    # `version.mark["etag"]` is the ETag that an import of this version would have recorded.
     has_other_etag = entry.headers.imported["etag"] != version.mark["etag"]
     return TakenState.REPLACED if has_other_etag and version.version_id == NULL_VERSION else None
 
 
 def _state_of_fetched(
-    version: ListedVersion, entry: Entry, earlier: EarlierImport | None
+    version: ListedVersion, entry: Entry, import_by_0_5_0: EarlierImport | None
 ) -> TakenState:
     """Return the state of a version that was just copied.
 
-    The state is normally `VERIFIED`. It is `REPAIRED` if a finished earlier import should have
-    copied the version, because the version already existed when that import scanned the drives.
+    The state is normally `VERIFIED`. It is `REPAIRED` if the copy fills a gap that an import by
+    release 0.5.0 left: that import finished, and the version existed when it scanned the drives.
 
     Args:
-        earlier: The bucket's import by release 0.5.0, which kept no records; None if it had none.
+        import_by_0_5_0: The bucket's import by release 0.5.0, or None if there was no such import.
     """
     if UNVERIFIED in entry.headers.imported:
         # MinIO had recorded nothing that could verify the bytes.
         return TakenState.UNVERIFIED
-    if earlier and earlier.is_finished and version.modified_ms <= earlier.scanned_ms:
+    if (
+        import_by_0_5_0
+        and import_by_0_5_0.is_finished
+        and version.modified_ms <= import_by_0_5_0.scanned_ms
+    ):
         return TakenState.REPAIRED
     return TakenState.VERIFIED
 
