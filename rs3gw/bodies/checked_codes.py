@@ -66,7 +66,7 @@ def record(codes: Mapping[str, int]) -> None:
 
 
 def among(hashes: Collection[str]) -> dict[str, int]:
-    """Return those of these bodies that were verified lately, each with the `k` of its pieces.
+    """Return the `k` of each given body whose pieces were verified lately, by the body's hash.
 
     Pass no more than a few hundred hashes, because they go into one query.
     """

@@ -149,7 +149,7 @@ def record_for_new_drives(disks: int | None = None) -> Goal | None:
 
 
 def own_disk_count() -> int:
-    """Return how many disks this node has, without those that were replaced or removed."""
+    """Return the number of this node's disks, not counting replaced or removed disks."""
     # A disk that was replaced or removed stays in the list, with an empty path.
     return sum(bool(disk.path) for disk in disk_list.all_disks())
 
@@ -164,7 +164,7 @@ def _awaits_other_nodes() -> bool:
 
 
 def _warn_of_unprotected_disks() -> None:
-    """Log a warning if this node has several disks, but keeps each object on only one of them.
+    """Log a warning if this node has several disks, but keeps each object on only one disk.
 
     There is no warning if other nodes keep further copies. The warning is repeated only when the
     number of disks or drives changes.

@@ -53,7 +53,7 @@ def current() -> JournalKey:
 
 @lru_cache(maxsize=8)
 def _of_secret_key(secret_key: str) -> JournalKey:
-    """Derive the journal key from a secret key. It is cached, as every journal record needs it."""
+    """Derive the journal key from a secret key; cached, as every journal record needs the key."""
     # `index_copies` is the module for the backups on the disks.
     disk_key = index_copies.key(secret_key)
     return of_disk_key(disk_key)

@@ -142,7 +142,7 @@ def log_notes(report: Report, say: Say) -> None:
 
 
 def review_earlier_takeover(say: Say) -> None:
-    """Search for restricted keys among those that release 0.5.0 has imported from MinIO's drives.
+    """Search for restricted keys among the keys that release 0.5.0 took from MinIO's drives.
 
     That release imported restricted keys turned on. This review records and logs such keys, and
     also the public buckets that MinIO may have restricted. It turns nothing off.

@@ -1,24 +1,24 @@
 """Writes a node's copies or erasure-coded pieces of an object into temporary files on its disks.
 
-The bytes of an object, its *body*, arrive bit by bit, so the files are written in *segments*.
-`begin` chooses a disk for each file and writes the first segment, and `append` writes each further
-one. Afterwards `new_files` moves the complete files into place, or `discard` deletes them.
+The bytes of an object (its *body*) arrive over time, so the files are written in steps. A `Segment`
+has the next bytes for each file. For example, a node that is to store two pieces of an upload does
+this:
 
-- A `Piece` says which of a body's files is meant: a whole copy if its `k` is 1, and otherwise a
-  piece of an erasure code in which any `k` pieces restore the body.
-- A `Segment` has the next bytes for each of the files. Only the last segment has an `ending`, with
-  the final headers and checksums.
-- A *disk* is a directory that the node was given for its files, and a `Folder` is the object that
-  accesses it; both have the same ID. A node without disks has one folder, its data directory.
-- A *device* is a group of disks that fail together, such as two partitions of one drive. It gets
-  at most one of the new files. In this module a device is mostly the list of its folders, in the
-  order in which to try them; the first is called the best.
-- The *collector* is the garbage collection, which deletes abandoned temporary files.
+1. `begin` chooses two disks, creates a file on each, and writes the first segment.
+2. `append` writes each further segment. The last segment has an `ending` with the final headers and
+   checksums, and syncs the files.
+3. The module `new_files` moves the complete files into place, or `discard` deletes them. The
+   garbage collector deletes files that are abandoned.
 
-The files are opened anew for each segment, so any process of the node can write the next one, and a
-slow client occupies no thread. But Linux may forget the write errors of a file that nobody has
-open. So the process that has created a file *holds* it: `held_files` keeps a descriptor open.
-A held file is synced only with its last segment, and any other file after every segment.
+Each file is identified by a `Piece`. It is a whole copy if its `k` is 1, and otherwise a piece of
+an erasure code in which any `k` pieces restore the body.
+
+The files must not be lost together, so each goes to a different *device*: a group of disks that
+fail together, such as two partitions of one drive. A disk is a directory that the node was given
+for its files. It is accessed through a `Folder`, which has the same ID.
+
+The files are opened anew for each segment, so any process of the node can write the next segment,
+and a slow client occupies no thread. `_FileWrite._write` explains how write errors are still seen.
 """
 
 import errno
@@ -85,14 +85,13 @@ class Terms:
 
     Attributes:
         name: The body's hash, or a substitute while the hash is not known. It seeds the random
-            order of the disks, so that equal names get the same disks. `begin` also looks the
-            node's existing files up by it, and finds none for a substitute.
+            order of the disks, so that equal names get the same disks.
         file_bytes: The size of each file; 0 if it is not known.
-        apart_from: Files that the node has already, and whose devices must get no new file. A file
-            is ignored if `begin` does not know its disk (see `recorded` there).
-        kept_share: The fraction of each disk that must stay free for the writes of clients, on top
-            of the disk's reserve. Only repairs set it, in `piece_making`.
-        may_lose: How many of the files may be given up because their disks are slow.
+        apart_from: Existing files of the body on this node, whose devices must get no new file.
+        kept_share: The fraction of each disk that a repair must leave free for the writes of
+            clients, on top of the disk's reserve.
+        may_lose: How many of the files the caller can do without. The write need not wait long for
+            that many slow disks.
     """
 
     name: str
@@ -125,53 +124,60 @@ def begin(
     terms: Terms,
     recorded: Mapping[Piece, str] | None = None,
 ) -> Written:
-    """Create these files with their first segment. Where a disk fails, the next one is tried.
+    """Choose a disk for each file, create the file there, and write the first segment.
 
-    Errors of disks are not raised. The result lacks the files that no disk has taken.
+    If a disk fails, the next disk is tried. Errors of disks are not raised; the result lacks the
+    files that no disk has taken.
 
     Args:
-        recorded: The disk's ID for each file that the node already has of the body. By default
-            this is read from the database, or is empty if the node has fewer than two disks.
+        recorded: Where the node's existing files of the body are: the disk's ID for each file. A
+            file that is written again stays on its disk if it can. A file of `terms.apart_from`
+            counts only if it is listed here. By default, a node with several disks looks
+            `terms.name` up in the database.
     """
-    written, missing = Written(), list(files)
+    written, unwritten = Written(), list(files)
     disk_count = len(disk_list.all_disks())
     if recorded is None:
-        # The database is asked only if there are several disks to choose from.
-        rows = body_locations.files_of([terms.name]) if disk_count > 1 else {}
-        recorded = rows.get(terms.name, {})
-    # For a node without disks, `_devices_for` returns the data directory too, unless `recorded`
-    # shows that a file of `apart_from` is there. In that case, no device is left.
+        locations = body_locations.files_of([terms.name]) if disk_count > 1 else {}
+        recorded = locations.get(terms.name, {})
+    # Each entry of `unused_devices` is the list of one device's folders, in the order to try them.
     if disk_count or terms.apart_from:
-        devices = _devices_for(missing, terms, recorded)
+        unused_devices = _candidate_devices(unwritten, terms, recorded)
     else:
-        # A node without disks stores its one file in the data directory.
-        devices = [[data_folder()]]
-    # Each round tries the missing files on devices that are still unused. A device whose write has
+        # With no disks and no files to avoid, the only place is the node's data directory.
+        unused_devices = [[data_folder()]]
+    # Each round tries the unwritten files on the unused devices. A device whose write has
     # failed is given up, unless its folder merely had no room and it has another folder.
-    while missing and devices:
-        places = _assign(missing, devices, recorded)
-        # Each file is tried on the best folder of its device.
-        attempts = {
+    while unwritten and unused_devices:
+        folders_by_piece = _assign_devices(unwritten, unused_devices, recorded)
+        # Each file is tried on the first folder of its device.
+        attempted_files = {
             piece: TemporaryFile(folders[0].id, abandoned_files.new_name())
-            for piece, folders in places.items()
+            for piece, folders in folders_by_piece.items()
         }
-        untried = [folders for folders in devices if folders not in places.values()]
-        errors = _write_all(segment, attempts, terms, is_new=True, has_other_disk=bool(untried))
-        written.files |= {piece: file for piece, file in attempts.items() if piece not in errors}
+        spare_devices = [
+            folders for folders in unused_devices if folders not in folders_by_piece.values()
+        ]
+        errors = _write_all(
+            segment, attempted_files, terms, is_new=True, has_other_disk=bool(spare_devices)
+        )
+        written.files |= {
+            piece: file for piece, file in attempted_files.items() if piece not in errors
+        }
         for piece, error in errors.items():
             written.error = error
             if error.errno in NO_ROOM_ERRORS:
                 # A device counts as full only when none of its folders is left to try.
-                other_folders = places[piece][1:]
+                other_folders = folders_by_piece[piece][1:]
                 if other_folders:
-                    untried.append(other_folders)
+                    spare_devices.append(other_folders)
                 else:
                     written.full_disks += 1
-        missing = [piece for piece in missing if piece not in written.files]
-        devices = untried
-    if missing:
+        unwritten = [piece for piece in unwritten if piece not in written.files]
+        unused_devices = spare_devices
+    if unwritten:
         # Disks that were known to be full were never tried, so the loop has not counted them.
-        written.full_disks += _known_full_disks()
+        written.full_disks += _count_full_devices()
         written.error = written.error or no_disk_error()
     return written
 
@@ -191,107 +197,123 @@ def append(segment: Segment, files: Mapping[Piece, TemporaryFile], terms: Terms)
 
 
 def discard(files: Iterable[TemporaryFile]) -> None:
-    """Delete temporary files without waiting; if a disk fails, the collector does it later."""
+    """Delete temporary files without waiting; the garbage collector deletes any leftovers."""
     for file in files:
         if folder := body_locations.folder_of(file.disk):
             folder.run_later(partial(_delete, file.path_in(folder)))
 
 
 def _delete(path: str) -> None:
-    """Delete a temporary file, and close it if this process holds it."""
+    """Delete a temporary file, and close the descriptor that `held_files` may keep for it."""
     try:
         Path(path).unlink()
     finally:
         held_files.release(path)
 
 
-def _known_full_disks() -> int:
+def _count_full_devices() -> int:
     """Return the number of devices in use whose disks are all marked as full."""
     # `by_drive` groups the disks into devices.
     devices = by_drive([disk for disk in disk_list.all_disks() if disk.use == DiskUse.IN_USE])
     return sum(all(disk.state == DiskState.FULL for disk in disks) for disks in devices)
 
 
-def _devices_for(
+def _candidate_devices(
     files: Sequence[Piece], terms: Terms, recorded: Mapping[Piece, str]
 ) -> list[list[Folder]]:
-    """Return the folders of each device that may take one of the files, the best device first."""
-    # In this function, a `device` is the number of a device.
+    """Return the devices that may take the files, each as a list of folders, in the order to try.
+
+    The basic order is that of `folders_for_writing`: random, weighted by free space, and with slow
+    disks last. If there are more devices than files, two rules take priority over that order:
+
+    1. Devices that already have another piece of the body come last. Whole copies do not count,
+       because any copy can take the place of another.
+    2. Apart from that, oversized devices come first (see `_oversized_devices`).
+    """
     folders_by_device = disk_devices.grouped(folders_for_writing(terms.name))
-    # The device of each existing file that has the same `k` as the new files, and so is of the same
-    # erasure code, or is a whole copy like them.
-    device_of = {}
+    # Find the devices of the body's existing files. Only files with the same `k` as the new files
+    # matter, because pieces of different codes cannot be combined to restore the body.
+    device_id_by_piece = {}
     if recorded:
-        device_of_disk = disk_devices.by_disk()
+        device_id_by_disk = disk_devices.by_disk()
         k = files[0].k
-        device_of = {
-            piece: device_of_disk.get(disk_id)
+        device_id_by_piece = {
+            piece: device_id_by_disk.get(disk_id)
             for piece, disk_id in recorded.items()
             if piece.k == k
         }
-    forbidden = {device_of.get(piece) for piece in terms.apart_from}
-    devices = {
-        device: folders for device, folders in folders_by_device.items() if device not in forbidden
+    forbidden_ids = {device_id_by_piece.get(piece) for piece in terms.apart_from}
+    allowed = {
+        device_id: folders
+        for device_id, folders in folders_by_device.items()
+        if device_id not in forbidden_ids
     }
-    if len(devices) <= len(files):
-        return list(devices.values())
-    # There are more devices than files, so rank them. Devices that have another piece of the body
-    # come last. That does not apply to whole copies, because any copy can take the place of
-    # another. Within each of these two groups, the large devices come first.
-    with_other_piece = {
-        device for piece, device in device_of.items() if piece.k > 1 and piece not in files
+    if len(allowed) <= len(files):
+        return list(allowed.values())
+    ids_with_other_piece = {
+        device_id
+        for piece, device_id in device_id_by_piece.items()
+        if piece.k > 1 and piece not in files
     }
-    large = _always_needed(devices, len(files))
-    ranked = sorted(devices, key=lambda device: (device in with_other_piece, device not in large))
-    return [devices[device] for device in ranked]
+    oversized_ids = _oversized_devices(allowed, len(files))
+    ranked_ids = sorted(
+        allowed,
+        key=lambda device_id: (device_id in ids_with_other_piece, device_id not in oversized_ids),
+    )
+    return [allowed[device_id] for device_id in ranked_ids]
 
 
-def _always_needed(devices: Mapping[int, Sequence[Folder]], count: int) -> set[int]:
-    """Return the devices that are so large that each must get one of the `count` files of a body.
+def _oversized_devices(devices: Mapping[int, Sequence[Folder]], file_count: int) -> set[int]:
+    """Return the IDs of the devices that are so large that each needs a file of every body.
 
     For example, with two files per body and devices of 1, 1 and 2 TB, the large device needs a file
-    of every body. The usual random order would choose it too rarely, and the small devices would
-    fill up first. A slow disk is never returned, so that it keeps its place at the end of the
-    order.
+    of every body. A random choice would pick it too rarely, and the small devices would fill up
+    first. A device whose disk is slow is never returned, so that it is not preferred.
     """
-    if count <= 1:
+    if file_count <= 1:
         return set()
-    # A device is judged by its best folder, whose `disk` is None for the data directory.
-    # `always_needed` takes names, so the devices' numbers are passed as texts.
-    disks = {str(device): folders[0].disk for device, folders in devices.items() if folders[0].disk}
-    quick = {name: disk for name, disk in disks.items() if disk.state == DiskState.OK}
-    by_size = always_needed({name: disk.total_bytes for name, disk in quick.items()}, count)
-    by_room = always_needed({name: disk.free_bytes for name, disk in quick.items()}, count)
+    # A device is judged by its first folder, whose `disk` is None for the data directory.
+    # `always_needed` does the calculation, and takes the IDs as strings.
+    disks = {
+        str(device_id): folders[0].disk for device_id, folders in devices.items() if folders[0].disk
+    }
+    healthy_disks = {id_text: disk for id_text, disk in disks.items() if disk.state == DiskState.OK}
+    by_total_size = always_needed(
+        {id_text: disk.total_bytes for id_text, disk in healthy_disks.items()}, file_count
+    )
+    by_free_space = always_needed(
+        {id_text: disk.free_bytes for id_text, disk in healthy_disks.items()}, file_count
+    )
     # Go by the total sizes if they single a device out. The free space is less reliable, because
     # files that wait to be deleted make a disk look fuller than it is.
-    return set(map(int, by_size or by_room))
+    return set(map(int, by_total_size or by_free_space))
 
 
-def _assign(
+def _assign_devices(
     files: Sequence[Piece], devices: Sequence[list[Folder]], recorded: Mapping[Piece, str]
 ) -> dict[Piece, list[Folder]]:
     """Return a different device for each file; the last files get none if there are too few.
 
-    A file that is written again stays on its recorded disk, if that is among the devices. The other
-    files get the remaining devices in order.
+    A file that is written again gets the device that has its `recorded` disk, and that device's
+    list of folders is reordered in place. The other files get the remaining devices in order.
     """
-    places: dict[Piece, list[Folder]] = {}
-    free = list(devices)
+    folders_by_piece: dict[Piece, list[Folder]] = {}
+    free_devices = list(devices)
     for piece in files:
         if piece not in recorded:
             continue
         disk_id = recorded[piece]
-        for folders in free:
+        for folders in free_devices:
             folder_ids = [folder.id for folder in folders]
             if disk_id in folder_ids:
                 # Move the recorded disk to the front of its device, so that it is tried first.
                 folders.insert(0, folders.pop(folder_ids.index(disk_id)))
-                places[piece] = folders
-                free.remove(folders)
+                folders_by_piece[piece] = folders
+                free_devices.remove(folders)
                 break
-    unplaced = [piece for piece in files if piece not in places]
-    places.update(zip(unplaced, free, strict=False))
-    return places
+    unplaced = [piece for piece in files if piece not in folders_by_piece]
+    folders_by_piece.update(zip(unplaced, free_devices, strict=False))
+    return folders_by_piece
 
 
 def _write_all(
@@ -302,7 +324,7 @@ def _write_all(
     is_new: bool,
     has_other_disk: bool = False,
 ) -> dict[Piece, OSError]:
-    """Write a segment to these files; return the error of each file that failed, and delete it.
+    """Write a segment to the files, delete the files that fail, and return their errors.
 
     Args:
         is_new: Whether the files are to be created.
@@ -315,8 +337,8 @@ def _write_all(
         if folder is None or not folder.is_working:
             errors[piece] = no_disk_error()
         elif segment.ending and not is_new and not abandoned_files.has_live_writer(file.name):
-            # The process that created and held the file has ended, so unsynced bytes may have been
-            # lost unnoticed. The file must not be completed.
+            # The process that created the file and kept it open has ended, so unsynced bytes may
+            # have been lost unnoticed. The file must not be completed.
             errors[piece] = OSError(errno.ENOENT, "a restart may have lost its first segments")
         else:
             write = _FileWrite(folder, file, piece, segment, terms)
@@ -343,7 +365,7 @@ def _write_all(
 class _FileGone(OSError):
     """A temporary file is gone or has the wrong size; this does not count against its disk.
 
-    The collector may have deleted the file.
+    The garbage collector may have deleted the file.
     """
 
 
@@ -384,16 +406,20 @@ class _FileWrite:
             disk_reserve.require_space(self.folder.root, size_bytes, self.terms.kept_share)
 
     def _write(self, descriptor: int, *, is_new: bool) -> None:
-        """Write the segment and close the descriptor. The last segment also syncs the file."""
+        """Write the segment, sync the file if necessary, and close the descriptor.
+
+        Linux may forget the write errors of a file that nobody has open. To avoid a sync after each
+        segment, the process that creates a file *holds* it: `held_files` keeps a descriptor open.
+        A held file is synced only with its last segment, and any other file after every segment.
+        """
         start, end = self.segment.offset, self.segment.offset + self.segment.size_bytes
         path = self.file.path_in(self.folder)
         with io.FileIO(descriptor, "wb") as file:
             _write_at(descriptor, self.segment.data[self.piece], start)
             if self.segment.ending:
                 self._finish(file, self.segment.ending, end)
-                # A file that is written in a single segment was never held. If another process
-                # holds the file, `release` does nothing. That process polls its held files, and
-                # closes this one after the file has been moved into place or deleted.
+                # A new file was never held. If another process holds the file, `release` does
+                # nothing, and that process closes the file later by itself.
                 if not is_new:
                     held_files.release(path)
                 return
@@ -402,8 +428,6 @@ class _FileWrite:
                 held_files.hold(path, descriptor)
             # `is_held` asks about all processes of the node: the holder has a lock on the file.
             if not held_files.is_held(path, descriptor):
-                # Once the file is closed, Linux may forget that it failed to write these bytes, so
-                # sync them now.
                 os.fdatasync(descriptor)
             if self.terms.purpose is not Purpose.SPOOL:
                 # Let the kernel begin to write now, so that the final sync has little left to do.
@@ -420,8 +444,8 @@ class _FileWrite:
         if ending.sums:
             file_sums.store_sums(file, ending.sums)
         if not self.segment.size_bytes:
-            # The collector spares a file for some time after its last write. An empty segment
-            # writes nothing, so renew the file's time here.
+            # The garbage collector spares a file for some time after its last write. An empty
+            # segment writes nothing, so renew the file's time here.
             os.utime(file.fileno())
         # A failed sync is never tried again, because Linux may then report success for lost bytes.
         os.fsync(file.fileno())
