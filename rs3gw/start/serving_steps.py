@@ -69,9 +69,8 @@ def begin(way: Way, say: Callable[[str], None]) -> None:
     # `SERVE_DRIVES` is the command `rs3gw server` with several drives.
     if way is Way.SERVE_DRIVES or settings.RS3GW_MINIO_DRIVES:
         _prepare_drives(say)
-    # The node records since when it has seen that every write must reach a majority of the nodes.
-    # The cleanup of leftover files relies on that record. The node has seen nothing while it was
-    # down, so clear the record.
+    # The cleanup of leftover files needs to know for how long, without a break, this node has seen
+    # all writes wait for a majority of the nodes. The downtime was a break, so the period restarts.
     majority_writes.begin_anew()
     joining.start()
     lanes.ensure_lanes()
@@ -80,7 +79,7 @@ def begin(way: Way, say: Callable[[str], None]) -> None:
 
 
 def _may_have_pieces() -> bool:
-    """Return whether the protection goal allows pieces, or some are left from a former goal."""
+    """Return whether the protection goal allows pieces, or pieces remain from a former goal."""
     goal = protection_goal.current()
     if goal is None:
         # Pieces are made only under a goal. Goals are never deleted, so there has never been one.
@@ -90,7 +89,7 @@ def _may_have_pieces() -> bool:
 
 
 def _check_body_endpoint() -> None:
-    """Check the S3 endpoint that stores the bodies, if one is configured.
+    """Check the S3 endpoint that stores the bodies, if such an endpoint is configured.
 
     An endpoint that is down causes only a warning.
 

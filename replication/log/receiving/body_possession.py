@@ -82,11 +82,11 @@ def with_bodies_to_show(
 
 
 def not_shown(region: str, bodies: Collection[Body], seconds_max: float | None = None) -> set[str]:
-    """Return the hashes of those of `bodies` that `region` has not shown.
+    """Return the hashes of the given bodies that `region` has not shown.
 
     The check looks at this node's marks, then at shared versions, and then at the members' marks.
     It does not ask whether a body is stored here. The callers check that themselves, and treat a
-    body that is not shown like a missing one: the region is asked for the body (`need_body`).
+    body that is not shown like a missing one: they ask the region to send the body.
 
     Args:
         bodies: Pairs of hash and size.
@@ -107,7 +107,7 @@ def not_shown(region: str, bodies: Collection[Body], seconds_max: float | None =
 
 
 def _marked_at_members(region: str, hashes: set[str], seconds_max: float | None) -> set[str]:
-    """Ask the other nodes of this region, and return the hashes for which any has a mark."""
+    """Ask the other nodes of this region, and return the hashes that have a mark on any node."""
     # The routable nodes are those that are up. A node that runs 0.5.0 keeps no marks.
     members = [
         node
@@ -136,9 +136,9 @@ def _marked_at_members(region: str, hashes: set[str], seconds_max: float | None)
 def remove_used_marks(region: str, delivered: Iterable[ReplicationEvent]) -> None:
     """Remove the marks that are no longer needed, now that a region's objects are stored here.
 
-    A version that was written in `region` is shared with it, so its bodies count as shown without
-    marks. A version that `region` has only forwarded from a third region is not shared with
-    `region`, so its marks stay. Only this node's marks are removed; those of other members expire.
+    A version that was written in `region` is now a shared version, so its bodies count as shown
+    without marks. A version that `region` has only forwarded from a third region is not shared, so
+    its marks stay. Only this node's marks are removed; those of other members expire.
 
     Args:
         delivered: The events (records of changes) that `region` has delivered.

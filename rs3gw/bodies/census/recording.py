@@ -1,44 +1,28 @@
 """Stores which nodes have the files of each body, and queues the repairs that this node must do.
 
 A *body* is the stored bytes of an object. Its *files* are whole copies or erasure-coded pieces,
-spread over the *members*, the nodes of this region (cluster). The census, a background task, calls
-`look_at` with the bodies whose files or use may have changed. For each body, `look_at` reads a
-`Body` from the database, has `verdicts` compute a `Verdict`, and writes the result to four tables:
+spread over the members (nodes) of this region (cluster). The census, a background task, calls
+`look_at` with the bodies whose files or use may have changed.
 
-- `RegionBody` has each body's *count*: which nodes have which of its files.
-- `CopyGroup` has, for each group of nodes, the number and the bytes of the needed bodies that are
-  on exactly those nodes. A body is *needed* if an object or an upload needs it on the nodes' disks.
-- `BodyReport` has the changes of this node's own files, which the other members read.
-- `HealingItem` is the repair queue. It has at most one *item* for each body, with the *step* that
-  this node must take next. An item may belong to a *job*, such as the refill of a replaced disk,
-  through which an operator follows or pauses the work.
+Suppose that a body belongs on nodes A and B, and that this node, A, has lost its copy:
 
-The steps that this module treats specially are:
+1. `look_at` reads the `Body` from the database, and gets a `Verdict` from the module `verdicts`.
+   The verdict has the body's new *count* ("only B has a copy") and this node's next *step*
+   ("fetch a copy").
+2. `_Changes.count` records the count, and a report of the loss for the other members.
+3. `_Changes.queue` puts an *item* for the step into the repair queue, which has at most one item
+   for each body. An item may belong to a *job*, such as the refill of a replaced disk, through
+   which an operator follows or pauses the work.
+4. `_Changes.save` writes all this. Workers carry out the item later.
+5. When the body is counted again, A has its copy. The step is now "keep", and the item is removed.
 
-- *fetch*: get or compute a file that this node lacks.
-- *send*: hand a file over to another node, because this node leaves the region.
-- *move*: take a file to another disk of this node.
-- *check*: read a file to look for damage.
-- *drop*: remove a spare file of a body that is in use. The drop first *marks* the file in the
-  database, so that no other node relies on the file.
-- *wait*: drop a spare file later, once other nodes have fetched their files.
-- *delete*: remove the files of a body that nothing uses.
+This module chooses no steps. It chooses only an item's job, disk, priority and due time. For that
+it reads `body.facts`, which is what the database said before this count, and the verdict's
+`decision`, which has three parts:
 
-Two further steps need no work, and get no item (`STEPS_WITHOUT_WORK`): *keep* if all is well, and
-*watch* if this node can do nothing about the body for now.
-
-A step is *requested* if an error or a job has asked for it, and not the census itself.
-
-In the code, `body.facts` is what the database said before this count, including `last_count` and
-the queue `item`. `decision` has the reasons for the new step, in three parts:
-
-- `decision.body` is the body's present state. Its `place` says where this node has a whole copy,
-  and `held` has the files of each node.
-- `decision.present` describes the files that exist. `here` are this node's usable files, and
-  `live_copies` is how many whole copies the files on all running nodes are worth.
-- `decision.wanted` describes the files that should exist. The body `is_protected` if it has its
-  full redundancy, and `is_plain` if no node has or is to get anything but one whole copy.
-  `is_stopgap` means that extra copies are wanted until other nodes have made their files.
+- `decision.body`: the body's present state;
+- `decision.present`: the files that exist;
+- `decision.wanted`: the files that should exist.
 """
 
 import secrets
@@ -82,6 +66,7 @@ HEAD_START_SECONDS = 10.0
 # read the body's pieces back as a check. After that the node does the work itself.
 OTHERS_TURN_SECONDS = 30.0
 
+# A row of `RegionBody` is the count of one body: which nodes have which of its files.
 _COUNT_COLUMNS = ("size_bytes", "since_ms", *Count._fields)
 _SAVE_COUNT = (
     f"INSERT INTO replication_regionbody (sha256, {', '.join(_COUNT_COLUMNS)}) "  # noqa: S608
@@ -89,6 +74,8 @@ _SAVE_COUNT = (
     + ", ".join(f"{name} = excluded.{name}" for name in _COUNT_COLUMNS)
 )
 _DELETE_COUNT = "DELETE FROM replication_regionbody WHERE sha256 = %s"
+# A row of `CopyGroup` has the totals of the needed bodies that are on exactly one group of nodes. A
+# body is *needed* if an object or an upload needs it on the nodes' disks.
 _ADD_TO_GROUP = (
     "INSERT INTO replication_copygroup AS g (nodes, bodies, size_bytes, large_bodies, large_bytes) "
     "VALUES (%s, %s, %s, %s, %s) ON CONFLICT (nodes) DO UPDATE "
@@ -97,9 +84,12 @@ _ADD_TO_GROUP = (
     "large_bytes = g.large_bytes + excluded.large_bytes"
 )
 _DELETE_GROUP = "DELETE FROM replication_copygroup WHERE nodes = %s AND bodies = 0"
+# A row of `BodyReport` has changes of this node's own files, which the other members read.
 _TRIM_REPORTS = "DELETE FROM replication_bodyreport WHERE position < %s"
-# Matches a queue item only if it is still as the census has read it. An error may have requested
-# another step meanwhile, and that request must win.
+# `HealingItem` is the repair queue, and an item's `kind` is its step. `is_requested` means that an
+# error (such as a failed read) or a job has asked for the step, and not the census itself.
+# This condition matches an item only if it is still as the census has read it. An error may have
+# requested another step meanwhile, and that request must win.
 _UNCHANGED = "WHERE id = %s AND kind = %s AND is_requested = %s"
 _DELETE_ITEM = f"DELETE FROM replication_healingitem {_UNCHANGED}"  # noqa: S608
 _UPDATE_ITEM = (
@@ -120,7 +110,8 @@ _INSERT_ITEM = (
     "live_copies, next_attempt_at, created_at, damaged_files, attempts, last_error) "
     "VALUES (%s, %s, %s, %s, %s, %s, %s, %s, %s, %s, 0, '') ON CONFLICT (sha256) DO NOTHING"
 )
-# Removes the marks with which a drop announces that it is about to delete files of a body. The two
+# A *drop* is the step that removes a spare file of a body in use. It first *marks* the file, so
+# that no other node relies on the file. This statement removes all marks of one body. Its two
 # parameters are the bounds between which the names of all files of that body sort.
 UNMARK = "DELETE FROM replication_dropmark WHERE sha256 BETWEEN %s AND %s"
 # The next two statements close the record of a damaged body: as repaired, or as no longer needed.
@@ -189,7 +180,7 @@ class _Changes:
         self._joining: dict[str, list[int]] = defaultdict(list)
         self._leaving: dict[str, list[int]] = defaultdict(list)
         # For each job, the number and the size of the bodies that it has finished.
-        self._done: dict[int, Load] = defaultdict(Load)
+        self._done_by_job: dict[int, Load] = defaultdict(Load)
         # This node's changed files by the body's hash, and whether it has lost a needed file.
         self._report: dict[str, holdings.Report] = {}
         self._reports_loss = False
@@ -200,8 +191,8 @@ class _Changes:
     def count(self, body: Body, verdict: Verdict) -> None:
         """Add a body's new count of copies to the changes that `save` will write.
 
-        The count changes the body's row of `RegionBody`, the totals of the nodes that hold the
-        body, and this node's next report of its files to the members.
+        The count changes the body's row of `RegionBody`, the totals of the body's old and new group
+        of nodes, and this node's next report of its files to the members.
         """
         old, new = body.facts.last_count, verdict.count
         # A count is None if the body has no row. `counted_bytes` is the size in the old row.
@@ -230,94 +221,102 @@ class _Changes:
     def queue(self, body: Body, verdict: Verdict, for_job: int) -> None:
         """Add a body's next step in the repair queue to the changes that `save` will write.
 
-        If a job has no more work for the body, the body is added to that job's progress.
+        The body's old item, if there is one, is updated if the step stays the same. Otherwise it is
+        deleted, and a new item is inserted if the step needs one. A job that has no more work for
+        the body gets the body added to its progress.
 
         Args:
             for_job: The job on whose behalf the body is counted, or `NO_JOB`.
         """
-        decision, step, item = verdict.decision, verdict.step, body.facts.item
-        # The mark of a drop is obsolete once this node has no file of the body on a working disk.
+        decision, step, old_item = verdict.decision, verdict.step, body.facts.item
+        # A drop's mark is obsolete once this node has no usable file of the body (`present.here`).
         if body.facts.is_marked and not decision.present.here:
             self._rows[UNMARK].append(pieces.name_range(body.sha256))
 
-        # Find the job of the next step. For the body's other jobs, the body is now done.
-        job = self._job(body, decision, step, for_job)
-        # A wait is no work. It gets an item only so that its job does not take the body for done.
-        is_wait_without_job = step is Step.WAIT and job == NO_JOB
-        is_queued = step not in STEPS_WITHOUT_WORK and not is_wait_without_job
-        former_jobs = {for_job, item.job if item else NO_JOB}
-        continuing_job = job if is_queued else NO_JOB
-        for ended in former_jobs - {NO_JOB, continuing_job}:
-            self._done[ended] = self._done[ended].plus(Load(1, body.size_bytes))
-        if not item and not is_queued:
+        step_job = self._job_of_step(body, decision, step, for_job)
+        # A wait postpones a drop until other nodes have fetched their files. That is no work, so a
+        # wait gets an item only to keep its job from taking the body for done.
+        is_wait_without_job = step is Step.WAIT and step_job == NO_JOB
+        needs_item = step not in STEPS_WITHOUT_WORK and not is_wait_without_job
+
+        # The body is done for each job that has dealt with it, except the job that keeps an item.
+        jobs_so_far = {for_job, old_item.job if old_item else NO_JOB}
+        job_with_item = step_job if needs_item else NO_JOB
+        for job in jobs_so_far - {NO_JOB, job_with_item}:
+            self._done_by_job[job] = self._done_by_job[job].plus(Load(1, body.size_bytes))
+        if not old_item and not needs_item:
             return
 
-        # Work out the item's fields. A step that works on one of this node's disks names the disk,
-        # because each disk has its own worker. `copies` is the item's priority: the lowest number
-        # is carried out first, and all bodies with `COPIES_MAX` or more copies rank the same.
+        # A step that works on one of this node's disks names the disk, because each disk has its
+        # own worker.
         is_for_disk_worker = step.value in body_queue.DISK_KINDS
         disk = _disk_for(decision, step) if is_for_disk_worker else ""
         is_requested = step is decision.body.requested
-        copies = min(body_queue.COPIES_MAX, decision.present.live_copies)
+        # The lowest `priority` is carried out first. It is stored in the column `live_copies`, and
+        # is the number of whole copies that the files on all running nodes are worth.
+        priority = min(body_queue.COPIES_MAX, decision.present.live_copies)
         if is_requested and step in (Step.FETCH, Step.CHECK):
             # Known damage comes before everything else.
-            copies = 0
+            priority = 0
 
-        # Update the item if its step stays the same, and otherwise replace it. If an error has
-        # requested another step since the census read the body, that request stays in the queue:
+        # If an error has requested another step since the census read the body, that request stays:
         # the update and the delete then match no row (`_UNCHANGED`), and the insert does nothing.
-        if item and is_queued and item.kind == step:
+        if old_item and needs_item and old_item.kind == step:
             # The `disk` of a fetch names its source. The module `fetches` sets it when it takes up
             # the item, so the census must keep it.
-            new_disk = item.disk if step is Step.FETCH else disk
-            self._update_item(body, decision, _ItemFields(new_disk, job, copies))
+            new_disk = old_item.disk if step is Step.FETCH else disk
+            self._update_item(body, decision, _ItemFields(new_disk, step_job, priority))
             return
-        if item:
+        if old_item:
             self._delete_item(body, decision, step)
-        if is_queued:
-            due_at = self._now + timedelta(seconds=_delay_seconds(body, decision, step, job))
-            work = body.sha256, body.size_bytes, step.value, is_requested
-            # Only a check takes over the old item's list of the files that are known to be damaged.
-            damaged = item.damaged_files if item and step is Step.CHECK else None
-            self._rows[_INSERT_ITEM].append((*work, disk, job, copies, due_at, self._now, damaged))
+        if needs_item:
+            due_at = self._now + timedelta(seconds=_delay_seconds(body, decision, step, step_job))
+            first_columns = body.sha256, body.size_bytes, step.value, is_requested
+            # Only a check, which reads files to find damage, inherits the list of damaged files.
+            damaged_files = old_item.damaged_files if old_item and step is Step.CHECK else None
+            self._rows[_INSERT_ITEM].append(
+                (*first_columns, disk, step_job, priority, due_at, self._now, damaged_files)
+            )
 
-    def _job(self, body: Body, decision: Decision, step: Step, for_job: int) -> int:
+    def _job_of_step(self, body: Body, decision: Decision, step: Step, for_job: int) -> int:
         """Return the ID of the job that a body's next step belongs to, or `NO_JOB`.
 
-        "The old job" is the job of the body's present queue item. It counts as `NO_JOB` if a move
-        gives way to another step, or if a fetch must leave a paused or ended job
-        (`_must_leave_stopped_job`). The first rule that applies decides:
+        Most steps belong to the open job that exists for their kind of work:
 
-        - A delete or a check keeps the old job if the same step was queued already, and otherwise
-          has no job.
-        - A requested fetch keeps the old job if this node has no whole copy of the body.
-        - A send belongs to the `DRAIN` job, which copies this node's bodies to other nodes before
-          this node leaves. Without that job, a send keeps the old job.
-        - A move belongs to the `UNLOAD` job that empties the step's disk, and any other step to the
-          `REFILL` job that copies again what the disk had before it failed. Without such a job, the
-          step belongs to `for_job`, or else keeps the old job.
+        - A send, which hands a file to another node, belongs to the `DRAIN` job of a leaving node.
+        - A move, which takes a file to another disk, belongs to the `UNLOAD` job that empties the
+          step's disk.
+        - Another step, such as a fetch, belongs to the `REFILL` job that restores the files of the
+          step's disk after a failure.
+
+        Without such a job, a step falls back on `for_job` (a send does not), and then on the job of
+        the body's old item. The code first deals with the exceptions to these rules.
         """
-        item = body.facts.item
-        item_job = item.job if item else NO_JOB
-        if item and item.kind == Step.MOVE and step is not Step.MOVE:
+        old_item = body.facts.item
+        inherited_job = old_item.job if old_item else NO_JOB
+        if old_item and old_item.kind == Step.MOVE and step is not Step.MOVE:
             # Another step does not inherit the job of a move, which may have been cancelled.
-            item_job = NO_JOB
+            inherited_job = NO_JOB
+        # A delete (of an unused body) or a check never joins a job. It only stays in the job under
+        # which the same step was queued already.
         if step in (Step.DELETE, Step.CHECK):
-            return item_job if item and item.kind == step else NO_JOB
+            return inherited_job if old_item and old_item.kind == step else NO_JOB
         # The items of a paused or ended job are not carried out, so some fetches must leave it.
-        is_stopped = item_job != NO_JOB and item_job not in self._running_jobs
-        if item and is_stopped and _must_leave_stopped_job(item, decision, step):
-            item_job = NO_JOB
+        is_job_stopped = inherited_job != NO_JOB and inherited_job not in self._running_jobs
+        if old_item and is_job_stopped and _must_leave_stopped_job(old_item, decision, step):
+            inherited_job = NO_JOB
+        # A requested fetch joins no new job either, if this node has no whole copy (`NOWHERE`).
         is_requested_fetch = step is Step.FETCH and decision.body.requested is Step.FETCH
         if is_requested_fetch and decision.body.place is Place.NOWHERE:
-            return item_job
-        # `view.jobs` has the ID of each open job by its kind and its disk.
+            return inherited_job
+
+        # The normal rules follow. `view.jobs` has the ID of each open job by its kind and its disk.
         if step is Step.SEND:
-            return self._view.jobs.get((JobKind.DRAIN, ""), item_job)
-        kind = JobKind.UNLOAD if step is Step.MOVE else JobKind.REFILL
-        disk_job = self._view.jobs.get((kind, _disk_for(decision, step)))
+            return self._view.jobs.get((JobKind.DRAIN, ""), inherited_job)
+        job_kind = JobKind.UNLOAD if step is Step.MOVE else JobKind.REFILL
+        disk_job = self._view.jobs.get((job_kind, _disk_for(decision, step)))
         # `NO_JOB` is 0, so this picks the first that is a job.
-        return disk_job or for_job or item_job
+        return disk_job or for_job or inherited_job
 
     @cached_property
     def _running_jobs(self) -> list[int]:
@@ -325,7 +324,7 @@ class _Changes:
         return body_queue.running_jobs()
 
     def _update_item(self, body: Body, decision: Decision, fields: _ItemFields) -> None:
-        """Update a queue item whose step stays the same, and make it due sooner if that helps.
+        """Update a queue item whose step stays the same, and make the item due sooner if useful.
 
         A failed item is retried at once if a node has got new files of the body, or if the body has
         damaged files and nothing uses it any more. A delayed fetch stops waiting if the reason for
@@ -338,10 +337,13 @@ class _Changes:
         is_damaged_and_unused = item.damaged_files and decision.body.use is Use.UNUSED
         if _has_new_files(body, decision) or is_damaged_and_unused:
             self._rows[_RETRY_ITEM].append((self._now, item.id))
-        # `_delay_seconds` gives a long delay to a fetch only if the body is not plain. A fetch that
-        # has a `disk` has been taken up already, and so is no longer delayed.
+
+        # The rest ends the long delay that `_delay_seconds` may have given to a fetch. There is no
+        # such delay for a fetch that has been taken up (it has a `disk`), nor for a *plain* body:
+        # a body of which no node has or is to get anything but one whole copy.
         if item.kind != Step.FETCH or item.disk or decision.wanted.is_plain:
             return
+        # These are the two reasons for the delay; `_delay_seconds` explains them.
         has_reason_to_wait = decision.wanted.is_stopgap or decision.is_left_to_another
         has_lost_copy = fields.live_copies < item.live_copies
         if has_lost_copy or not has_reason_to_wait:
@@ -350,7 +352,7 @@ class _Changes:
             self._rows[_END_WAIT].append((self._now, item.id, soon))
 
     def _delete_item(self, body: Body, decision: Decision, step: Step) -> None:
-        """Remove a body's queue item, because the body's next step is now another one, `step`.
+        """Remove a body's queue item, because the body's next step has changed to `step`.
 
         If the item was a fetch, an open record of damage to the body is closed: as repaired if this
         node has a usable whole copy again, and otherwise as no longer needed. In the second case
@@ -359,7 +361,8 @@ class _Changes:
         item = body.facts.item
         assert item is not None
         self._rows[_DELETE_ITEM].append(_as_read(item))
-        # The `COUNTED_PLACES` are the database and the working disks.
+        # `place` says where this node has a whole copy. The `COUNTED_PLACES` are the database and
+        # the working disks.
         if item.kind == Step.FETCH and decision.body.place in COUNTED_PLACES:
             self._rows[_REPAIRED].append((self._now, body.sha256))
         elif item.kind == Step.FETCH and step is not Step.CHECK:
@@ -374,7 +377,7 @@ class _Changes:
             )
             self._rows[_ADD_TO_GROUP].append((nodes, *change))
             self._rows[_DELETE_GROUP].append((nodes,))
-        if self._done or any(self._rows.values()):
+        if self._done_by_job or any(self._rows.values()):
             # `commit.run` calls the function in a database transaction.
             commit.run(self._write)
 
@@ -383,7 +386,7 @@ class _Changes:
         for statement, rows in self._rows.items():
             database.execute_many(statement, rows)
         deleted_bodies.remember(self._deleted_ms)
-        for job, load in self._done.items():
+        for job, load in self._done_by_job.items():
             body_queue.add_to_job(job, "done", load.bodies, load.size_bytes)
         if self._report:
             # A report's `position` is the number of all changes that this node has reported so far.
@@ -457,7 +460,8 @@ def _delay_seconds(body: Body, decision: Decision, step: Step, job: int) -> floa
     if step is Step.DELETE:
         return min(HEAD_START_SECONDS, settings.RS3GW_BLOB_GRACE_SECONDS)
     if step is Step.FETCH and decision.wanted.is_stopgap:
-        # Give the other nodes time to make their files, before extra copies are made here.
+        # `is_stopgap` means that extra copies are wanted only until other nodes have made their
+        # files. Give those nodes time first.
         return float(settings.RS3GW_REBUILD_AFTER_SECONDS)
     # `is_left_to_another` means that another node is first in line for the same work. A marked
     # body does not wait, because its drop has begun already.
@@ -467,19 +471,20 @@ def _delay_seconds(body: Body, decision: Decision, step: Step, job: int) -> floa
             return 0.0
         return OTHERS_TURN_SECONDS
     # A fetch of a new body gives the write a head start.
-    if step is Step.FETCH and job == NO_JOB and _is_new(body, decision):
+    if step is Step.FETCH and job == NO_JOB and _may_be_arriving(body, decision):
         return min(HEAD_START_SECONDS, settings.RS3GW_HEAL_INTERVAL_SECONDS)
     return 0.0
 
 
-def _is_new(body: Body, decision: Decision) -> bool:
-    """Return whether the write of a body may still be bringing its files."""
+def _may_be_arriving(body: Body, decision: Decision) -> bool:
+    """Return whether the write of a body may still be bringing the body's files."""
     state = decision.body
     if decision.wanted.is_plain or state.requested:
-        # `was_protected` says that the body has had its full redundancy at some time, or is too old
-        # to be a new write. `NOWHERE` means that this node has no whole copy.
+        # A plain body (only single whole copies), or a body with a requested step, may be arriving
+        # if this node has no whole copy. `was_protected` rules out a body that has had its full
+        # redundancy at some time, or that is too old to be a new write.
         return not state.was_protected and state.place is Place.NOWHERE
-    # Any other body is new if this is its first count, or if it came into its present condition
-    # (`since_ms`) only seconds ago.
+    # Any other body may be arriving if this is its first count, or if it came into its present
+    # condition (`since_ms`) only seconds ago.
     count_age_ms = clock.now_ms() - body.since_ms
     return not body.facts.last_count or count_age_ms < 1000 * HEAD_START_SECONDS

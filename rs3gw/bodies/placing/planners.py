@@ -6,11 +6,14 @@ a body as *files*: whole copies, or pieces of an erasure code. Any `k` files res
 
 The placement map (a `Plan`) names the nodes on which each body belongs, the body's *holders*. But a
 holder may be down or full, so a `WritePlanner` works out where the files can go now. That class
-does no I/O. The `Placer`, which sends the files, therefore calls `for_body` to get a planner that
-is filled with the map, the members that are down, and each member's *room* (free bytes).
+does no I/O, and this module supplies its facts. The `Placer`, which sends the files, calls:
 
-The placer also tells this module which members were too slow (*overdue*) or had a full disk. This
-process remembers that for a short time, so that later writes can allow for it.
+- `for_body`, to get a planner that knows the map, the members that are down, and each member's
+  *room* (free bytes);
+- `has_ample_room`, to learn whether an asynchronous write may be acknowledged with only a copy on
+  this node;
+- `record_overdue` and `record_full_disk`, when a member was too slow or had a full disk. This
+  process remembers both for a short time, so that later writes can allow for them.
 """
 
 from collections.abc import Collection
@@ -67,7 +70,7 @@ class Need:
 def need_without_client(*, is_accepted: bool, copies: int = 1) -> Need:
     """Return the requirements for a body that no client writes, such as a body from a backup.
 
-    The placer then stores all the body's files if it can.
+    Such a write is synchronous (`Need.waits`), so the placer stores all the body's files if it can.
 
     Args:
         is_accepted: Whether an object already refers to the body; see `Need`.
@@ -126,21 +129,22 @@ def for_body(name: str, size_bytes: int, need: Need, learnt: Obstacles) -> Write
     Args:
         name: The body's hash, by which the map chooses the holders. While the hash is not known
             yet, this is a substitute of the same format.
-        learnt: The failed nodes and full disks that this write has met so far.
+        learnt: What this write has met so far: failed nodes, full disks, and nodes that took fewer
+            files than they were asked for (`files_max`).
     """
     plan, own_id, now = body_holders.current_plan(), identity.load().node_id, clock.monotonic()
     others = [member.node_id for member in plan.members if member.node_id != own_id]
     # `given_up` has the members that failed so long ago that their files are kept elsewhere.
     unreachable = {node for node in (*others, *plan.given_up) if node not in need.reachable}
-    rooms = {node: write_room.free_bytes(node) for node in others}
-    # `has_its_disks` is True if a member has a working disk, and is not under maintenance.
-    # A member that stays in `free_bytes` with too little room is what the planner takes for full.
-    free_bytes = {
+    room_by_node = {node: write_room.free_bytes(node) for node in others}
+    # The planner takes a member for full if it is listed here with too little room. A member that
+    # lacks room and has no working disk or is under maintenance is left out, and counts as down.
+    room_by_usable_node = {
         node: room_bytes
-        for node, room_bytes in rooms.items()
+        for node, room_bytes in room_by_node.items()
         if room_bytes >= size_bytes or write_room.has_its_disks(node)
     }
-    without_usable_disks = rooms.keys() - free_bytes.keys()
+    without_usable_disks = room_by_node.keys() - room_by_usable_node.keys()
     down = unreachable | learnt.down | without_usable_disks
     planner = WritePlanner(
         plan=plan,
@@ -153,7 +157,7 @@ def for_body(name: str, size_bytes: int, need: Need, learnt: Obstacles) -> Write
         rule=need.rule,
         obstacles=Obstacles(
             down=down,
-            free_bytes=free_bytes,
+            free_bytes=room_by_usable_node,
             full_disks=learnt.full_disks,
             files_max=learnt.files_max,
         ),
@@ -168,7 +172,7 @@ def for_body(name: str, size_bytes: int, need: Need, learnt: Obstacles) -> Write
 
 
 def record_overdue(node_id: str) -> None:
-    """Remember that a member was too slow, so that the next writes avoid it if they can."""
+    """Remember that a member was too slow, so that the next writes try to avoid that member."""
     _overdue_until[node_id] = clock.monotonic() + OVERDUE_KEPT_SECONDS
 
 
@@ -187,30 +191,45 @@ def has_ample_room(planner: WritePlanner) -> bool:
 
     Such a write keeps one copy on this node, and leaves the other files for later. With less room
     the write waits for the other nodes, so that a full region can still refuse it.
+
+    A node may fill up before this node hears of it, so only its room beyond a safety margin counts.
+    The room is ample if it passes two checks:
+
+    1. This node has room for its copy. That is checked only if the copy is temporary and all
+       holders are near, which means that the round trip to them is as short as within one site.
+    2. The other members have room for the body's files.
     """
     plan, own_id, size_bytes = planner.plan, planner.own, planner.size_bytes
     holders = plan.holders(planner.name, planner.factor)
     is_erasure_coded = planner.k > 1
-    # This node's copy is spare if it is dropped once the holders have their files.
-    is_spare = is_erasure_coded or own_id not in holders
+    # A temporary copy is dropped once the holders have their files.
+    is_own_copy_temporary = is_erasure_coded or own_id not in holders
     # Earlier asynchronous writes still wait here to be encoded, and will then take room on the
     # other nodes. Their whole size is subtracted from the room of each node.
-    due_bytes = _waiting_bytes(own_id, int(clock.monotonic())) if is_erasure_coded else 0
+    backlog_bytes = (
+        _encoding_backlog_bytes(own_id, int(clock.monotonic())) if is_erasure_coded else 0
+    )
     # The keys of `free_bytes` are the other members, except those that have no usable disks.
-    rooms = {
-        node: _room_beyond_margin(node, plan) - due_bytes for node in planner.obstacles.free_bytes
+    safe_room_by_node = {
+        node: _room_beyond_margin(node, plan) - backlog_bytes
+        for node in planner.obstacles.free_bytes
     }
-    # If this node has no room for a spare copy, wait for the holders, but only if they are all
-    # near. `is_near` means that the round trip to a node is as short as within one site. If
-    # a holder is far away, this node's margin is ignored, and only the others' room decides.
-    if is_spare and _room_beyond_margin(own_id, plan) < size_bytes and all(map(is_near, holders)):
+    # Check 1: this node.
+    if (
+        is_own_copy_temporary
+        and _room_beyond_margin(own_id, plan) < size_bytes
+        and all(map(is_near, holders))
+    ):
         return False
-    if all(room >= size_bytes for room in rooms.values()):
+    # Check 2: the other members.
+    if all(room >= size_bytes for room in safe_room_by_node.values()):
         return True
-    # Some member is short of room. Try whether the write can be planned with the reduced room.
-    cautious = Obstacles(free_bytes={node: max(0, room) for node, room in rooms.items()})
+    # Some member is short of room. A trial plan shows whether the files fit nevertheless.
+    with_safe_room = Obstacles(
+        free_bytes={node: max(0, room) for node, room in safe_room_by_node.items()}
+    )
     try:
-        replace(planner, obstacles=cautious).next_files(stored={})
+        replace(planner, obstacles=with_safe_room).next_files(stored={})
     except NoRoom:
         return False
     return True
@@ -219,22 +238,21 @@ def has_ample_room(planner: WritePlanner) -> bool:
 def _room_beyond_margin(node_id: str, plan: Plan) -> int:
     """Return a node's free bytes minus a safety margin; the result may be negative.
 
-    A node with less room than the margin may be full before this node hears of it. The result is 0
-    for a node that lately had a full disk, but only if the region has a protection goal, which is
-    an operator's setting of how many disks and nodes may fail.
+    The margin is a fraction of the node's capacity, and at least `MARGIN_BYTES` for a near node.
+    In a region with a protection goal (an operator's setting of how many disks and nodes may fail),
+    the result is 0 for a node that lately had a full disk.
     """
     has_protection_goal = plan.pieces is not None
     if has_protection_goal and has_full_disk(node_id):
         return 0
     margin_bytes = write_room.MARGIN_FRACTION * member_room.room_of(node_id).total_bytes
-    # A node at the same site also has a fixed minimum for its margin.
     margin_bytes = max(margin_bytes, write_room.MARGIN_BYTES if is_near(node_id) else 0)
     return write_room.free_bytes(node_id) - int(margin_bytes)
 
 
 @process_state.resettable
 @lru_cache(maxsize=1)
-def _waiting_bytes(own_id: str, _second: int) -> int:
+def _encoding_backlog_bytes(own_id: str, _second: int) -> int:
     """Return the size of the bodies that only this node has, and that are large enough to encode.
 
     The argument `_second` is only a cache key: the result is computed once a second.

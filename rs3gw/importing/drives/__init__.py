@@ -1,4 +1,4 @@
-"""Reads the drives of a stopped MinIO, as a source of imports. Nothing here writes to its files.
+"""Reads the drives of a stopped MinIO as a source of imports, and never writes to MinIO's files.
 
 `volume` finds the drives and the versions of a key, and `version_reads` their bytes. `scan` lists
 all versions in `minio_catalog`, from which `drive_source` answers an import. `traces` notices that
