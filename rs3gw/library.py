@@ -37,9 +37,9 @@ def setup() -> None:
     # Each `use_node_settings` looks for its kind of node, and points an environment variable at
     # that node's settings file, unless another node has been chosen already.
     folder_node.use_node_settings(_COMMAND)
-    # A user activates a demo in a shell, which sets that variable. Such a shell must never fall
-    # back to the machine's real node. Test for this now, because the next call can change the
-    # variable.
+    # A shell in which the user has activated a demo must never fall back to the machine's real
+    # node. Test for such a shell first, because the demo's `use_node_settings` can change the
+    # environment variable that shows it.
     was_demo_activated = demo_node.is_active()
     demo_node.use_node_settings(args=[_COMMAND])
     if not was_demo_activated:

@@ -161,8 +161,8 @@ def log_page(request: HttpRequest, nodes: NodeValues[NodeLog]) -> HttpResponse:
             for node_id, log in nodes.known.items()
             if log.has_older
         },
-        # A search for a request ID, or a filter without an object key, reads only the newest rows
-        # of each log (`is_bounded`). This is the number of those rows, or 0 if there is no limit.
+        # How many of the newest rows of each log were searched, or 0 if there was no limit. The
+        # limit applies to a search for a request ID, and to filters without an object key.
         "looked_through": recent_events.SCAN_ROWS_MAX if log_filter.is_bounded else 0,
     }
     return respond(request, "replication/log.html", context)

@@ -1,17 +1,17 @@
 """Puts a node back into service after its database was restored from the node's own disks.
 
 A node can keep backups of its database on its object disks, with a *journal* of the rows that have
-changed since. Each change in the journal has a *position*, a number that only grows.
-`disk_recovery` restores a backup, replays the journal, and then finishes in one of two ways:
+changed since. If the database is lost, `disk_recovery` restores a backup, replays the journal, and
+then finishes in one of two ways:
 
 - If the disks prove that no acknowledged write is missing, it calls `continue_journal` and then
   `go_on`. The node then runs as before.
-- Otherwise it calls `await_confirmation`. The node is then *unconfirmed*: it deletes and sends
-  nothing until an operator confirms it.
+- Otherwise it calls `await_confirmation`. The node is then *unconfirmed*: it serves reads, but
+  deletes nothing and sends nothing to other servers until an operator confirms it.
 
-Either way, the disks may have object files that the restored database does not know, and these must
-not be deleted as garbage. A *blind period* records the time span from which a disk may have such
-files, and `unknown_report.plan_search` schedules the search for them.
+The disks may have object files that the restored database does not know, and these must not be
+deleted as garbage. A *blind period* is the time span from which a disk may have such files. Both
+ways end with `unknown_report.plan_search`, which schedules a search for these files.
 """
 
 from cluster import selectors as cluster
@@ -28,18 +28,20 @@ from rs3gw.storage.models import DiskStamp
 
 
 def continue_journal(end: int) -> None:
-    """Set the restored database up to continue the journal, which ends at the position `end`.
+    """Set the restored database up to continue the journal, whose last change has the number `end`.
 
-    Call this inside the transaction of the restore. New changes get positions far above any that
-    the former database has reached. So the former database is recognised as older if it is ever put
-    back.
+    The journal is fed by a queue in the database: triggers insert a *note* for each changed row.
+    A note's auto-incremented ID is the number of the change, its *position* in the journal.
+
+    Call this inside the transaction of the restore.
     """
-    # The triggers leave a "note" for each changed row, from which the journal is written. The ID of
-    # a note is its position.
+    # The node serves no requests yet, so the tables need not be locked against writers.
     notes.install_triggers(is_serving=False)
+    # Jump far ahead of any position that the lost database has reached. That database is then
+    # recognised as older if it is ever put back.
     next_position = opening.position_after(end)
-    # Replace all notes by two empty notes. The journal resumes at the note at `end`, and the note
-    # at `next_position` makes new changes count on from there.
+    # Empty the queue, and insert a placeholder at each of the two positions. The journal resumes
+    # reading at the first, and the IDs of new notes count on from the second.
     notes.set_positions(end, next_position)
 
 
@@ -49,22 +51,23 @@ def go_on(state: State, link: JournalLink) -> None:
     Args:
         state: The node's record of the backups on its disks, which this function saves.
             `state.copies` has an entry for each usable backup, by the ID of its disk.
-        link: What the restored backup has recorded about the time when it was made: which disks
-            were working, and which blind periods the database had.
+        link: Facts from the time when the restored backup was made: which disks were working, and
+            which blind periods were still to be searched.
     """
-    _forget_former_members()
+    _forget_former_nodes_if_alone()
     for disk in disk_list.all_disks():
-        # Drop the cached listings ("catalogs") of what the backup on this disk contains.
+        # Drop the cached listings of what the backup on this disk contains.
         copy_writing.delete_catalogs(disk.id)
         if disk.id in state.copies:
-            # `returned_ms` is when the disk last came back after an absence. A backup is trusted
-            # only while its entry has the same time as its disk, so copy the time to the entry.
+            # Keep this disk's backup trusted: its entry must agree with the disk on when the disk
+            # last came back after an absence.
             state.copies[disk.id].returned_ms = disk.returned_ms
         elif disk.has_marker and disk.id not in link.working_disks:
             # The disk has been in use (`has_marker`), but did not work when the backup was made. It
             # may have unknown files of any age, so its blind period is all of the past.
             blind_periods.record_used_disk(disk.id)
-    # No write was lost, so the recovery adds no blind period. Only those of the backup carry over.
+    # Record that the database (the "index") is complete up to now, so the recovery adds no blind
+    # period. Only the periods that were open at the time of the backup carry over.
     blind_periods.record_whole_index(link.blind_periods)
     index_copies.save(state)
     # Before its next write, the journal must find out from the disks where it ends.
@@ -85,22 +88,23 @@ def await_confirmation(state: State, doubt: str, last_position: int) -> None:
         last_position: The journal's highest position on any disk. The database is set to this
             position, so that the next start does not find the journal newer than the database.
     """
-    # Each disk has a generation number, its "stamp", and `DiskStamp` has the numbers that the
-    # database expects. Forget the restored expectations, which date from the time of the backup.
+    # These rows say which generation number each disk should have, and are as old as the backup.
     DiskStamp.objects.all().delete()
+    # Empty the journal's queue of notes, and let their IDs count on from this position.
     notes.set_positions(last_position)
     # From now on, no backup that is on the disks counts as newer than the database.
     newer_index.note_recovery()
     index_copies.save(state)
     reason = f"It was recovered from its disks, and may lack its last changes. {doubt}"
     node_confirmation.mark_unconfirmed(reason=reason)
-    _forget_former_members()
+    _forget_former_nodes_if_alone()
+    # Because the node is now marked as restored, this records all of the past as a blind period.
     unknown_report.plan_search()
 
 
-def _forget_former_members() -> None:
+def _forget_former_nodes_if_alone() -> None:
     """If the cluster has no other nodes now, forget its former nodes and their addresses."""
-    # The cached list of members may be from before the restore.
+    # The cached list of nodes may be from before the restore.
     cluster.invalidate_cache()
     if not cluster.has_other_members():
         first_node.remove_former_members()

@@ -1,24 +1,22 @@
 """Receives the bytes of a new object, and writes them to the cluster's nodes while they arrive.
 
-The stored bytes of an object are its *body*, which is named by its SHA-256. The region (this
-cluster) keeps a body as several *files*: whole copies, or pieces of an erasure code of which any
-`k` restore the body. The difficulty is that the hash may decide which nodes get these files, but is
-often not known before the last byte has arrived.
+An object's stored bytes are its *body*, named by their SHA-256; `Body` is the pair (hash, size).
+The cluster (the *region*) keeps a body as several files: whole copies, or pieces of an erasure code
+of which any `k` restore the body. Only a tiny body is kept *inline* in the database instead.
 
-S3 uploads call `receive`, and transfers from other regions and backups call `receive_stored`. Both
-return a *staged* body, which has been read but is not stored for good yet. The caller checks its
-digests, and then calls `install` to keep the body or `discard` to throw it away.
+An S3 upload goes like this:
 
-A tiny body is *inline*: it is kept in the database, and has no files. For the other bodies, an
-`Arrival` gathers the bytes into *segments* of about 2 MiB, and takes one of three ways:
+1. `receive` reads the bytes. An `Arrival` gathers them into *segments* of about 2 MiB, and sends
+   each segment to temporary files on the nodes. The result is a *staged* body, a `NewBody`.
+2. The caller checks the staged body's digests.
+3. The caller calls `NewBody.install` to move the files into place, or `discard` to delete them.
 
-- A body of one segment stays in memory until its hash is known.
-- A larger body is streamed straight into its final files, if possible.
-- That is not possible if the unknown hash decides which nodes get the files, or if too many bodies
-  arrive at once. The body then goes into a *spool*: a temporary whole copy, from which the final
-  files are made afterwards.
+The difficulty is that the hash may decide which nodes get the files, but is often not known before
+the last byte. In that case, step 1 writes a *spool*, a temporary whole copy, and step 3 makes the
+final files from the spool.
 
-The type `Body` is a pair of a body's hash and its size. A *member* is a node of the region.
+Bodies from other regions and from backups take the same steps, but start at `receive_stored`.
+`restore` does all three steps for such a body.
 """
 
 import hashlib
@@ -61,8 +59,8 @@ SPOOL_READ_BYTES = 2**20
 # computed from this many of its first bytes. So equal bodies still get the same nodes and disks.
 NAMING_BYTES = 16 * 1024
 # The arrivals that count against `IN_MEMORY_MAX`.
-_in_memory: WeakSet[Arrival] = WeakSet()
-process_state.on_reset(_in_memory.clear)
+_buffering_arrivals: WeakSet[Arrival] = WeakSet()
+process_state.on_reset(_buffering_arrivals.clear)
 
 
 def receive(
@@ -95,8 +93,8 @@ def receive(
     stage = partial(
         blobs.stage, chunks, algorithms=algorithms, key=key, expected_bytes=expected_bytes
     )
-    is_small = expected_bytes != 0 and key is None and body_reads.is_inline(expected_bytes)
-    if is_small or _has_one_place():
+    is_known_inline = expected_bytes != 0 and key is None and body_reads.is_inline(expected_bytes)
+    if is_known_inline or _keeps_one_local_file():
         return stage()
     if key is not None and expected_bytes:
         expected_bytes = encrypted_bodies.encrypted_size(expected_bytes)
@@ -116,7 +114,7 @@ def receive_stored(body: Body, chunks: Iterable[bytes], *, is_accepted: bool) ->
     """
     sha256, size_bytes = body
     stage = partial(blobs.stage_raw, chunks, expected_bytes=size_bytes)
-    if (size_bytes and body_reads.is_inline(size_bytes)) or _has_one_place():
+    if (size_bytes and body_reads.is_inline(size_bytes)) or _keeps_one_local_file():
         return stage()
     need = partial(planners.need_without_client, is_accepted=is_accepted)
     return Arrival(need, size_bytes, sha256).stage(stage)
@@ -139,7 +137,7 @@ def restore(body: Body, chunks: Iterable[bytes], *, is_accepted: bool = True) ->
 
 
 def restore_absent(bodies: Collection[Body], *, is_accepted: bool = True) -> None:
-    """Bring those of these bodies that the region's nodes lack back onto the nodes.
+    """Store the given bodies on the region's nodes again, if the nodes lack them.
 
     Call this before a new object version refers to the bodies of an existing one. The bytes are
     read from wherever they were moved, such as a storage class. Inline bodies are skipped.
@@ -157,7 +155,7 @@ def restore_absent(bodies: Collection[Body], *, is_accepted: bool = True) -> Non
 def _needs_placer(body: Body) -> bool:
     """Return whether a body needs more than a row in the database or a single file on this node."""
     _, size_bytes = body
-    return not body_reads.is_inline(size_bytes) and not _has_one_place()
+    return not body_reads.is_inline(size_bytes) and not _keeps_one_local_file()
 
 
 def _is_in_region(body: Body) -> bool:
@@ -177,22 +175,21 @@ PULLED_FROM_REGION = span_streams.FinalForm(
     applies=_needs_placer,
     stage=partial(receive_stored, is_accepted=True),
     # Only a copy on this node counts, because the repair queue fetches from another region only
-    # after it has failed to get the body from the other members.
+    # after it has failed to get the body from the other nodes of its own region.
     is_stored=lambda body: stored_bodies.is_here(*body),
 )
 
 
-def _has_one_place() -> bool:
+def _keeps_one_local_file() -> bool:
     """Return whether every body is kept as just one file on this node, and needs no plan."""
-    # Despite the name `pieces`, this `plan` is the region's protection against failures, for whole
-    # copies too. It is None unless the operator has set how many disks and nodes may fail.
-    # `plan.copies` is one more than that number of disks.
-    plan = body_holders.current_plan().pieces
+    # `pieces` is the region's protection against failures, for whole copies too. It is None unless
+    # the operator has set how many disks and nodes may fail. `copies` is those disks plus one.
+    protection = body_holders.current_plan().pieces
     own_id = identity.load().node_id
-    if plan and plan.copies > 1 and plan.disk_counts.get(own_id, 0) > 1:
+    if protection and protection.copies > 1 and protection.disk_counts.get(own_id, 0) > 1:
         # The body gets files on several disks of this node.
         return False
-    # Otherwise there is one place if no other member accepts new bodies.
+    # Otherwise the body is a single file here if no other node accepts new bodies.
     return write_room.taker_ids() in ([], [own_id])
 
 
@@ -201,28 +198,35 @@ class Arrival:
 
     Call `stage` to read the body. The `NewBody` that it returns calls `place` and `close`.
 
-    Three helpers share the work:
+    The bytes so far are in one of these places, and the last segment is in `_gatherer.rest`:
 
-    - A `WritePlanner` decides which files each node should get. Such a *plan* has the type `Files`:
-      a list of files by node ID, in which `WHOLE` stands for a whole copy. The planner also judges
-      whether the stored files make the write *safe*, that is, suffice to confirm it to the client.
-    - A `FileStream` carries out one plan: it encodes each segment and sends it to the nodes.
-    - The `Placer` creates planners and streams, and replaces the nodes and disks that fail.
-      `placer.learn(stream)` records which files were stored or have failed, and `placer.next_files`
-      then returns the plan to try next. `placer.own` is this node's ID.
+        Place                     `_stream`   `_local_spool`   When
+        memory only               None        None             the body fits in one segment so far
+        the final files           set         None             `_can_skip_spool` is True
+        a spool on this node      set         set              `_can_skip_spool` is False
+        a spool on another node   set         None             the same, but this node takes no copy
+
+    A spool on another node is treated like a final file: it is finished, and then read back.
+
+    A *plan* (type `Files`) lists the files that each node should get, such as `{"node-1": [WHOLE]}`
+    for one whole copy. A `WritePlanner` makes plans, and a `FileStream` carries one plan out. The
+    `Placer` creates both, and works around failures: `placer.learn(stream)` records which files
+    were stored or have failed, and `placer.next_files` then returns the plan to try next.
+    `placer.own` is this node's ID.
     """
 
     def __init__(self, need: Callable[[], Need], expected_bytes: int, expected_sha256: str) -> None:
-        # `_sha256` is "" if the hash is not known in advance. `receive` describes the arguments.
-        self._need, self._expected_bytes, self._sha256 = need, expected_bytes, expected_sha256
+        # `receive` describes the arguments. The hash is "" if it is not known in advance.
+        self._get_need, self._expected_bytes, self._expected_sha256 = (
+            need,
+            expected_bytes,
+            expected_sha256,
+        )
         self.placer = Placer(need())
         # Collects chunks into segments. Its `rest` is the bytes that it has not passed on yet.
         self._gatherer = Gatherer()
-        # Writes the final files or the spool; None until the first segment is sent.
         self._stream: FileStream | None = None
-        # Reads the spool back; None if there is no spool, or if it is on another node. A spool on
-        # another node is finished like a final whole copy, and then read back as a stored file.
-        self._spool: _Spool | None = None
+        self._local_spool: _SpoolReader | None = None
 
     @property
     def size_bytes(self) -> int:
@@ -237,40 +241,40 @@ class Arrival:
                 bytes to store to its argument `sink`.
         """
         try:
-            digests = stage(sink=self._receive)
+            staged = stage(sink=self._receive)
         except BaseException:
             self.close()
             raise
         # A body that has turned out to be inline is complete as it is, and needs no files.
-        return digests if digests.inline is not None else NewBody(digests, self)
+        return staged if staged.inline is not None else NewBody(staged, self)
 
     def _receive(self, chunks: Iterator[bytes]) -> None:
         """Gather the arriving chunks into segments, and send each full segment.
 
         The bytes of the last segment stay in the gatherer until `place` is called.
         """
-        if len(_in_memory) < IN_MEMORY_MAX:
-            _in_memory.add(self)
+        if len(_buffering_arrivals) < IN_MEMORY_MAX:
+            _buffering_arrivals.add(self)
         else:
             # This gatherer holds nothing back, and passes each chunk on at once.
             self._gatherer = Gatherer(bytes_max=0)
         for chunk in chunks:
             for segment in self._gatherer.add(chunk):
-                self._send(segment)
+                self._send_segment(segment)
                 del segment
             # Free the segment and the chunk now, because the next chunk may take long to arrive.
             del chunk
 
-    def _send(self, chunks: Sequence[Block]) -> None:
+    def _send_segment(self, chunks: Sequence[Block]) -> None:
         """Write one segment to the body's files or to its spool; the first segment creates them."""
         if self._stream is None:
-            self._begin(chunks)
+            self._start_stream(chunks)
         else:
-            self._send_or_refuse(self._stream, chunks)
-        if self._spool:
-            self._spool.note_written(chunks)
+            self._send_later_segment(self._stream, chunks)
+        if self._local_spool:
+            self._local_spool.note_written(chunks)
 
-    def _send_or_refuse(self, stream: FileStream, chunks: Sequence[Block]) -> None:
+    def _send_later_segment(self, stream: FileStream, chunks: Sequence[Block]) -> None:
         """Write a segment after the first; raise an error if too few files can still be written.
 
         If the file that has failed is this node's spool, the body is sent again from its start, to
@@ -286,39 +290,39 @@ class Arrival:
         if stream.file_count() >= stream.k:
             return
         self.placer.learn(stream)
-        spool = self._spool
+        spool = self._local_spool
         if spool is None:
-            raise self._refusal()
+            raise self._cannot_store_error()
         # The spool's disk has filled up or failed. Begin anew with the bytes that the spool has.
-        self._spool = None
+        self._local_spool = None
         with spool.file:
             # Each chunk that is read back from the spool is sent as a segment of its own.
             spooled_segments = ([chunk] for chunk in spool.read())
-            self._begin(next(spooled_segments))
+            self._start_stream(next(spooled_segments))
             for segment in chain(spooled_segments, [chunks]):
-                self._send(segment)
+                self._send_segment(segment)
 
-    def _begin(self, chunks: Sequence[Block]) -> None:
+    def _start_stream(self, chunks: Sequence[Block]) -> None:
         """Choose the body's files or a spool, and write the first segment to them.
 
         The first segment is still in memory, so other nodes and disks are tried if some fail. An
         error is raised if no attempt succeeds.
         """
-        name = self._sha256 or _name_by_beginning(chunks, self._expected_bytes)
+        name = self._expected_sha256 or _provisional_name(chunks, self._expected_bytes)
         for _ in range(ROUNDS_MAX):
             planner = self._planner(name)
             files = self.placer.next_files(planner)
             if not files:
                 break
             # The stream will write either the body's final files, or else a spool.
-            is_final = self._can_stream(files, planner)
+            is_final = self._can_skip_spool(files, planner)
             if not is_final:
-                files = self._place_for_spool(planner)
+                files = self._plan_spool(planner)
             if not files:
                 break
-            # If the body is erasure-coded (`k` > 1) and the client's answer waits for the other
-            # nodes (`need.waits`), the spool is deleted before that answer. `Purpose.SPOOL` tells
-            # the disk that such a file needs no fsync.
+            # The spool of an erasure-coded body (`k` > 1) is deleted before the client gets its
+            # answer, unless the write is asynchronous (`need.waits` is False). `Purpose.SPOOL`
+            # tells the disk that such a short-lived file needs no fsync.
             is_short_lived = not is_final and self.placer.need.waits and planner.k > 1
             self._stream = stream = self.placer.open_stream(
                 files,
@@ -327,25 +331,25 @@ class Arrival:
                 may_lose=planner.may_lose(files) if is_final else 0,
                 purpose=Purpose.SPOOL if is_short_lived else Purpose.WRITE,
                 # Whether `name` is the real hash.
-                is_named=bool(self._sha256),
+                is_named=bool(self._expected_sha256),
                 # The sender's bytes cannot be read a second time. So the stream must not give up
                 # on a slow node if the body could not be restored without that node's files.
                 can_read_again=False,
             )
-            if self._has_begun(stream, chunks, name, is_final=is_final):
-                self._spool = None if is_final else _Spool.of(stream, self.placer.own)
+            if self._try_first_segment(stream, chunks, name, is_final=is_final):
+                self._local_spool = None if is_final else _SpoolReader.of(stream, self.placer.own)
                 return
             stream.abort()
-        raise self._refusal()
+        raise self._cannot_store_error()
 
-    def _has_begun(
+    def _try_first_segment(
         self, stream: FileStream, chunks: Sequence[Block], name: str, *, is_final: bool
     ) -> bool:
         """Send the first segment, and return whether the write can go on with this stream.
 
-        The answer is False if files have failed, and either the rest is not safe enough or a new
-        plan would give more files. It is also False if erasure coding fails, after which the placer
-        plans whole copies. `_begin` then aborts the stream, and tries the next plan.
+        The answer is False if files have failed, and either the rest would not suffice to confirm
+        the write to the client (`is_safe`), or a new plan would give more files. It is also False
+        if erasure coding fails, after which the placer plans whole copies.
 
         Args:
             is_final: Whether the stream writes the body's final files, and not a spool.
@@ -376,37 +380,39 @@ class Arrival:
         """Return a planner for the expected size, or for the size so far if that is larger."""
         return self.placer.planner(name, max(self._expected_bytes, self.size_bytes))
 
-    def _can_stream(self, files: Files, planner: WritePlanner) -> bool:
+    def _can_skip_spool(self, files: Files, planner: WritePlanner) -> bool:
         """Return whether the body can go straight into these files, without a spool.
 
         This arrival must be allowed to keep a segment in memory (see `IN_MEMORY_MAX`), and the hash
         must be known or have no effect on the plan. If the plan is just one copy on this node, the
         answer is False: that copy is written as a spool, which then becomes the final file.
         """
-        if self not in _in_memory or files == write_plans.only_here(self.placer.own):
+        if self not in _buffering_arrivals or files == write_plans.only_here(self.placer.own):
             return False
-        return bool(self._sha256) or not planner.depends_on_hash()
+        return bool(self._expected_sha256) or not planner.depends_on_hash()
 
-    def _place_for_spool(self, planner: WritePlanner) -> Files:
+    def _plan_spool(self, planner: WritePlanner) -> Files:
         """Return a plan for the spool: one whole copy, on this node if possible.
 
         The other nodes are tried in the order of most free space. The plan is empty if none fits.
         """
         reachable = {node.node_id for node in cluster_selectors.routable()}
-        by_room = sorted(reachable & set(write_room.taker_ids()), key=write_room.free_bytes)
-        for node in [self.placer.own, *reversed(by_room)]:
+        nodes_by_free_space = sorted(
+            reachable & set(write_room.taker_ids()), key=write_room.free_bytes
+        )
+        for node in [self.placer.own, *reversed(nodes_by_free_space)]:
             if planner.takes_copy(node):
                 return {node: [WHOLE]}
         return {}
 
-    def _refusal(self) -> Exception:
+    def _cannot_store_error(self) -> Exception:
         """Return the error that says why the body cannot be stored, for the caller to raise.
 
         Raises:
             RegionFull: The cause is that the region has no room for the body.
         """
         # If the hash is not known, any name of the same form serves to find the cause.
-        planner = self._planner(self._sha256 or "0" * 64)
+        planner = self._planner(self._expected_sha256 or "0" * 64)
         # This call raises `RegionFull` if lack of room is the cause.
         self.placer.next_files(planner)
         return self.placer.refusal(planner)
@@ -420,10 +426,10 @@ class Arrival:
         body, placer = (sha256, self.size_bytes), self.placer
         # Without a stream, the whole body is still in memory, and `complete` writes all its files.
         if self._stream is not None:
-            # The members may have changed during a long upload.
-            placer.need = self._need()
+            # The region's nodes may have changed during a long upload.
+            placer.need = self._get_need()
             # A spool that is not to become a final file stays unfinished, and is only read back.
-            if not self._spool or self._wants_copy_here(body):
+            if not self._local_spool or self._wants_copy_here(body):
                 self._finish(self._stream, sha256)
         placer.complete(body, partial(self.read, sha256))
 
@@ -433,7 +439,7 @@ class Arrival:
         return WHOLE in files.get(self.placer.own, ())
 
     def _finish(self, stream: FileStream, sha256: str) -> None:
-        """Send the last segment, so that the nodes sync their files and move them into place.
+        """Send the last segment, and have the nodes sync their files and move them into place.
 
         Until then, the nodes write to temporary files. A stream that has none left has finished or
         failed already, and is left alone.
@@ -454,22 +460,22 @@ class Arrival:
         Raises:
             BodyMissing: The bytes cannot be read back.
         """
-        if self._stream is not None and self._spool is None:
+        if self._stream is not None and self._local_spool is None:
             self._finish(self._stream, sha256)
             yield from self.placer.read_stored((sha256, self.size_bytes))
             return
-        if self._spool is not None:
-            yield from self._spool.read()
+        if self._local_spool is not None:
+            yield from self._local_spool.read()
         yield from map(_as_bytes, self._gatherer.rest)
 
     def close(self) -> None:
         """Free the memory, and delete the temporary files that were not moved into place."""
-        _in_memory.discard(self)
+        _buffering_arrivals.discard(self)
         self._gatherer.rest = []
         if self._stream is not None:
             self._stream.abort()
-        if self._spool is not None:
-            self._spool.file.close()
+        if self._local_spool is not None:
+            self._local_spool.file.close()
 
 
 def _as_bytes(part: Block) -> bytes:
@@ -478,7 +484,7 @@ def _as_bytes(part: Block) -> bytes:
     return whole if isinstance(whole, bytes) and len(whole) == len(part) else bytes(part)
 
 
-def _name_by_beginning(chunks: Sequence[Block], expected_bytes: int) -> str:
+def _provisional_name(chunks: Sequence[Block], expected_bytes: int) -> str:
     """Return a provisional name for a body: a hash of its size and of its first bytes."""
     digest, missing_bytes = hashlib.sha256(b"%d " % expected_bytes), NAMING_BYTES
     for chunk in chunks:
@@ -487,7 +493,7 @@ def _name_by_beginning(chunks: Sequence[Block], expected_bytes: int) -> str:
     return digest.hexdigest()
 
 
-class _Spool:
+class _SpoolReader:
     """Reads back the temporary whole copy that this node writes of an arriving body.
 
     The file is kept open, so it stays readable after it was moved into place or deleted.
@@ -498,7 +504,7 @@ class _Spool:
         self.file, self._size_bytes, self._sum = file, 0, 0
 
     @classmethod
-    def of(cls, stream: FileStream, own_id: str) -> _Spool | None:
+    def of(cls, stream: FileStream, own_id: str) -> _SpoolReader | None:
         """Open the spool that a stream writes; return None if it is not on a disk of this node."""
         [share] = stream.shares
         if share.node_id != own_id or not share.temporary:

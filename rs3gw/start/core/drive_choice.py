@@ -1,24 +1,21 @@
 """Decides which folders on the drives of `rs3gw server /data{1...4}` the node uses.
 
-That command gets only a list of drives. `drive_layout` examines them, and calls `choose` to work
-out three things:
+That command gets only a list of drives. `drive_layout` examines them, and calls `choose` to answer
+three questions:
 
-1. Whether the node's files are at the top of each drive, or, on drives taken over from MinIO, in a
-   hidden folder beside MinIO's files.
-2. Which node the drives belong to.
-3. Which of the node's folders is the *data directory*, the one with the node's identity and the
-   *index* (the database with the metadata of all objects). A wrong choice loses nothing, because
-   the start afterwards compares the chosen database with the index backups on the drives.
+1. Are the node's files at the top of each drive (`/data1`), or in a hidden folder beside the files
+   of a MinIO that was taken over (`/data1/.rs3gw`)?
+2. Which node do the drives belong to?
+3. Which folder is the node's *data directory*, with its identity and its database (the *index*)?
+   The folders on the other drives are only *disks*: they store the files of objects.
 
-The drives vote on the first two questions, because a single drive can mislead: the mount point of
-an unmounted drive may contain the files of a node that was once started without its drives.
+The drives vote on the first two questions, because a single drive can mislead. For example, /data1
+to /data3 have the files of node "a". /data4 is not mounted, and its mount point has the files of a
+node "b" that was once started without its drives. Then "a" wins, and /data4 is a *stranger*.
 
-A `Folder` describes what was found in one folder. Three of its attributes hold a node's name, which
-is None if there is no such node, and "" if the name cannot be read:
-
-- `node` is the node whose data directory the folder is.
-- `disk_of` is the node that has claimed the folder as a *disk*, a place for its objects' files.
-- `name` is `node`, or `disk_of` if `node` is None.
+A `Folder` describes what was found in one folder. `folder.name` is the name of the node that has
+used the folder: None if no node has, and "" if the name cannot be read. The name comes from
+`folder.node` in a data directory, and otherwise from `folder.disk_of`, which a disk has.
 """
 
 from collections import defaultdict
@@ -50,8 +47,8 @@ class Layout:
         is_beside_minio: Whether the node uses the hidden folders instead of the top folders.
         folders: The node's folder on each drive, in the order of the drives, `strangers` included.
         index: The folder that has the index or can recover it; None if no drive does.
-        data_dir: The same as `index`, or else the folder that a new node would use. Only in the
-            second case can this be the folder that `choose` was given as `failed`.
+        data_dir: The same as `index`. If that is None, the folder that a new node would use, which
+            may even be a folder that has failed.
         strangers: The paths of the drives that have another node's files, and were outvoted.
         tie: The paths of two drives that contradict each other, if the vote has no winner. The
             caller must then refuse to start.
@@ -73,6 +70,7 @@ class Layout:
     def is_of_another_store(self) -> bool:
         """Whether the folders have no node, but the data of another program."""
         # A `trace` is a file that some object store has left in a folder that no node has claimed.
+        # `trace.store` is the name of that program, and `OUR_STORE` is "rs3gw".
         traces = [folder.trace for folder in self.folders if folder.trace]
         return not self.has_node and any(trace.store != OUR_STORE for trace in traces)
 
@@ -97,67 +95,73 @@ class Layout:
 def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> Layout:
     """Decide which node these drives belong to, and which folder is its data directory.
 
+    A wrong choice of the data directory loses nothing, because the start afterwards compares the
+    chosen database with the index backups on the drives.
+
     Args:
-        may_recover: Whether the index may move to another drive, to be restored from a backup.
+        may_recover: Whether the index may be restored from a backup onto another drive. It is False
+            for a node with an external database.
         failed: The path of a folder whose failure has made the node restart. This folder is not
             chosen for the index.
     """
-    # First vote: does the node use the top folders or the hidden folders? If the command has only
-    # one drive, and that drive has a node in both places, the node at the top was there before
-    # MinIO, and is preferred.
+    # Question 1: the top folders or the hidden folders?
+    # If the only drive has a node in both, the node at the top was there before MinIO, and wins.
+    # Among several drives, such a drive votes for the hidden folder, so that a node that was
+    # started on that one drive by mistake does not displace the real node.
     prefers_top = len(drives) == 1
-    place_vote = partial(_is_beside_minio, prefers_top=prefers_top)
-    place_winners, tie = _majority(drives, place_vote)
+    top_or_hidden_vote = partial(_votes_for_hidden, prefers_top=prefers_top)
+    top_or_hidden_winners, tie = _majority(drives, top_or_hidden_vote)
     # All winners have voted alike, so the first one tells the result. If all drives abstain, as
     # empty drives do, there are no winners and no tie, and the top folders are used.
-    is_beside_minio = bool(place_winners and place_vote(place_winners[0]))
+    is_beside_minio = bool(top_or_hidden_winners and top_or_hidden_vote(top_or_hidden_winners[0]))
 
     def folder_of(drive: Drive) -> Folder:
         return drive.hidden if is_beside_minio else drive.top
 
-    # Second vote, among the winners of the first: the name of the node.
+    # Question 2: which node? Only the winners of the first vote take part.
     name_winners, tie_of_names = _majority(
-        place_winners, lambda drive: _voting_name(folder_of(drive))
+        top_or_hidden_winners, lambda drive: _voting_name(folder_of(drive))
     )
     # A folder without a node (None) or with an unreadable name ("") does not contradict the winner.
     accepted_names = {None, "", *(folder_of(drive).name for drive in name_winners)}
 
     def is_stranger(drive: Drive) -> bool:
         """Return whether a drive has the files of a node that lost one of the two votes."""
-        # Of the losers of the first vote, only a drive with a node in its top folder counts. If the
-        # top folders have won, a node that is only in a drive's hidden folder is ignored.
-        has_outvoted_node = drive not in place_winners and drive.top.name is not None
+        # A node that is only in the hidden folder is ignored if the top folders have won.
+        has_outvoted_node = drive not in top_or_hidden_winners and drive.top.name is not None
         names_other_node = bool(name_winners) and folder_of(drive).name not in accepted_names
         return has_outvoted_node or names_other_node
 
     strangers = list(filter(is_stranger, drives))
     mounted_strangers = [drive for drive in strangers if drive.top.device != _ROOT_DEVICE]
-    winners_lack_node = all(folder_of(drive).name is None for drive in place_winners)
+    winners_lack_node = all(folder_of(drive).name is None for drive in top_or_hidden_winners)
     if not tie and winners_lack_node and mounted_strangers:
         # The winning drives have no node, but an outvoted drive that is really mounted has one.
         # Report that as a tie, so that adding MinIO's drives never replaces an existing node.
-        tie = (mounted_strangers[0].top.path, place_winners[0].top.path)
+        tie = (mounted_strangers[0].top.path, top_or_hidden_winners[0].top.path)
 
-    # Choose the data directory among the remaining drives, or among all if none remains. A folder
-    # `is_unknown` if it could not be examined: it is not mounted, hangs or cannot be read.
-    remaining = [drive for drive in drives if drive not in strangers and not drive.top.is_unknown]
-    usable = remaining or drives
-    index = _choose_index([folder_of(drive) for drive in usable], failed, may_recover=may_recover)
+    # Question 3: which folder is the data directory? Leave out the strangers, and the drives that
+    # are not mounted, hang or cannot be read (`is_unknown`), unless that leaves no drive.
+    own_drives = [drive for drive in drives if drive not in strangers and not drive.top.is_unknown]
+    candidates = own_drives or drives
+    index_folder = _choose_index_folder(
+        [folder_of(drive) for drive in candidates], failed, may_recover=may_recover
+    )
     # A new node beside MinIO prefers a drive with MinIO's files, because a folder without them may
     # be the empty mount point of an unmounted drive.
-    with_minio = [drive for drive in usable if drive.top.has_minio]
-    drive_for_new_node = with_minio[0] if is_beside_minio and with_minio else usable[0]
+    minio_drives = [drive for drive in candidates if drive.top.has_minio]
+    drive_for_new_node = minio_drives[0] if is_beside_minio and minio_drives else candidates[0]
     return Layout(
         is_beside_minio=is_beside_minio,
         folders=tuple(map(folder_of, drives)),
-        index=index,
-        data_dir=index or folder_of(drive_for_new_node),
+        index=index_folder,
+        data_dir=index_folder or folder_of(drive_for_new_node),
         strangers=tuple(drive.top.path for drive in strangers),
         tie=tie or tie_of_names,
     )
 
 
-def _is_beside_minio(drive: Drive, *, prefers_top: bool) -> bool | None:
+def _votes_for_hidden(drive: Drive, *, prefers_top: bool) -> bool | None:
     """Return a drive's vote: True for the hidden folder, False for the top, None to abstain.
 
     A drive votes for the top if a node is there. Otherwise it votes for the hidden folder if that
@@ -175,12 +179,11 @@ def _is_beside_minio(drive: Drive, *, prefers_top: bool) -> bool | None:
 def _voting_name(folder: Folder) -> str | None:
     """Return the name of the node for which a folder votes, or None if the folder abstains.
 
-    A folder abstains if it has no readable name. It also abstains if it is only a disk, and not the
-    data directory, of a node in a cluster (a member). A member may have been given the disks of a
-    dead member, which still bear the old name.
+    A folder abstains if it has no readable name. A mere disk of a node in a cluster abstains too,
+    because such a node may have been given the disks of a dead node, which still bear the old name.
     """
-    is_only_disk_of_member = bool(folder.cluster_id) and folder.node is None
-    if is_only_disk_of_member:
+    is_mere_disk_in_cluster = bool(folder.cluster_id) and folder.node is None
+    if is_mere_disk_in_cluster:
         return None
     return folder.name or None
 
@@ -218,7 +221,9 @@ def _majority(
     return winners, tie
 
 
-def _choose_index(folders: Sequence[Folder], failed: str, *, may_recover: bool) -> Folder | None:
+def _choose_index_folder(
+    folders: Sequence[Folder], failed: str, *, may_recover: bool
+) -> Folder | None:
     """Return the folder with the newest index, or else the best place to recover the index.
 
     Returns None if no folder has an index and none can recover one.
@@ -227,13 +232,13 @@ def _choose_index(folders: Sequence[Folder], failed: str, *, may_recover: bool) 
     disks = [folder for folder in folders if folder.disk_of is not None and folder.is_writable]
     if may_recover and disks and any(folder.has_backup for folder in folders):
         # With a backup, the index can be restored on any writable disk, so all are candidates.
-        # `_rank` still puts the newest data directory among them first.
-        return max(disks, key=_rank)
+        # `_rank_for_index` still puts the newest data directory among them first.
+        return max(disks, key=_rank_for_index)
     data_dirs = [folder for folder in folders if folder.node is not None]
-    return max(data_dirs, key=_rank, default=None)
+    return max(data_dirs, key=_rank_for_index, default=None)
 
 
-def _rank(folder: Folder) -> tuple[float, ...]:
+def _rank_for_index(folder: Folder) -> tuple[float, ...]:
     """Return a sort key by which the best folder for the index is the greatest.
 
     The folder that became a data directory last wins. After that come a folder with the node's
