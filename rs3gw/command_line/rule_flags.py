@@ -9,7 +9,7 @@ command as an `Operation`, and passes `TAKES` and `SWITCHES` to it.
 
 from replication.core.rule_options import OPTIONS, Commands, names_offered_by
 
-# The flags of the options that do not simply get a flag of their own name. Each word is one flag,
+# Most options get one flag of the same name; these are the exceptions. Each word is one flag,
 # written as `flag=field`, or as `field` if both have the same name. So both `--prefix` and
 # `--filter` set the REST field `filter`.
 _RENAMED_FLAGS = {

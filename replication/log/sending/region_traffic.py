@@ -33,7 +33,7 @@ from rs3gw.common.releases import Level, fallback_for
 
 
 class TrafficQuery(TypedDict):
-    """The request. `backlog_of` is a bucket's name or `*`; without it, only rates are returned."""
+    """A request for a node's rates, and for the backlog of the bucket `backlog_of` (`*`: all)."""
 
     backlog_of: NotRequired[str]
 
@@ -123,7 +123,7 @@ def read(*, backlog_of: str = "") -> RegionTraffic:
 def _is_too_old(node: NodeInfo) -> bool:
     """Return whether a node runs a release that lacks the endpoint `TRAFFIC`.
 
-    A node's `level` is its release. The decorator only marks code that exists for nodes of 0.5.0.
+    The endpoint is new in 0.6.0. The decorator only marks this as code for nodes that run 0.5.0.
     """
     return node.level < Level.V0_6_0
 

@@ -88,8 +88,8 @@ def take_turn() -> None:
     while not current.is_done and current.due_at <= clock.monotonic() < ends_at:
         page = list(listed.filter(name__gt=current.last_name)[: unknown_files.BATCH_ROWS])
         if page:
-            is_final = _review(page, takeover_ms_by_disk)
-            if not is_final:
+            is_decided = _review(page, takeover_ms_by_disk)
+            if not is_decided:
                 current.must_repeat = True
             current.last_name = page[-1].name
         else:
@@ -114,13 +114,13 @@ def _recent_takeovers() -> dict[str, int]:
 
 
 def _is_active_among_several_nodes() -> bool:
-    """Return whether the region has several nodes, and this one counts in their majorities."""
+    """Return whether the region has several nodes, and this node counts in their majorities."""
     node_count = len(cluster.snapshot().rows)
     return node_count >= 2 and cluster.has_vote()
 
 
 def _review(page: Sequence[UnknownFile], takeover_ms_by_disk: Mapping[str, int]) -> bool:
-    """Take the files of one page off the list if they belong to no lost object.
+    """Remove a page's files from the list of unknown files, unless a lost object may need them.
 
     Return False if the page must be reviewed again: a member has not answered, or a member uses a
     file's body for an object that has not reached this node yet.
@@ -140,7 +140,7 @@ def _review(page: Sequence[UnknownFile], takeover_ms_by_disk: Mapping[str, int])
     # A region that was restored from a backup has forgotten the objects that were written after
     # that backup. So the members' answers prove nothing about a file from before the restore.
     restored_ms = cluster.snapshot().removals.restored_ms
-    names_to_release, is_final = [], True
+    names_to_release, is_decided = [], True
     for row in page:
         sha256, written_ms = pieces.hash_of(row.name), clock.to_ms(row.written_at)
         deletions_ms = [answer[sha256] for answer in answers if sha256 in answer]
@@ -153,8 +153,8 @@ def _review(page: Sequence[UnknownFile], takeover_ms_by_disk: Mapping[str, int])
         if is_referenced(sha256):
             names_to_release.append(row.name)
         elif IN_USE in deletions_ms:
-            is_final = False
+            is_decided = False
         elif can_be_judged and (was_deleted or safe_times.covers(written_ms)):
             names_to_release.append(row.name)
     unknown_files.forget(names_to_release)
-    return is_final
+    return is_decided

@@ -28,16 +28,14 @@ class DiskGuide:
     headline: str
     # Sentences on the repair, on weakened protection, and on what could not be taken into account.
     detail: str
+    # These two numbers are None while they are not known.
     unreadable_objects: int | None
     disks_may_fail: int | None
     steps: list[DiskStep]
 
 
 def current(protection: Protection, may_fail: MayFail) -> DiskGuide:
-    """Return the guide for the present state of the region.
-
-    In the guide, `unreadable_objects` and `disks_may_fail` are None while they are not known.
-    """
+    """Return the guide for the present state of the region."""
     disk_steps = steps(protection)
     # `unknown` is a text, which says what the count of survivable failures had to leave out.
     caveats = may_fail.unknown

@@ -1,24 +1,22 @@
 """Decides what the census records for each body, and reuses the result for similar bodies.
 
-A *body* is the stored bytes of an object. The nodes of the region (the cluster) keep it as *files*,
+A *body* is the stored bytes of an object. The nodes of the region (the cluster) keep it as files,
 which are whole copies or erasure-coded pieces. The *census* is the background task that counts
-these files and queues repairs. For each body, it calls `Verdicts.on` and gets a `Verdict`:
+these files and queues repairs. For each body, it calls `Verdicts.on` and stores the `Verdict`.
 
-- the body's new `Count`, a database row that says which nodes have which files;
-- this node's next `Step` for the body, such as to fetch a missing copy or to delete a spare copy.
+For example, a body should have copies on nodes A and B, and only A has one. On node B:
 
-The step is chosen by a `body_steps.Decision`, which is too costly to compute for every write. But
-most bodies that the census looks at are new writes. They differ only in their *holders* (the nodes
-that should store them), and in which holders have reported their copy so far. A region of five
-nodes has a few dozen such cases, however many bodies it gets. So one verdict is cached per case.
+1. `body.facts` has what B's database knows about the body, including the previous count.
+2. A `Decision` compares the files that exist with those that should exist. The body is not
+   *protected*, because the running nodes have too few copies. It is not *settled* either, which
+   would mean that it needs no repair and no move.
+3. The verdict has the body's new `Count`, a database row that says that A has a copy, and B's next
+   `Step`, which is to fetch a copy.
 
-A body is *protected* if its files on the running nodes are worth as many copies as it should have,
-wherever those files are. It is *settled* if it needs no repair and no move. Its `Use` is one of:
-
-- `NEEDED`: an object or an upload requires the body's files on the nodes.
-- `KEPT`: something refers to the body but wants no copies on the nodes, such as an object that has
-  moved to an external store.
-- `UNUSED`: nothing refers to the body, so its files are to be deleted.
+A `Decision` is too costly to compute for every write. But most bodies that the census looks at are
+new writes. They differ only in their *holders* (the nodes that should store them), and in which
+holders have reported their copy so far. A region of five nodes has a few dozen such cases, however
+many bodies it gets. So one verdict is cached per case.
 """
 
 from collections.abc import Hashable
@@ -51,10 +49,11 @@ class Verdict:
             so `decision.body.size_bytes` is valid only for that body.
         step: This node's next step for the body.
         count: The body's new row in the census's table `RegionBody`; None if it needs no row.
-        keeps_time: Whether the new row keeps the timestamp of the old row; see `_keeps_time`.
+        keeps_time: Whether the new row keeps the old row's `since_ms`; see `_keeps_since_ms`.
         own_files: This node's files, if they have changed and must be reported to the other
             nodes; otherwise None.
-        is_loss: Whether this node has lost a file of a needed body, which is now not protected.
+        is_loss: Whether this node has lost a file of a body that an object or an upload needs, and
+            the body is not protected now.
         concerns_queue: Whether the repair queue must be updated: the body has an item there, may
             need an item, or has a file that is marked as about to be deleted.
     """
@@ -69,10 +68,11 @@ class Verdict:
 
 
 class Verdicts:
-    """Computes and caches verdicts for one state of the region. A new state needs a new instance.
+    """Computes and caches verdicts for one snapshot of the region.
 
     Args:
-        view: That state: the nodes, this node's disks, and `plan`, which gives a body's holders.
+        view: The snapshot: the nodes, this node's disks, and `plan`, which gives a body's holders.
+            A new snapshot needs a new instance.
         requested: A step that is requested for every body given to `on`, or None. The request comes
             from a job, which is a long task over many bodies, such as emptying a disk.
         disk: The ID of the disk whose files the requested step concerns; "" for no certain disk.
@@ -112,29 +112,32 @@ class Verdicts:
     def _new_verdict(self, body: Body) -> Verdict:
         """Compute the verdict for a body, without the cache."""
         facts, region = body.facts, self._view.region
-        # `state` is the same knowledge about the body, in the form that `Decision` takes.
+        # Decide on this node's step. `state` is the input of `Decision`, built from the facts.
         state = body_states.state_of(body, self._view)
-        if new_request := _request_for(facts, state, self._requested):
+        if new_request := _step_to_request(facts, state, self._requested):
             state.requested, state.requested_disk = new_request, self._disk
         decision = _decide(state, region)
         # `is_marked` means that a file of the body on this node is about to be deleted.
         # `step_with_mark` then finishes that deletion, unless a check or a send is due first.
         step = decision.step_with_mark() if facts.is_marked else decision.step
-        old, new = facts.last_count, _new_count(facts, decision, region)
+
+        # Count the body's files, and compare this node's files with the previous count.
+        old_count, new_count = facts.last_count, _new_count(facts, decision, region)
         # `held` maps each node's ID to its files of the body, and `region.own` is this node's ID.
-        own_files_before = old.held.get(region.own, ()) if old else ()
-        own_files_now = new.held.get(region.own, ()) if new else ()
+        own_files_before = old_count.held.get(region.own, ()) if old_count else ()
+        own_files_now = new_count.held.get(region.own, ()) if new_count else ()
         # `pieces_in` gives the set of files, whole copies too, without their disks. So a file that
         # has only moved to another disk is not lost.
         lost_files = holdings.pieces_in(own_files_before) - holdings.pieces_in(own_files_now)
-        # `decision.wanted` compares the files that should exist with those that do. So its
-        # `is_protected` is about the files that exist now, not about the planned files.
         return Verdict(
             decision=decision,
             step=step,
-            count=new,
-            keeps_time=bool(old and new and _keeps_time(old, new, decision, region)),
+            count=new_count,
+            keeps_time=bool(
+                old_count and new_count and _keeps_since_ms(old_count, new_count, decision, region)
+            ),
             own_files=None if own_files_before == own_files_now else own_files_now,
+            # `wanted.is_protected` says whether the files that exist now are enough.
             is_loss=bool(lost_files)
             and state.use is Use.NEEDED
             and not decision.wanted.is_protected,
@@ -148,7 +151,7 @@ def _is_erasure_coded(body: Body, view: View) -> bool:
     return data_piece_count > 1
 
 
-def _request_for(facts: Facts, state: BodyState, by_job: Step | None) -> Step | None:
+def _step_to_request(facts: Facts, state: BodyState, job_request: Step | None) -> Step | None:
     """Return the step to request for a body; None to leave the body's present request as it is.
 
     The first of these rules that applies decides:
@@ -160,25 +163,22 @@ def _request_for(facts: Facts, state: BodyState, by_job: Step | None) -> Step | 
     3. Any other request of a job applies only if the body has no earlier request.
 
     Args:
-        by_job: The step that a job asks for, or None. `state.requested` is the earlier request.
+        job_request: The step that a job asks for, or None. The earlier one is `state.requested`.
     """
-    if by_job is Step.SEND and state.requested is not Step.CHECK:
-        return by_job
+    if job_request is Step.SEND and state.requested is not Step.CHECK:
+        return job_request
     if facts.item and facts.item.kind == Step.DELETE and state.use is not Use.UNUSED:
-        # Its file may be in the trash already.
+        # A deletion that was interrupted by a crash may have moved the file to the disk's trash.
         return Step.STAT
-    return None if state.requested else by_job
+    return None if state.requested else job_request
 
 
 def _decide(state: BodyState, region: RegionState) -> Decision:
     """Return the decision for a body, and set `state.was_protected` if the body is protected now.
 
-    `was_protected` tells a repair from the completion of a new write. The flag is set if the body
-    has ever been protected, or is too old to be a new write. Further files of such a body must
-    leave some disk space free for clients, while the files of a new write may use that space.
-
-    The flag is thus an input of the decision. So the decision is made again if the flag has just
-    been set and the body still needs work.
+    The flag is an input of the decision. If it is set, a missing file is a repair, which must leave
+    some disk space free for clients. Otherwise the file completes a new write, and may use that
+    space. So an unsettled body is decided again if the flag has just been set.
     """
     decision = Decision(state, region)
     if state.was_protected or not decision.wanted.is_protected:
@@ -193,12 +193,12 @@ def _new_count(facts: Facts, decision: Decision, region: RegionState) -> Count |
     No row is kept for a small body that is stored only in the database, nor for a body that is not
     needed and of which no node has a file.
     """
-    # `state.held` has the files of each node. `state.nodes` is the set of the nodes that have a
-    # whole copy. It differs from `Count.nodes` below, which is a text and lists pieces too.
     state = decision.body
+    # A body is needed if an object or an upload requires its files on the nodes. It is not needed
+    # if nothing refers to it, or if its object has moved to an external store, for example.
     is_needed = state.use is Use.NEEDED
     if state.is_inline and state.nodes <= {region.own}:
-        # The body is in the database, and no other node has a file of it.
+        # The body is in the database, and no other node has a whole copy of it.
         return None
     if not is_needed and not state.held:
         return None
@@ -218,34 +218,34 @@ def _new_count(facts: Facts, decision: Decision, region: RegionState) -> Count |
     )
 
 
-def _keeps_time(old: Count, new: Count, decision: Decision, region: RegionState) -> bool:
-    """Return whether a body's new count keeps the timestamp of its old count.
+def _keeps_since_ms(old: Count, new: Count, decision: Decision, region: RegionState) -> bool:
+    """Return whether a body's new count keeps the timestamp `since_ms` of the old count.
 
-    The timestamp says since when the body has been in its present condition, such as unused or
-    short of copies. It restarts when the body becomes needed or unneeded. Otherwise it is kept if
-    the counted files are the same, or if they have changed while the body was already lacking
-    something. The three last branches differ in what counts as lacking.
+    The timestamp says since when the body has been unused, or short of copies. It is used to tell
+    a new write, whose copies are still on their way, from a body that has long lacked copies. The
+    first of these rules that applies decides:
+
+    1. The body has become needed or unneeded: the timestamp restarts.
+    2. The counted files are the same: the timestamp is kept.
+    3. The files have changed: the timestamp is kept only if the old count was already incomplete.
     """
     if old.is_needed != new.is_needed:
         return False
-    # `Count.nodes` is a text with one word for each counted file: the node's ID for a node's first
-    # whole copy, and `ID/k/n` for any other file.
+    # `Count.nodes` is a text with one word for each counted copy or piece.
     if old.nodes == new.nodes:
         return True
     wanted_files = decision.wanted
     if wanted_files.is_plain:
-        # No node has, or is to get, anything but one whole copy, so it is enough to count words.
-        # Copies on stopped nodes count too. A pending move is no lack here: if the body had all its
-        # copies, each change of its files restarts the timestamp.
+        # The usual case: the body has only whole copies, at most one per node. The old count was
+        # incomplete if it had too few copies, including those on stopped nodes.
         old_copy_count = len(old.nodes.split())
         return old_copy_count < wanted_files.copy_count
     if wanted_files.is_protected:
-        # The body has pieces or several copies on a node, and is protected now. Here any pending
-        # work counts as a lack, so the timestamp is kept during a move too.
+        # The body has pieces or several copies on a node, and now has enough of them. The old count
+        # was incomplete if any repair or move was pending.
         return not old.is_settled
-    # The body is short of files now, and keeps its timestamp only if it was short before. Words
-    # cannot be counted, because a piece is worth less than a copy. `strength` says how many copies
-    # the old files on running nodes are worth: six pieces of which four are needed survive two
-    # failed disks, as three copies do.
+    # The same kind of body, but with too few files now. The old count was incomplete if its files
+    # on running nodes were worth too few copies. For example, six pieces of which four are needed
+    # have a `strength` of three copies, because both survive two failed disks.
     old_worth_in_copies = strength(old.held, region.up, region)
     return old_worth_in_copies < wanted_files.copy_count

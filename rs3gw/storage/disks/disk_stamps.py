@@ -3,23 +3,29 @@
 The database is called the *index*, because it lists the objects. A node with an old index would
 take the files of newer objects for garbage, and delete them. To detect that, each disk has a
 *stamp*: a small file with a *generation* number, which rises after the disk's files have changed.
-The index records which generation each disk should have. Background work calls `compare` to check
-the stamps, and `renew_changed` to write new ones. The node reacts to a mismatch as follows:
+The index records which generation each disk should have. If it expects 100, a stamp can say:
 
-- A disk that is older or newer than the index is scanned again, to learn which files it has.
-- On a newer disk, files that the index does not know are kept, and not deleted as garbage.
-- If a disk is newer and the node had no other node from which it could learn the missing objects,
-  the node becomes *unconfirmed*: it deletes and sends nothing until a person confirms it.
+- 100 (`Age.SAME`): All is well.
+- 90 (`Age.OLDER`): The disk is an old copy. It is scanned again, to learn which files it has.
+- 110 (`Age.NEWER`): The index is an old copy. The disk is scanned again, and the files that the
+  index does not know are protected from deletion. If no other node can supply the missing objects,
+  the node also becomes *unconfirmed*: it deletes and sends nothing until a person confirms it.
 
-A stamp and the index cannot be written atomically, so the index records a range in `Expected`. The
-node sets `issued` before it writes a stamp, and `written` afterwards. `noticed` is a generation
-that this index did not issue, but to which the node has already reacted. A disk is `Age.OLDER` if
-its generation is below `written`, and `Age.NEWER` if it is above both `issued` and `noticed`.
-Anything in between is a match, `Age.SAME`.
+A stamp and the index cannot be written atomically, so the index really accepts a range of
+generations for each disk. That range is an `Expected`, with these bounds:
 
-The node's data directory can have files of objects too, and then also gets a stamp. A `Folder` is a
-disk or the data directory. `Folder.run` makes a call in a thread of that disk, and `Wait` says how
-long to wait if the disk is slow.
+- `written`, the lower bound, is raised after a stamp is written.
+- `issued`, the upper bound, is raised before a stamp is written.
+- `noticed` extends the upper bound to a newer stamp to which the node has already reacted.
+
+The entry points are:
+
+- Background work calls `compare` to check the disks, and then `renew_changed` to stamp them.
+- It does the same with `compare_data_directory` and `renew_data_directory` for the node's data
+  directory, which can have files of objects too. A `Folder` is a disk or the data directory.
+- `ages`, `age_of_data_directory` and `has_newer_disk` only read, for a start or a recovery.
+- `accept` and `note_restore` announce an intended mismatch: an added disk or a restored index.
+- `renew` stamps a disk before a backup of the index is written to that disk.
 """
 
 import json
@@ -48,14 +54,13 @@ from rs3gw.storage.models import DiskStamp
 
 logger = logging.getLogger(__name__)
 FILE_NAME = "stamp.json"
-# The name of the row of `DiskStamp` that applies to every disk without a row of its own. A restore
-# of the index writes this row.
+# The key of the `DiskStamp` row for all disks without a row of their own; see `note_restore`.
 ANY_DISK = "any"
 # The shortest time in seconds between two stamps on a disk that keeps changing.
 PAUSE_SECONDS = 5
 # The longest wait in seconds for the lock under which stamps are compared and written.
 LOCK_SECONDS_MAX = 60.0
-_ROWS = "SELECT disk, written, issued, noticed, contents FROM storage_diskstamp"
+_SELECT_EXPECTED = "SELECT disk, written, issued, noticed, contents FROM storage_diskstamp"
 # Returns whether this node's region (its cluster) has any other node. A `Slot` is a function whose
 # implementation is connected at the start, in `rs3gw.wiring`.
 has_other_members: Slot[[], bool] = Slot()
@@ -73,7 +78,9 @@ def expectations() -> Expectations:
     return Expectations(
         {
             disk_id: Expected(written, issued, noticed, contents)
-            for disk_id, written, issued, noticed, contents in database.fetch_all(_ROWS, ())
+            for disk_id, written, issued, noticed, contents in database.fetch_all(
+                _SELECT_EXPECTED, ()
+            )
         }
     )
 
@@ -90,22 +97,23 @@ def read_file(root: Path) -> Stamp:
         return Stamp()
 
 
-def _read(folder: Folder) -> Stamp:
-    """Return a folder's stamp; raise `OSError` if its disk is not mounted."""
+def _read_stamp(folder: Folder) -> Stamp:
+    """Return a folder's stamp; raise `OSError` if the folder's disk is not mounted."""
     stamp = read_file(Path(folder.root))
     # Check this after the read, because a disk that is gone by then seems to have generation 0.
     folder.require_mounted()
     return stamp
 
 
-def _read_all(disks: Iterable[Disk], wait: Wait) -> dict[Disk, Stamp]:
-    """Return the stamp of each disk, except those that are gone or do not answer."""
-    found = {}
+def _read_stamps(disks: Iterable[Disk], wait: Wait) -> dict[Disk, Stamp]:
+    """Return the stamp of each disk, leaving out disks that are gone or do not answer."""
+    stamps = {}
     for disk in disks:
         folder = disk_folder(disk)
+        # `run` makes the call in a thread of the disk; `wait` limits the wait for a slow disk.
         with suppress(OSError):
-            found[disk] = folder.run(partial(_read, folder), wait=wait)
-    return found
+            stamps[disk] = folder.run(partial(_read_stamp, folder), wait=wait)
+    return stamps
 
 
 def _present_disks() -> list[Disk]:
@@ -122,14 +130,14 @@ def compare(wait: Wait = Wait.BRIEFLY) -> list[Disk]:
     Returns:
         The disks whose stamps could be read, whether or not they matched.
     """
-    stamps = _read_all(_present_disks(), wait)
+    stamps = _read_stamps(_present_disks(), wait)
     expected = _cached_expectations() if stamps else Expectations()
     disk_ages = (expected[disk.id].age_of(stamp.generation) for disk, stamp in stamps.items())
     if any(age is not Age.SAME for age in disk_ages):
         # Another thread may just be writing a stamp. So read again under the lock before reacting.
         with _locked():
-            stamps = _read_all(stamps.keys(), wait)
-            _react(stamps)
+            stamps = _read_stamps(stamps.keys(), wait)
+            _handle_mismatches(stamps)
     return list(stamps)
 
 
@@ -144,7 +152,7 @@ def ages(*, leave_out: Collection[str]) -> dict[str, tuple[Age, bool]]:
         a node that was alone in its region.
     """
     disks = (disk for disk in _present_disks() if disk.path not in leave_out)
-    stamps = _read_all(disks, Wait.BRIEFLY)
+    stamps = _read_stamps(disks, Wait.BRIEFLY)
     expected = expectations()
     return {
         disk.path: (expected[disk.id].age_of(stamp.generation), stamp.is_alone)
@@ -155,13 +163,13 @@ def ages(*, leave_out: Collection[str]) -> dict[str, tuple[Age, bool]]:
 def has_newer_disk() -> bool:
     """Return whether any disk is newer than the index."""
     expected = expectations()
-    stamps = _read_all(_present_disks(), Wait.FULLY)
+    stamps = _read_stamps(_present_disks(), Wait.FULLY)
     return any(
         expected[disk.id].age_of(stamp.generation) is Age.NEWER for disk, stamp in stamps.items()
     )
 
 
-def _react(stamps: Mapping[Disk, Stamp]) -> None:
+def _handle_mismatches(stamps: Mapping[Disk, Stamp]) -> None:
     """Handle the disks whose stamps do not match the index, as the module's docstring describes.
 
     The index then adopts these stamps, so that each mismatch is handled only once.
@@ -178,22 +186,23 @@ def _react(stamps: Mapping[Disk, Stamp]) -> None:
     for disk, age in disk_ages.items():
         if age is Age.SAME:
             continue
-        _log_difference(disk.path, age)
+        _log_mismatch(disk.path, age)
         if age is Age.NEWER:
-            # Protect the disk's unknown files from being deleted as garbage.
+            # Protect the files that the index does not know from being deleted as garbage.
             blind_periods.record_used_disk(disk.id)
         # A disk that is marked as not indexed is scanned again.
         disk_list.update_disk(disk.id, is_indexed=False, returned_ms=clock.now_ms())
-        _accept(disk.id, stamps[disk])
+        _adopt_stamp(disk.id, stamps[disk])
 
 
 def _mark_unconfirmed(newer: Sequence[Disk]) -> None:
-    """Mark this node as unconfirmed because of these newer disks, unless it is marked already."""
+    """Mark this node as unconfirmed because of these newer disks, unless a mark exists already."""
     if node_confirmation.has_unconfirmed_mark():
         return
     reason = describe_newer_disks([disk.path for disk in newer])
-    # The actor is the ID under which this node writes changes. It is recorded as "shared" because
-    # the newer index, which was replaced by this older one, has written changes under it too.
+    # The actor is this node's writer ID. The lost, newer index has already numbered changes under
+    # that ID, so other regions would skip this index's next changes as old. `shared_actor` notes
+    # that the node needs a new ID.
     node_confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=identity.load().actor)
     logger.error("this node deletes and sends nothing until it is confirmed. %s", reason)
 
@@ -202,21 +211,23 @@ def accept(disk: Disk) -> None:
     """Make the index adopt a disk's stamp, because a person has deliberately added the disk."""
     with _locked():
         # There is one stamp, or none if the disk does not answer.
-        for stamp in _read_all([disk], Wait.FULLY).values():
-            _accept(disk.id, stamp)
+        for stamp in _read_stamps([disk], Wait.FULLY).values():
+            _adopt_stamp(disk.id, stamp)
 
 
-def _accept(folder_id: str, stamp: Stamp) -> None:
-    """Record a folder's present stamp in the index, so that it no longer counts as a mismatch."""
-    known = expectations()[folder_id]
-    noticed = max(known.noticed, stamp.generation)
+def _adopt_stamp(folder_id: str, stamp: Stamp) -> None:
+    """Record a folder's present stamp in the index, so that the stamp counts as a match."""
+    previous = expectations()[folder_id]
+    noticed = max(previous.noticed, stamp.generation)
     # `written` makes this generation no longer older, and `noticed` makes it no longer newer.
-    # `contents` (see `_contents_of`) is left empty, so the folder is due for a new stamp.
-    _store({folder_id: Expected(written=stamp.generation, issued=known.issued, noticed=noticed)})
+    # The fingerprint (`contents`) is left empty, so the folder is due for a new stamp.
+    _save_expected(
+        {folder_id: Expected(written=stamp.generation, issued=previous.issued, noticed=noticed)}
+    )
 
 
 def age_of_data_directory() -> Age:
-    """Return whether the data directory is older than the database, newer, or of the same time.
+    """Return whether the data directory is older than the index, newer, or a match.
 
     The database is read without the cache. The cache's own connection would change the database's
     files when it closes, and `rs3gw check` must change nothing.
@@ -226,15 +237,14 @@ def age_of_data_directory() -> Age:
 
 def _age_of(folder: Folder, expected: Expectations) -> Age:
     """Read a folder's stamp, and return how the folder compares with the index."""
-    return expected[folder.id].age_of(_read(folder).generation)
+    return expected[folder.id].age_of(_read_stamp(folder).generation)
 
 
 def compare_data_directory(read_again: Callable[[], None]) -> None:
     """Notice that the data directory or the database was replaced by a copy from another time.
 
-    The only reaction is a new scan of the directory. Its unknown files need no protection here,
-    because `blind_periods` already records, outside the database, the periods whose writes the
-    index may have missed.
+    The only reaction is a new scan of the directory. Files that the index does not know are already
+    protected from deletion by `blind_periods`.
 
     Args:
         read_again: Is called after a mismatch, and must schedule a scan of the directory's files.
@@ -246,38 +256,39 @@ def compare_data_directory(read_again: Callable[[], None]) -> None:
     # Another process may just be writing a stamp. So compare again under the lock before reacting.
     with _locked():
         if (age := age_of_data_directory()) is not Age.SAME:
-            _log_difference(folder.root, age)
+            _log_mismatch(folder.root, age)
             read_again()
-            _accept(folder.id, _read(folder))
+            _adopt_stamp(folder.id, _read_stamp(folder))
 
 
-def _log_difference(path: str, age: Age) -> None:
+def _log_mismatch(path: str, age: Age) -> None:
     """Log that a folder is older or newer than the index."""
     logger.warning("%s is %s than the index, and is read again", path, age.name.lower())
 
 
 def note_restore(*, restored: int, found: int) -> None:
-    """Record the generation of an index that was just restored from a backup.
+    """Record that the index was restored from a backup, so that no disk counts as newer.
 
-    The disks may be newer than the restored index. That is expected, so their present generations
-    are recorded as noticed, and do not count as newer afterwards.
+    A restored index has no expected generations for single disks, so one row for `ANY_DISK` covers
+    them all. That row accepts every generation that is on the disks now, in a stamp or as the
+    number of a backup of the index (see `renew`).
 
     Args:
-        restored: The generation of the restored backup. A generation is normally a Unix time, so
-            the time of the backup can serve as one.
-        found: The generation of the newest backup of the index that the node keeps on its disks.
+        restored: The generation that the restored index has reached. A generation is normally a
+            Unix time, so this can be the time of the backup.
+        found: The number of the newest backup of the index on the disks.
     """
-    stamps = _read_all(_present_disks(), Wait.FULLY).values()
+    stamps = _read_stamps(_present_disks(), Wait.FULLY).values()
     noticed = max([found, *(stamp.generation for stamp in stamps)])
-    _store({ANY_DISK: Expected(issued=restored, noticed=noticed)})
+    _save_expected({ANY_DISK: Expected(issued=restored, noticed=noticed)})
 
 
 def renew_changed(disks: Iterable[Disk]) -> None:
-    """Write new stamps on those of these disks whose files have changed.
+    """Write new stamps on the given disks whose files have changed.
 
     The other disks are not touched, so that they can stay asleep.
     """
-    due = [disk for disk in disks if disk.is_working and _is_due(disk.id)]
+    due = [disk for disk in disks if disk.is_working and _needs_stamp_now(disk.id)]
     if due:
         _stamp_disks(due, above=0, wait=Wait.BRIEFLY)
 
@@ -295,18 +306,19 @@ def renew_data_directory() -> bool:
     may_be_stamped = _has_had_object_files(folder.id) and node_confirmation.is_confirmed()
     if not may_be_stamped:
         return False
-    if _is_due(folder.id):
+    if _needs_stamp_now(folder.id):
         with _locked():
-            _stamp([folder], above=0, wait=Wait.FULLY)
+            _stamp_folders([folder], above=0, wait=Wait.FULLY)
     return _has_changed(folder.id)
 
 
+# Returns whether the folder with a given ID has ever had files of objects.
 _has_had_object_files = cached_while_quiet(disk_totals.has_rows)
 
 
-def _is_due(folder_id: str) -> bool:
+def _needs_stamp_now(folder_id: str) -> bool:
     """Return whether a folder has changed, and its last stamp is at least `PAUSE_SECONDS` old."""
-    # A generation is normally the Unix time of its stamp (see `_stamp`), so it gives the age.
+    # A generation is normally the Unix time of its stamp, so it gives the age.
     age_seconds = clock.now() - _cached_expectations()[folder_id].issued
     # The age is negative if the clock was set back, and that must not hold up the next stamp.
     is_recent = 0 <= age_seconds < PAUSE_SECONDS
@@ -315,11 +327,11 @@ def _is_due(folder_id: str) -> bool:
 
 def _has_changed(folder_id: str) -> bool:
     """Return whether a folder's fingerprint has changed since its last stamp."""
-    return _cached_expectations()[folder_id].contents != _contents_of(folder_id)
+    return _cached_expectations()[folder_id].contents != _fingerprint(folder_id)
 
 
 @cached_while_quiet
-def _contents_of(folder_id: str) -> str:
+def _fingerprint(folder_id: str) -> str:
     """Return a fingerprint that changes whenever a folder needs a new stamp.
 
     The fingerprint changes when the folder gains or loses a file. It also changes when the node
@@ -355,15 +367,15 @@ def _stamp_disks(disks: Sequence[Disk], above: int, wait: Wait) -> int:
     disk could be written.
     """
     with _locked():
-        stamps = _read_all(disks, wait)
-        _react(stamps)
+        stamps = _read_stamps(disks, wait)
+        _handle_mismatches(stamps)
         if not node_confirmation.is_confirmed():
             return 0
         readable_folders = [disk_folder(disk) for disk in stamps]
-        return _stamp(readable_folders, above, wait)
+        return _stamp_folders(readable_folders, above, wait)
 
 
-def _stamp(folders: Sequence[Folder], above: int, wait: Wait) -> int:
+def _stamp_folders(folders: Sequence[Folder], above: int, wait: Wait) -> int:
     """Write a stamp with the next generation number into these folders, and into the database.
 
     The number is the present Unix time, raised if necessary to exceed `above` and every generation
@@ -374,18 +386,21 @@ def _stamp(folders: Sequence[Folder], above: int, wait: Wait) -> int:
     expected = expectations()
     highest_known = max([above, *(row.highest for row in expected.values())])
     generation = max(highest_known + 1, int(clock.now()))
-    contents = {folder.id: _contents_of(folder.id) for folder in folders}
+    contents = {folder.id: _fingerprint(folder.id) for folder in folders}
     # Record the number as issued, write the stamps, and then record it as written. In this order, a
     # crash between any two steps leaves no mismatch.
-    _store({folder.id: replace(expected[folder.id], issued=generation) for folder in folders})
+    _save_expected(
+        {folder.id: replace(expected[folder.id], issued=generation) for folder in folders}
+    )
     stamp = Stamp(generation, is_alone=not has_other_members())
     written_rows = {}
     for folder in folders:
         if _write(folder, stamp, wait):
+            # `noticed` is reset, because the new generation is higher.
             written_rows[folder.id] = Expected(
                 written=generation, issued=generation, contents=contents[folder.id]
             )
-    _store(written_rows)
+    _save_expected(written_rows)
     return generation if written_rows else 0
 
 
@@ -404,8 +419,8 @@ def _write(folder: Folder, stamp: Stamp, wait: Wait) -> bool:
     return True
 
 
-def _store(rows: Mapping[str, Expected]) -> None:
-    """Save the expected generations of some folders in one transaction, and flush it to disk."""
+def _save_expected(rows: Mapping[str, Expected]) -> None:
+    """Save the expected generations of some folders in one durable transaction."""
 
     def write() -> None:
         if connection.vendor == "postgresql":
