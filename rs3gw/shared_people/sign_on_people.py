@@ -9,10 +9,15 @@ and allauth's `SocialAccount`.
 A register is named by the person's *sign-on ID*, a hash of the provider's address and of the
 provider's ID for the person. These registers never leave the cluster.
 
-A login is also recorded in a *confirmation* (see `sign_on_registers`), which has the groups that
-the provider has named, and a counter that is higher in a later confirmation. Confirmations do reach
-other clusters (regions), so that a person who has lost a group loses its rights everywhere. A
-confirmation can only take rights away, so another region can never give a person any rights here.
+A register can be out of date: the person may since have logged in again, even in another cluster,
+and have lost a group at the provider. To detect this, `sign_on_registers` keeps a *confirmation* of
+each person's latest login, which does reach other clusters. It has two keys that matter here:
+
+- "revoked": despite its name, a sequence number that is higher in a later confirmation.
+- "groups": the groups that the provider named at that login. It is absent after a person's removal.
+
+If the confirmation is newer than the register, `_apply` lowers the person's role to what these
+groups allow. It never raises the role, so another cluster cannot give a person any rights here.
 """
 
 from collections.abc import Callable, Iterator
@@ -49,8 +54,7 @@ class SignOnPerson(TypedDict):
             the same text, because logins end when it changes.
         role: The person's role, or "" for none.
         groups: The person's groups at the provider.
-        confirmation: The counter of the latest confirmation that the publishing node knew. A node
-            that knows a later confirmation lowers the role to what the groups in it allow.
+        confirmation: The sequence number of the latest confirmation that the publishing node knew.
     """
 
     subject: str
@@ -84,7 +88,6 @@ def publish(user: User) -> None:
         no_password=user.password,
         role=services.role_of(user) or "",
         groups=sso_roles.groups_of(sso_roles.claims_of(account)),
-        # The counter is named `revoked`, as confirmations are stored like revocations of sessions.
         confirmation=sign_on_registers.last_confirmation(sign_on_id)["revoked"],
     )
     if value != SIGN_ON_PEOPLE.read(sign_on_id):
@@ -92,21 +95,20 @@ def publish(user: User) -> None:
 
 
 def pending_changes() -> Iterator[Callable[[], None]]:
-    """Yield a function for each user who still has to be published; calling it publishes the user.
+    """Yield a ready-made call of `publish` for each user who still has to be published.
 
-    These are the users who have no register, or whose register has a higher role than the user has
-    on this node. This catches up on what could not be published earlier, for example before the
-    other nodes were upgraded.
+    This catches up on calls of `publish` that wrote nothing. It covers the users who have no
+    register, and the users whose role on this node is lower than the role in their register.
     """
     has_provider = bool(settings.RS3GW_OIDC_ISSUER)
     if not has_provider or not login_registers.can_share():
         return
-    # The roles from the lowest to the highest, beginning with no role.
-    ranks = ["", *Role]
+    # "" stands for no role.
+    role_order = ["", *Role]
     for account in SocialAccount.objects.select_related("user"):
         published = SIGN_ON_PEOPLE.read(sso_roles.id_of(account.uid))
         role_here = services.role_of(account.user) or ""
-        if published is None or ranks.index(role_here) < ranks.index(published["role"]):
+        if published is None or role_order.index(role_here) < role_order.index(published["role"]):
             yield partial(publish, account.user)
 
 
@@ -122,8 +124,8 @@ def publish_removal(sign_on_id: str) -> None:
 
 def _write(sign_on_id: str, value: SignOnPerson | None) -> None:
     """Write a person's register, and after the commit wait briefly for the other nodes."""
-    # Keep this write out of the audit log: `collect_changes` catches the log's entry, and nothing
-    # uses the result. The log names the person already, and the sign-on ID would tell nothing more.
+    # Keep this write out of the audit log, which names the person already. `collect_changes`
+    # diverts the audit entry into a list, and that list is dropped.
     with audit_trail.collect_changes():
         event = write_register(SIGN_ON_PEOPLE, sign_on_id, value)
     transaction.on_commit(partial(write_modes.wait_for_members, event))
@@ -148,9 +150,8 @@ def _apply(sign_on_id: str, value: SignOnPerson | None) -> None:
     user = _save_user(user, sign_on_id, value)
     confirmation = sign_on_registers.last_confirmation(sign_on_id)
     if confirmation["revoked"] > value["confirmation"]:
-        # The person has been confirmed again since the value was written, perhaps in fewer groups.
-        # (`revoked` is the confirmation's counter.) If `groups` is None, as after the person was
-        # deleted, the person loses their role, and their logins end.
+        # The confirmation is newer than the register. If the confirmation has no groups (None), the
+        # person loses their role, and their logins end.
         sso_roles.limit_to_groups(user, confirmation.get("groups"))
     # The person's API tokens may have arrived before the person, and get their rows only now.
     token_registers.apply_tokens_of_person(sign_on_id)
@@ -165,14 +166,15 @@ def _save_user(user: User | None, sign_on_id: str, value: SignOnPerson) -> User:
     if user is None:
         # A person may have been blocked before this node had a user for them.
         user = account.user if account else User(is_active=not sources.is_blocked(sign_on_id))
-    user.username = _free_name(value["username"], user)
+    user.username = _unused_username(value["username"], user)
     user.password = value["no_password"]
     for field in _PROFILE_FIELDS:
         setattr(user, field, value["profile"].get(field, ""))
     user.save()
     user.person, _ = Person.objects.update_or_create(user=user, defaults={"sign_on_id": sign_on_id})
     role = Role(value["role"]) if value["role"] else None
-    # `member_id` is used only for the role `MEMBER`. The sign-on ID is the same on every node.
+    # A person with the lowest role, `Role.MEMBER`, needs a `member_id`. Without one, each node
+    # would make up its own random ID, so pass the sign-on ID, which all nodes share.
     services.store_role(user, role, member_id=sign_on_id)
     account = account or SocialAccount(user=user, provider=PROVIDER, uid=value["subject"])
     stored_groups = sso_roles.groups_of(sso_roles.claims_of(account))
@@ -184,7 +186,7 @@ def _save_user(user: User | None, sign_on_id: str, value: SignOnPerson) -> User:
     return user
 
 
-def _free_name(wanted: str, user: User) -> str:
+def _unused_username(wanted: str, user: User) -> str:
     """Return the wanted user name, with a number added if another person of this node has it."""
     others = User.objects.exclude(pk=user.pk)
     # Django allows 150 characters, so a long name is cut to leave room for the number.

@@ -88,7 +88,7 @@ def _ensure_generated_admin() -> tuple[str, str]:
         # The node has no seeds, but remembers other nodes from before it lost its database.
         return "", ""
     # Record that this node is the creator, so that other nodes can tell the operator whose output
-    # has the password. The record counts only once the user exists.
+    # has the password. Recording first is safe: the record is ignored until the user exists.
     first_credentials.record_creation(Credential.LOGIN)
     password = _create_generated_admin()
     return (ADMIN_USER, password) if password else ("", "")

@@ -3,16 +3,19 @@
 A *body* is the stored bytes of an object. Its files are whole copies (`k` = 1), or pieces of an
 erasure code of which any `k` restore the body. Each file goes to a separate disk.
 
-A write aims at the body's *final form*: the files that the cluster's placement map asks for. Where
-a node is full or down, another node *stands in* and takes that node's files. If some pieces still
-find no place, the outcome depends on the cause:
+This module does no I/O. `placing.placer` drives a write with a `WritePlanner`. For example, a body
+is to be stored as three pieces, on the nodes A, B and C:
+
+1. `next_files` returns one piece for each of A, B and C, and the placer sends the pieces.
+2. A and B store theirs, but C does not answer. The placer records C in the `Obstacles`.
+3. `next_files` now gives C's piece to a *stand-in*, the node D, which stores it.
+4. `next_files` returns nothing more, and `is_safe` says that the write may be acknowledged.
+
+If a piece finds no stand-in, the outcome depends on the cause:
 
 - If space is lacking, the write is refused with `NoRoom`.
-- If nodes or disks have failed, the write stores whole copies, which background repair encodes
-  later.
-
-This module does no I/O. `placing.placer` calls `WritePlanner.next_files`, sends the files, and
-calls it again with what the nodes have answered. Begin reading at that method.
+- If nodes or disks have failed, and the stored pieces are not enough, the write stores whole
+  copies, which background repair encodes later.
 
 Two types recur. `Files` maps each node to the files that the write wants it to have. `Holdings`,
 always in the argument `stored`, maps each node to the files that it has so far, grouped by disk.
@@ -74,7 +77,7 @@ class NoRoom(Exception):
 
 
 def code_for(plan: Plan, size_bytes: int) -> int:
-    """Return the `k` of the final form of a body of this size; 1 for whole copies."""
+    """Return the `k` that the placement map asks for at this body size; 1 for whole copies."""
     scheme = plan.pieces.scheme if plan.pieces else None
     return scheme.k if scheme and size_bytes >= CODED_BYTES_MIN else 1
 
@@ -83,20 +86,25 @@ def code_for(plan: Plan, size_bytes: int) -> int:
 class WritePlanner:
     """Plans the files of one body for one write.
 
-    Attributes:
-        plan: The placement map of the cluster (the "region"). `plan.pieces` describes the
-            *protection*, which is how many disks and nodes may fail, and is None until an operator
-            has set that. Despite its name it applies to whole copies too. Its main fields are:
+    The planner aims at all the files that `plan` and `factor` ask for. `rule` is the minimum at
+    which the client may get its answer. For example, a write may aim at copies on three nodes, and
+    be safe once two nodes have theirs.
 
-            - `copies`: one more than the number of disks that may fail. `node_copies` is the same
-              for nodes.
+    Attributes:
+        plan: The cluster's placement map, which says on which nodes each body belongs.
+            `plan.pieces` is the *protection*: how many disks and nodes may fail without loss. It
+            applies to whole copies too, and is None until an operator sets it. Its main fields are:
+
+            - `copies`: the number of whole copies that gives this protection: 3 if two disks may
+              fail. `node_copies` is the same for nodes: 2 if one node may fail.
             - `scheme`: the erasure code, or None if all bodies are kept as whole copies. A body has
               `scheme.pieces` pieces, of which any `scheme.k` restore it.
         own: The name of this node.
         name: The body's hash, by which the map chooses the body's nodes. While the hash is not
             known, this is a substitute of the same format.
-        k: The `k` of the body's final form, or 1 if the body has to be stored as copies for now.
-        factor: The replication factor: how many nodes get a whole copy; 0 for all nodes.
+        k: How many pieces restore the body, or 1 if this write stores whole copies.
+        factor: The replication factor: over how many nodes whole copies are spread; 0 for all
+            nodes. If the protection asks for more copies than that, some nodes get several.
         rule: What the write must achieve before it is acknowledged.
         is_accepted: Whether an object already refers to the body. Such a body is never refused for
             lack of room, and takes whatever room there is.
@@ -119,23 +127,22 @@ class WritePlanner:
         already. An empty result does not mean success: `is_safe` decides that.
 
         Raises:
-            NoRoom: The final form would not fit, even if all failed nodes and disks worked again.
+            NoRoom: The body would not fit, even if all failed nodes and disks worked again.
         """
         if self.k > 1:
-            pieces = self._pieces(stored)
+            pieces = self._plan_pieces(stored)
             if pieces and file_sets.missing_from(pieces, stored):
                 return pieces
-            # No pieces are left to send: either all are stored, or (None) some find no place. In
-            # the second case, a lack of space raises `NoRoom`. With any other cause the write goes
-            # on, because the files of earlier calls may be enough, and whole copies may fit.
             if pieces is None:
+                # Some pieces find no place. If the cause is a failure, and not a lack of space, the
+                # write goes on: the pieces stored so far may be enough, or whole copies may fit.
                 self._require_room_for_pieces(stored)
             if self.is_safe(stored):
                 return {}
         # The body is not to be encoded, or its pieces are not enough: plan whole copies.
         copies = self.copies(stored)
-        # Room matters only if copies are still unsent, or if fewer were planned than are wanted.
-        # A plan that is short only because of failures raises nothing, and is returned as it is.
+        # Check the room unless all wanted copies are stored. If failures, and not a lack of space,
+        # keep some copies out, the check passes, and the write goes on with fewer copies.
         is_complete = file_sets.are_held(copies, stored) and self._has_all_copies(copies)
         if not is_complete:
             self._require_room_for_copies(stored)
@@ -166,28 +173,28 @@ class WritePlanner:
 
     def takes_copy(self, node: str) -> bool:
         """Return whether a node is up and has room for a whole copy."""
-        return self._usable(node, k=1) > 0
+        return self._capacity_now(node, k=1) > 0
 
     @property
     def is_alone(self) -> bool:
         """Whether this node is the only node that takes bodies."""
-        return self._order == [self.own]
+        return self._ranked_nodes == [self.own]
 
     def depends_on_hash(self) -> bool:
         """Return whether the number of files that each node gets depends on the body's hash.
 
         If it does not, the write can send the files before the hash is known.
         """
-        node_count, piece_plan = len(self._order), self.plan.pieces
+        node_count, protection = len(self._ranked_nodes), self.plan.pieces
         if node_count <= 1:
             return False
-        if piece_plan and piece_plan.scheme and self.k > 1:
+        if protection and protection.scheme and self.k > 1:
             # A node has one "seat" for each piece of a body that it may hold. With as many seats as
             # pieces, every body fills all seats. With more seats, the hash chooses among them.
-            return len(piece_plan.seats) > piece_plan.scheme.pieces
+            return len(protection.seats) > protection.scheme.pieces
         only_some_get_copy = 0 < self.factor < node_count
         # If the copies do not divide evenly, the hash chooses the nodes that get more than others.
-        return only_some_get_copy or self._copy_count % node_count != 0
+        return only_some_get_copy or self._copies_wanted % node_count != 0
 
     def may_lose(self, files: Files) -> int:
         """Return how many of these files the write may abandon because their disks are slow.
@@ -197,33 +204,33 @@ class WritePlanner:
         # All the files have the same `k`, so any file tells it.
         files_of_any_node = next(iter(files.values()))
         k = files_of_any_node[0].k
-        needed = k if k > 1 else self._disks_min
+        needed = k if k > 1 else self._disks_to_acknowledge
         return sum(map(len, files.values())) - needed
 
     # Planning pieces and whole copies
 
-    def _pieces(self, stored: Holdings, *, if_repaired: bool = False) -> Files | None:
+    def _plan_pieces(self, stored: Holdings, *, if_repaired: bool = False) -> Files | None:
         """Return the pieces of each node, with stand-ins; None if not all pieces find a place.
 
         Args:
             if_repaired: Plan as if all nodes were up and all disks worked.
         """
         assert self.plan.pieces is not None
-        # `slots` gives the node that the map names for each piece, and `pieces_on` groups the
-        # pieces by node.
-        by_map = file_sets.pieces_on(self.plan.pieces.slots(self.name), self.k, stored)
-        # The map gives the name "" for a piece for which it has no node.
-        if "" in by_map or not by_map:
+        # `slots` lists a node for each piece, such as ["A", "B", "A"]. `pieces_on` groups the
+        # pieces by node, and lets each node keep the pieces that it has stored already.
+        pieces_by_node = file_sets.pieces_on(self.plan.pieces.slots(self.name), self.k, stored)
+        # The map may lack a node for some pieces (the name is then ""), or for all (no slots).
+        if "" in pieces_by_node or not pieces_by_node:
             return None
-        stand_ins = StandIns(self._order, self._zones, self.plan.pieces.node_copies)
-        room_for_files = self._with_room if if_repaired else self._usable
+        stand_ins = StandIns(self._ranked_nodes, self._zones, self.plan.pieces.node_copies)
+        capacity_of = self._capacity_if_repaired if if_repaired else self._capacity_now
 
         def fitting(node: str) -> int:
             """Return how many pieces a node can keep, which is at least as many as it has."""
-            return max(room_for_files(node, self.k), disks_with_code(stored.get(node, ()), self.k))
+            return max(capacity_of(node, self.k), disks_with_code(stored.get(node, ()), self.k))
 
         # Keep the stand-ins that have their pieces already, and then find new ones for the rest.
-        with_present_stand_ins = stand_ins.present(by_map, stored)
+        with_present_stand_ins = stand_ins.present(pieces_by_node, stored)
         return stand_ins.planned(with_present_stand_ins, stored, fitting)
 
     def copies(self, stored: Holdings) -> Files:
@@ -231,9 +238,9 @@ class WritePlanner:
 
         def fitting(node: str) -> int:
             """Return how many copies a node can keep, which is at least as many as it has."""
-            return max(self._usable(node, 1), disks_with_code(stored.get(node, ()), 1))
+            return max(self._capacity_now(node, 1), disks_with_code(stored.get(node, ()), 1))
 
-        order = self._order
+        order = self._ranked_nodes
         candidates = [node for node in order if fitting(node) > 0]
         nodes = file_sets.spread_over_zones(candidates, self._zones, self.factor or len(order))
         lacks_nodes = len(nodes) < self.rule.copies
@@ -241,30 +248,27 @@ class WritePlanner:
             # The map gives this node no bodies. But the other nodes are too few for the rule, so
             # this node keeps a copy of the write that it has received.
             nodes.append(self.own)
-        return file_sets.copies_on(nodes, self._copy_count, fitting, stored)
+        return file_sets.copies_on(nodes, self._copies_wanted, fitting, stored)
 
     def _has_all_copies(self, copies: Files) -> bool:
         """Return whether the planned copies are as many as the body should have."""
-        return sum(map(len, copies.values())) >= self._copy_count
+        return sum(map(len, copies.values())) >= self._copies_wanted
 
-    # Counting the room on nodes and disks
-    #
-    # Three methods count a node's files, each more strictly than the one before. `_disks` ignores
-    # all obstacles. `_with_room` allows for a lack of space, and decides on `NoRoom`. `_usable`
-    # also allows for failures, and decides what is sent.
+    # Refusing a write for lack of room
 
     def _require_room_for_pieces(self, stored: Holdings) -> None:
         """Raise `NoRoom` if the pieces find no place for lack of space, and not due to failures."""
-        if self.is_accepted or self._pieces(stored, if_repaired=True):
+        if self.is_accepted or self._plan_pieces(stored, if_repaired=True):
             return
         # Space is the reason only if the pieces would fit on empty nodes. If they would not, the
         # nodes or disks are too few for the erasure code, and the write stores whole copies.
         on_empty_nodes = replace(self, obstacles=Obstacles())
-        if on_empty_nodes._pieces({}, if_repaired=True):
+        if on_empty_nodes._plan_pieces({}, if_repaired=True):
             assert self.plan.pieces is not None and self.plan.pieces.scheme is not None
             scheme = self.plan.pieces.scheme
             fitting = sum(
-                min(scheme.per_node, self._with_room(node, self.k)) for node in self._order
+                min(scheme.per_node, self._capacity_if_repaired(node, self.k))
+                for node in self._ranked_nodes
             )
             # The pieces did not fit, so never report room for all of them.
             raise NoRoom(
@@ -276,29 +280,32 @@ class WritePlanner:
 
         Nodes that are down and disks that have failed count as if they worked.
         """
-        order, piece_plan = self._order, self.plan.pieces
+        order, protection = self._ranked_nodes, self.plan.pieces
         # How many copies each node can keep, which is at least as many as it has.
-        rooms = [
-            max(self._with_room(node, k=1), disks_with_code(stored.get(node, ()), k=1))
+        capacities = [
+            max(self._capacity_if_repaired(node, k=1), disks_with_code(stored.get(node, ()), k=1))
             for node in order
         ]
-        if piece_plan:
+        if protection:
             # Require what the protection asks for, but no more nodes or disks than exist.
-            nodes_needed = min(len(order), piece_plan.node_copies)
-            copies_needed = min(piece_plan.copies, sum(self._disks(node, 1) for node in order))
+            nodes_needed = min(len(order), protection.node_copies)
+            copies_needed = min(protection.copies, sum(self._disk_count(node, 1) for node in order))
         else:
             # If every node is to have a copy (factor 0), room on a majority of them will do.
             majority = len(order) // 2 + 1
             nodes_needed = copies_needed = min(len(order), self.factor or majority)
-        nodes_with_room = sum(1 for room in rooms if room)
+        nodes_with_room = sum(1 for capacity in capacities if capacity)
         if self.is_accepted:
+            # An object already refers to the body, so no shortage of room refuses it.
             return
         if nodes_with_room < nodes_needed:
             raise NoRoom(fitting=nodes_with_room, needed=nodes_needed)
-        if sum(rooms) < copies_needed:
-            raise NoRoom(fitting=sum(rooms), needed=copies_needed)
+        if sum(capacities) < copies_needed:
+            raise NoRoom(fitting=sum(capacities), needed=copies_needed)
 
-    def _disks(self, node: str, k: int) -> int:
+    # Counting how many files a node can take, from the most hopeful count to the strictest
+
+    def _disk_count(self, node: str, k: int) -> int:
         """Return how many disks of a node could take a file with this `k`, failed disks included.
 
         The plan knows the disks only if a protection is set. A node for which the plan has no disks
@@ -309,22 +316,22 @@ class WritePlanner:
             return disk_count
         return 1 if k == 1 else 0
 
-    def _with_room(self, node: str, k: int) -> int:
+    def _capacity_if_repaired(self, node: str, k: int) -> int:
         """Return how many files a node has room for, if it were up and all its disks worked."""
-        disks = self._disks(node, k) - self.obstacles.full_disks.get((node, k), 0)
+        disks = self._disk_count(node, k) - self.obstacles.full_disks.get((node, k), 0)
         # Each file takes 1/k of the body's size.
         by_free_space = self.obstacles.free_bytes.get(node, math.inf) * k / max(1, self.size_bytes)
         return max(0, int(min(disks, by_free_space)))
 
-    def _usable(self, node: str, k: int) -> int:
+    def _capacity_now(self, node: str, k: int) -> int:
         """Return how many files with this `k` a node can take now, given all obstacles."""
         if node in self.obstacles.down:
             return 0
-        usable, piece_plan = self._with_room(node, k), self.plan.pieces
-        if piece_plan and piece_plan.disk_counts.get(node):
-            # `_with_room` counts failed disks too, so limit its result to the working disks.
+        usable, protection = self._capacity_if_repaired(node, k), self.plan.pieces
+        if protection and protection.disk_counts.get(node):
+            # The count so far includes failed disks, so limit it to the working disks.
             full = self.obstacles.full_disks.get((node, k), 0)
-            usable = min(usable, piece_plan.working_disks.get(node, 0) - full)
+            usable = min(usable, protection.working_disks.get(node, 0) - full)
         return max(0, min(usable, self.obstacles.files_max.get((node, k), usable)))
 
     # Deciding whether the write may be acknowledged
@@ -334,28 +341,31 @@ class WritePlanner:
         disks = {node: disks_with_code(holding, 1) for node, holding in stored.items()}
         nodes = {node for node, count in disks.items() if count}
         is_spread = not missing_copies(self.rule, self._zones, nodes)
-        return is_spread and sum(disks.values()) >= self._disks_min
+        return is_spread and sum(disks.values()) >= self._disks_to_acknowledge
 
     def _has_enough_pieces(self, stored: Holdings) -> bool:
         """Return whether the stored pieces are enough to acknowledge the write.
 
-        They are if they give the region's full protection, or if they survive as many failures as
-        the whole copies that the rule asks for.
+        The pieces are enough if they give the full protection, or if they survive as many failures
+        as the whole copies that the rule asks for.
         """
-        piece_plan = self.plan.pieces
-        if piece_plan is None:
+        protection = self.plan.pieces
+        if protection is None:
             return False
-        # `group_of` returns a short string (a "word") for each stored file that adds safety, which
-        # means different files on different disks. Keep the pieces, and drop the whole copies.
-        coded = frozenset(word for word in holdings.group_of(stored) if holdings.is_coded(word))
+        # `group_of` returns a label for each stored file, but leaves out duplicates and files that
+        # share a disk, which add no safety. `is_coded` keeps only the labels of pieces.
+        piece_labels = frozenset(
+            label for label in holdings.group_of(stored) if holdings.is_coded(label)
+        )
         # How many disks, or nodes, must fail before the body is lost. For n whole copies that
         # number is n, so it can be compared with a number of copies.
-        disks_to_lose, nodes_to_lose = holdings.failures_to_lose(coded, stored.keys())
-        if disks_to_lose >= piece_plan.copies and nodes_to_lose >= piece_plan.node_copies:
+        disks_to_lose, nodes_to_lose = holdings.failures_to_lose(piece_labels, stored.keys())
+        if disks_to_lose >= protection.copies and nodes_to_lose >= protection.node_copies:
             return True
-        # Ask for what the rule asks for, but never for more than the full protection.
-        nodes_min = min(self.rule.copies, piece_plan.node_copies)
-        disks_min = min(max(self.rule.copies, self._disks_min), piece_plan.copies)
+        # Whole copies would need `rule.copies` nodes, hence as many disks, and at least
+        # `_disks_to_acknowledge` disks. Require the same, but never more than the full protection.
+        nodes_min = min(self.rule.copies, protection.node_copies)
+        disks_min = min(max(self.rule.copies, self._disks_to_acknowledge), protection.copies)
         if disks_to_lose < disks_min or nodes_to_lose < nodes_min:
             return False
         if self.rule.needs_two_zones:
@@ -372,33 +382,34 @@ class WritePlanner:
         return file_sets.domains_to_lose(pieces, lambda node: self._zones.get(node, node))
 
     @property
-    def _disks_min(self) -> int:
-        """On how many disks a write must be before it is acknowledged.
+    def _disks_to_acknowledge(self) -> int:
+        """On how many disks a write must be before it is acknowledged: 1 or 2.
 
-        The answer is 1, except on a single node that is to survive the failure of disks. Such a
-        node needs 2, unless the failures that it is meant to survive have left it only one usable
-        disk. For example, with two disks of which one may fail, it goes on writing to the last one.
+        With several nodes, `rule` provides the redundancy, and the answer is 1. A single node that
+        must survive a disk failure writes to 2 disks instead. The exception is a node whose
+        protection allows it to be left with one disk, such as two disks of which one may fail. That
+        node goes on writing when only one disk is usable.
         """
         if self.plan.pieces is None or not self.is_alone:
             return 1
-        copies, disks = self.plan.pieces.copies, self._disks(self.own, 1)
-        if disks > copies:
-            # Even after the `copies - 1` failures that are allowed for, two disks are left. So the
-            # number is not lowered if further disks fail. `copies` is 1 if no disk may fail.
-            return min(2, copies)
-        usable_disks = max(1, self._usable(self.own, 1))
-        return min(2, copies, usable_disks)
+        copies_wanted, disk_count = self.plan.pieces.copies, self._disk_count(self.own, 1)
+        # `copies_wanted` is 1 if no disk may fail, and both results below are then 1.
+        if disk_count > copies_wanted:
+            # The tolerated `copies_wanted - 1` failures leave two disks, so there is no exception.
+            return min(2, copies_wanted)
+        usable_disks = max(1, self._capacity_now(self.own, 1))
+        return min(2, copies_wanted, usable_disks)
 
     @property
-    def _copy_count(self) -> int:
+    def _copies_wanted(self) -> int:
         """How many whole copies a body should have if it is not erasure-coded."""
         if self.plan.pieces:
             return self.plan.pieces.copies
-        node_count = len(self._order)
+        node_count = len(self._ranked_nodes)
         return min(self.factor or node_count, node_count)
 
     @property
-    def _order(self) -> list[str]:
+    def _ranked_nodes(self) -> list[str]:
         """All nodes that take bodies, as the map ranks them for this body, the best first."""
         # The count 0 asks for all nodes, and not just for those that get a copy.
         return self.plan.holders(self.name, 0)

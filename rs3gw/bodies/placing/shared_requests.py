@@ -63,7 +63,7 @@ class MemberQueue[Item]:
         self._held_until = 0.0
 
     def add(self, item: Item, size_bytes: int) -> Batch[Item] | None:
-        """Add a body to the batch that is gathering, or begin a new batch if that one is full.
+        """Add a body to the batch that is gathering, or to a new batch if none has room.
 
         A batch that has no room for the body goes out at once, without further waiting.
 
@@ -78,6 +78,7 @@ class MemberQueue[Item]:
                 batch = self._gathering = Batch(due_at=self._held_until)
             batch.items.append(item)
             batch.size_bytes += size_bytes
+            # Only the caller that began a batch gets it, so exactly one thread sends it.
             return None if batch is previous_batch else batch
 
     @contextmanager

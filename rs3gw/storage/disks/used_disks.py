@@ -8,7 +8,8 @@ The object files are in a subfolder that is named after the disk's ID. The disk 
 a new ID, and its subfolder is renamed. If that node comes back, it does not recognise the disk, so
 two nodes never delete files from the same folder.
 
-The *index* is the node's database of objects. It may not know the files on such a disk.
+The node's database of objects, the *index*, may not know the files on a disk that is taken over.
+They may be the only copies of objects, so `take` protects them from garbage collection.
 """
 
 from dataclasses import replace

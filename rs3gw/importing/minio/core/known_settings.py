@@ -3,7 +3,7 @@
 An import from MinIO must give nobody more rights than MinIO did. So the import looks up each name
 that it meets in the tables here. The name is carried over, is harmless, or decides about access in
 a way that rs3gw does not support. A name that no table lists is unknown. The import assumes that an
-unknown name restricts access, and imports the affected access keys in a disabled state.
+unknown name restricts access, and imports the access keys that it may concern as disabled.
 
 The names come from two sources: the archives that MinIO exports for its buckets and for IAM (users,
 groups, policies and access keys), or the folder `.minio.sys` on its drives. An import that reads
