@@ -117,6 +117,7 @@ def job_action_view(request: HttpRequest, action: str) -> HttpResponse:
     except Rs3gwError as error:
         messages.error(request, error.message)
         return redirect_back(request, "admin:work")
+    # `apply_job_action` has already refused an unknown action.
     template, undo_action = ACTION_MESSAGES[action]
     on_this_node = with_own_node("on") if job.node else ""
     text = template.format(node=on_this_node, title=job.title)

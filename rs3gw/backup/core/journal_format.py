@@ -149,7 +149,7 @@ def scan(file: str, data: bytes) -> tuple[list[Record], bool]:
             if not is_padding:
                 is_damaged = True
             intact_end = offset + record.size_bytes
-        # Search on behind an intact record, or from the next byte after a damaged one.
+        # Continue after an intact record, or one byte after the start of a damaged record.
         offset = data.find(MAGIC, max(intact_end, offset + 1))
     return records, is_damaged
 

@@ -6,12 +6,13 @@ may belong to a deleted object, and can go. Or it may be the only copy of an obj
 entry was lost, and must stay. So the node (in `outdated_files`) asks the other nodes of the cluster
 (its *members*) whether and when the body was deleted. `times_of` gives the answer.
 
-The answer comes from two models:
+The time of a deletion is kept in two places, one after the other:
 
-- `RegionBody` belongs to the *census*, the count of each body's files on all members. The census
-  keeps the row of a deleted body only while some member is known to have a file of that body.
-- `DeletedBody` keeps the time of the deletion after that. The census calls `remember` when it
-  removes its row, and a background task later calls `forget_old`.
+1. The *census* is this node's count of each body's files on all members, with one `RegionBody` row
+   for each body. When a body's last object is deleted, the row notes the time.
+2. When the body's last known file is gone too, the census removes the row and calls `remember`,
+   which keeps the time in a `DeletedBody` row. A background task removes that row after 14 days
+   (`forget_old`).
 """
 
 from collections.abc import Mapping
@@ -38,6 +39,8 @@ _SAVE = (
     "INSERT INTO replication_deletedbody (sha256, deleted_ms) VALUES (%s, %s) "
     "ON CONFLICT (sha256) DO UPDATE SET deleted_ms = excluded.deleted_ms"
 )
+
+# The request with which a node asks another member for the result of `times_of`.
 #: Answers, for up to 400 bodies, by when each had lost its last object here: Unix milliseconds, or
 #: 0 if it is still in use. Those that this node does not remember are left out.
 DELETED_BODIES = Endpoint(
@@ -52,8 +55,9 @@ DELETED_BODIES = Endpoint(
 def remember(deleted_ms: Mapping[str, int]) -> None:
     """Record when these bodies were deleted, that is, when their last object was deleted.
 
-    Call this in the transaction in which the census removes the rows of these bodies. The census
-    then knows no more files of them, so a record is written only if unknown files may still exist.
+    Call this in the transaction in which the census removes the rows of these bodies. All known
+    files of the bodies are gone by then. A record is therefore only of use, and only written, if a
+    disk with unknown files may still turn up.
 
     Args:
         deleted_ms: The time of deletion in Unix milliseconds, by the body's hash.
@@ -65,9 +69,10 @@ def remember(deleted_ms: Mapping[str, int]) -> None:
 def _may_unknown_disks_appear() -> bool:
     """Return whether disks may turn up with files that this node's census does not know.
 
-    That is possible for a day after a node was removed from the cluster. It is also possible while
-    this node lacks a complete and current copy of some other member's list of files. Such a list is
-    called the member's *table*.
+    That is possible in two cases:
+
+    - A node was removed from the cluster less than a day ago.
+    - This node lacks a complete and current copy of another member's *table* (its list of files).
     """
     snapshot = cluster.snapshot()
     if any(clock.now_ms() - removal.at_ms < AFTER_REMOVAL_MS for removal in snapshot.removals):
@@ -94,18 +99,24 @@ def forget_old() -> None:
 def times_of(hashes: list[str]) -> dict[str, int]:
     """Return when each of these bodies was deleted, in Unix milliseconds, by the body's hash.
 
-    A body that the census counts as needed by an object or an upload gets `IN_USE` instead. Any
-    other body is left out if this node knows no time for it, or if this node still refers to it.
+    The first rule that applies decides:
+
+    1. The census counts the body as needed by an object or an upload: the answer is `IN_USE`.
+    2. Anything else in this node's database refers to the body: the body is left out.
+    3. A time of deletion is known: the answer is that time.
+    4. Otherwise the body is left out.
     """
     census_rows = list(RegionBody.objects.filter(pk__in=hashes))
     deleted_ms = dict(DeletedBody.objects.filter(pk__in=hashes).values_list("pk", "deleted_ms"))
-    # A row of the census wins over a `DeletedBody` row. `had_object` says that an object once
-    # referred to the body. If the body is no longer needed, `since_ms` serves as its time of
-    # deletion. If it is still needed, the last loop replaces the time with `IN_USE`.
+    # Rule 3: a time in the census wins over the time in a `DeletedBody` row.
     for row in census_rows:
         if row.had_object:
+            # An object once referred to the body. If the body is unneeded now, `since_ms` says
+            # since when. If it is still needed, rule 1 overwrites this time.
             deleted_ms[row.sha256] = row.since_ms
+    # Rule 2: drop the bodies that are still referred to.
     answer = {sha256: at_ms for sha256, at_ms in deleted_ms.items() if not is_referenced(sha256)}
+    # Rule 1 comes last, so that it overrides the others.
     for row in census_rows:
         if row.is_needed:
             answer[row.sha256] = IN_USE

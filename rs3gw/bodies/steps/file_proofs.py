@@ -1,14 +1,17 @@
 """Verifies that a body is safely stored where it belongs, before this node gives up its own files.
 
-A *body* is the stored bytes of an object, given here as a pair of its SHA-256 and its size. Its
-files are whole copies, or pieces of an erasure code of which any `k` restore it. A `Piece` names a
-file of either kind; a whole copy has `k` = 1. All files with the same `k` are one *form* of the
-body. A body has several forms while it is being converted, for example from copies to pieces.
+A *body* is the stored bytes of an object, and a `Body` is the pair of its SHA-256 and its size. A
+body is stored as whole copies, or as pieces of an erasure code of which any `k` restore it. A
+`Piece` names a file of either kind; a whole copy has `k` = 1.
 
-Background repair makes a `Decision` for each body, which lists the *wanted* files: those that each
-node should have. The repair calls two functions here:
+For example, background repair converts a body from three copies to six pieces with `k` = 4. For a
+while the body has both *forms*; a form is all of its files with the same `k`. A node may delete its
+copy only when it is sure that the six pieces exist and restore the body.
 
-- `confirm` verifies the wanted files, before this node deletes spare files or leaves the cluster.
+The repair calls two functions here:
+
+- `confirm` verifies the files that each node should have (the *wanted* files), before this node
+  deletes files of its own or leaves the cluster.
 - `is_miscoded` tests whether a piece that is suspected of damage was encoded wrongly.
 """
 
@@ -36,6 +39,8 @@ from rs3gw.storage.errors import BodyMismatch
 
 # The files that each node has confirmed, by the node's name.
 Confirmed = dict[str, set[Piece]]
+
+# A node sends this request when the pieces that it has read from the nodes restore wrong bytes.
 #: Has this node check its pieces of the body with this SHA-256 and size: they did not give it.
 CHECK_PIECES = Endpoint(
     "POST", "/_cluster/pieces/check", request=json_of(tuple[str, Count]), answer=json_of(bool)
@@ -45,32 +50,42 @@ CHECK_PIECES = Endpoint(
 def confirm(decisions: Mapping[Body, Decision]) -> dict[Body, Confirmed]:
     """Ask the nodes for their wanted files, and return the bodies for which all are confirmed.
 
-    Normally each node reads its own files to confirm them. That is not enough if this node is about
-    to delete an older form of the body, because the new pieces might be encoded wrongly. In that
-    case the nodes only check that their pieces exist, and this node *reads them back*: it fetches
-    all pieces and verifies that they restore the body. The read-back is skipped if some node has
-    recently verified the pieces.
+    There are two cases:
+
+    - Normally each node reads its own wanted files, and checks their checksums.
+    - If the wanted pieces replace another form on this node, checksums are not enough, because the
+      pieces might be encoded wrongly. The nodes then only check that their pieces exist. This node
+      *reads them back*: it fetches all pieces and verifies that they restore the body. The
+      read-back is skipped if some node has recently verified the pieces.
 
     A body is left out of the result if a wanted file is missing or damaged, and equally if a node
     does not answer. The caller then keeps its own files of that body.
+
+    Args:
+        decisions: The repair's plan for each body. `wanted.files` has the wanted files by node.
     """
-    # `gives_up_form` means that this node has files of an older form, which the pieces replace.
-    recoded = {body: decision for body, decision in decisions.items() if decision.gives_up_form}
-    not_recoded = {body: decision for body, decision in decisions.items() if body not in recoded}
-    confirmed = _ask_holders(not_recoded, reads=True)
-    existing = _ask_holders(recoded, reads=False)
-    # By the body's hash, the `k` of the pieces that some node has recently verified.
-    verified_k = checked_codes.among([sha256 for sha256, _ in existing]) if existing else {}
-    read_back = {}
-    for body, files in existing.items():
+    changing_form = {
+        body: decision for body, decision in decisions.items() if decision.gives_up_form
+    }
+    keeping_form = {
+        body: decision for body, decision in decisions.items() if body not in changing_form
+    }
+    confirmed = _ask_holders(keeping_form, reads=True)
+    # The second case: find the bodies whose new pieces all exist, and then verify those pieces.
+    existing_pieces = _ask_holders(changing_form, reads=False)
+    recently_verified_k_by_hash = (
+        checked_codes.among([sha256 for sha256, _ in existing_pieces]) if existing_pieces else {}
+    )
+    read_back_by_hash = {}
+    for body, files in existing_pieces.items():
         sha256, _ = body
-        decision = recoded[body]
-        if verified_k.get(sha256) == _wanted_k(decision):
+        decision = changing_form[body]
+        if recently_verified_k_by_hash.get(sha256) == _wanted_k(decision):
             confirmed[body] = files
         elif _read_back_and_verify(body, decision):
             confirmed[body] = files
-            read_back[sha256] = decision
-    _tell_of_read_back(read_back)
+            read_back_by_hash[sha256] = decision
+    _announce_verified_pieces(read_back_by_hash)
     return confirmed
 
 
@@ -89,20 +104,24 @@ def _ask_holders(decisions: Mapping[Body, Decision], *, reads: bool) -> dict[Bod
                 file_bytes = Stripes(piece.k, size_bytes).file_bytes
                 nodes_by_file[piece.file_name(sha256), file_bytes].append(node)
     peer_answers = copy_proofs.ask_targets(nodes_by_file, reads=reads)
-    # For each node that has answered, the names of the files that it confirms. A peer's `held` is
-    # its "needed" list (see below), so the peers and this node pass the same test.
-    proven_names = {node: answer.held for node, answer in peer_answers.items()}
-    own_sizes = {name: size for (name, size), nodes in nodes_by_file.items() if own_id in nodes}
-    if own_sizes:
-        # "needed" lists the files that are intact, and to which something still refers. A node
-        # confirms no file that it is about to delete, and none at all while it leaves the cluster.
-        proven_names[own_id] = frozenset(copy_proofs.prove(own_sizes, reads=reads)["needed"])
+    # A node confirms a file that is intact, is still in use, and is not about to be deleted. The
+    # names of such files are `held` in a peer's answer, and "needed" in this node's own result.
+    confirmed_names_by_node = {node: answer.held for node, answer in peer_answers.items()}
+    own_file_sizes = {
+        name: size for (name, size), nodes in nodes_by_file.items() if own_id in nodes
+    }
+    if own_file_sizes:
+        confirmed_names_by_node[own_id] = frozenset(
+            copy_proofs.prove(own_file_sizes, reads=reads)["needed"]
+        )
     confirmed = {}
     for body, decision in decisions.items():
         sha256, _ = body
         found = {
             node: {
-                piece for piece in files if piece.file_name(sha256) in proven_names.get(node, ())
+                piece
+                for piece in files
+                if piece.file_name(sha256) in confirmed_names_by_node.get(node, ())
             }
             for node, files in decision.wanted.files.items()
         }
@@ -118,8 +137,8 @@ def _wanted_k(decision: Decision) -> int:
     return pieces_of_any_node[0].k
 
 
-def _tell_of_read_back(decisions: Mapping[str, Decision]) -> None:
-    """Tell the nodes with an older form of these bodies that the new pieces have been verified.
+def _announce_verified_pieces(decisions: Mapping[str, Decision]) -> None:
+    """Tell the nodes with another form of these bodies that the new pieces have been verified.
 
     This spares those nodes a read-back of their own. No answer is awaited: a node that misses the
     notice reads the pieces back itself. `decisions` is keyed by the body's hash.
@@ -127,6 +146,7 @@ def _tell_of_read_back(decisions: Mapping[str, Decision]) -> None:
     notices: dict[str, dict[str, int]] = defaultdict(dict)
     for sha256, decision in decisions.items():
         k = _wanted_k(decision)
+        # `decision.present` describes the files that the nodes have now.
         for node in decision.present.nodes_with_other_form(k):
             notices[node][sha256] = k
     peers = body_requests.reachable_peers()
@@ -141,24 +161,22 @@ def _read_back_and_verify(body: Body, decision: Decision) -> bool:
     it is unknown which piece is at fault, so this node and all reachable nodes check their pieces.
     """
     wanted = decision.wanted
-    # `wanted.own` are this node's wanted files. `decision.body` is not a `Body` pair, but what this
-    # node knows about the body, such as the disk of each of its files.
+    # Find the disk of each piece that this node should have (`wanted.own`).
     disk_by_own_piece = {piece: decision.body.files[piece].disk for piece in wanted.own}
-    # Where each wanted piece can be read: on this node's readable disks, or on another node that is
-    # up. Pieces that cannot be reached are left out.
-    stored = piece_places.in_folders(disk_by_own_piece)
-    stored += piece_places.at_members(wanted.files)
+    # Collect the pieces on this node's readable disks, and then those on other nodes that are up.
+    reachable_pieces = piece_places.in_folders(disk_by_own_piece)
+    reachable_pieces += piece_places.at_members(wanted.files)
     try:
-        has_all = len(stored) == sum(map(len, wanted.files.values()))
-        return has_all and _restore_correctly(body, stored)
+        are_all_reachable = len(reachable_pieces) == sum(map(len, wanted.files.values()))
+        return are_all_reachable and _pieces_restore_body(body, reachable_pieces)
     except BodyMismatch:
-        _report_own_pieces(body)
+        _queue_check_of_own_pieces(body)
         call_many(body_requests.reachable_peers(), CHECK_PIECES, body)
         return False
 
 
-def _restore_correctly(body: Body, stored: Sequence[StoredPiece]) -> bool:
-    """Read these pieces, and compare the data with the body's hash and the parity with the data.
+def _pieces_restore_body(body: Body, stored: Sequence[StoredPiece]) -> bool:
+    """Return whether these pieces' data has the body's hash, and their parity fits the data.
 
     A body is encoded in consecutive *stripes*, and each piece has one *block* of each stripe.
 
@@ -178,7 +196,7 @@ def _restore_correctly(body: Body, stored: Sequence[StoredPiece]) -> bool:
         stripe = padded_stripe[: layout.stripe_bytes(stripes_done)]
         digest.update(stripe)
         expected_blocks = erasure_code.encode(layout.k, stripe, blocks.keys())
-        if _different(blocks, expected_blocks):
+        if _blocks_differ(blocks, expected_blocks):
             raise BodyMismatch
         if stopping.is_stopping():
             return False
@@ -191,7 +209,7 @@ def _restore_correctly(body: Body, stored: Sequence[StoredPiece]) -> bool:
     return is_complete
 
 
-def _different(some: Mapping[int, Block], others: Mapping[int, Block]) -> bool:
+def _blocks_differ(some: Mapping[int, Block], others: Mapping[int, Block]) -> bool:
     """Return whether any block of `some` differs from the block of that number in `others`."""
     # Python compares memoryviews byte by byte, which is far slower than copying them to `bytes`.
     return any(bytes(block) != bytes(others[number]) for number, block in some.items())
@@ -213,18 +231,20 @@ def is_miscoded(body: Body, piece: Piece) -> bool:
     if not other_form or not suspect:
         return False
     whole_body = Span(sha256, size_bytes, start=0, length=size_bytes)
-    expected_blocks = _compute(body, piece, piece_reads.read(whole_body, other_form))
+    expected_blocks = _encode_piece(body, piece, piece_reads.read(whole_body, other_form))
     # `BodyMismatch` means that the other form is wrong itself. `zip` raises `ValueError` if one of
     # the two reads ends early.
     with suppress(BodyMismatch, ValueError):
         pairs = zip(expected_blocks, piece_reads.read_each(body, suspect), strict=True)
         # `any` would stop at the first difference. `sum` reads to the end, where the other form's
         # hash is checked. Without that check, a damaged other form would condemn a good piece.
-        return sum(_different(*pair) for pair in pairs) > 0
+        return sum(_blocks_differ(*pair) for pair in pairs) > 0
     return False
 
 
-def _compute(body: Body, piece: Piece, chunks: Iterable[bytes]) -> Iterator[Mapping[int, Block]]:
+def _encode_piece(
+    body: Body, piece: Piece, chunks: Iterable[bytes]
+) -> Iterator[Mapping[int, Block]]:
     """Encode a body, and yield one piece's block of each stripe, keyed by the piece's number.
 
     At the end it raises `BodyMismatch` if the chunks did not have the body's hash.
@@ -239,7 +259,7 @@ def _compute(body: Body, piece: Piece, chunks: Iterable[bytes]) -> Iterator[Mapp
         raise BodyMismatch
 
 
-def _report_own_pieces(body: Body) -> bool:
+def _queue_check_of_own_pieces(body: Body) -> bool:
     """Queue a check of this node's pieces of a body; return whether this node has any piece."""
     sha256, size_bytes = body
     names = body_locations.file_names([sha256]).get(sha256, ())
@@ -254,4 +274,4 @@ def _report_own_pieces(body: Body) -> bool:
 def handle_check_request(_: Caller, body: Body) -> bool:
     """Queue a check of this node's pieces, because another node could not restore their body."""
     sha256, _size_bytes = body
-    return is_hash(sha256) and _report_own_pieces(body)
+    return is_hash(sha256) and _queue_check_of_own_pieces(body)

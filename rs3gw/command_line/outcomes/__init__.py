@@ -1,4 +1,4 @@
-"""Words what a command prints after it has changed something: one sentence and the next step.
+"""The texts that commands print after a change: one sentence and the next step.
 
 `outcome` defines such a text, the modules named `of_*` list the texts by subject, and
 `outcome_table` finds the text of a command.

@@ -1,20 +1,17 @@
 """Fetches one object version for an import, verifies its bytes, and stores it in this cluster.
 
 An import copies a bucket from a `Source`, which is another S3 server or the drives of a stopped
-MinIO. The import calls `import_version` for each version, and there are two ways to store it:
+MinIO. The entry point is `import_version`, which takes one version through three steps:
 
-- Normally the version is stored by an ordinary write, as if the bucket's owner had uploaded it.
-  That write never replaces what a client has written *here*, that is, in this cluster.
-- An *exact* import keeps the version's id and date. Its caller passes an `ExactCopy`, whose `save`
-  takes the place of the ordinary write.
+1. Fetch the bytes (the *body*): in one request, or in parts if the object is large.
+2. Verify the bytes against the source's ETag, or against another checksum that the source has.
+3. Store the body and its metadata (an `Entry`). Normally an ordinary write does that, as if the
+   bucket's owner had uploaded the object. An *exact* import keeps the version's id and date, so its
+   caller passes an `ExactCopy`, whose `save` takes the place of the ordinary write.
 
-A version is described by three types in turn. A `ListedVersion` is what the source's listing tells;
-its `tag` is the entity tag (ETag), or "" if there is none. A `SourceObject` adds the headers. An
-`Entry` is the metadata that is stored here, whereas the *body* is the bytes.
-
-An imported version is recognised by its *mark*, which is kept in `headers.imported`, and has the
-ETag and the version id at the source. The flag `UNVERIFIED` is kept in the same mapping, but is not
-part of the mark.
+The ordinary write never replaces what a client has written *here*, that is, in this cluster. An
+imported version is told from a client's by its *mark*, such as `{"etag": "9b2c", "version": "v7"}`.
+The `Source` puts the mark into `headers.imported`, and it is stored with the other headers.
 """
 
 import math
@@ -108,17 +105,18 @@ def headers_of(bucket: Bucket, source_object: SourceObject, *, is_exact: bool) -
     return with_bucket_defaults(bucket, replace(source_object.headers, encryption=encryption))
 
 
-def _headers_for(
+def _choose_headers(
     bucket: Bucket, source_object: SourceObject, exact: ExactCopy | None
 ) -> ObjectHeaders:
-    """Return the headers to store, with the encryption that `exact` prescribes if it names one."""
+    """Return the headers to store: those of `headers_of`, unless `exact` sets the encryption."""
     if exact is not None and exact.encryption is not None:
+        # The bytes replace those of a stored version, so the bucket's defaults do not apply.
         return replace(source_object.headers, encryption=exact.encryption)
     return headers_of(bucket, source_object, is_exact=exact is not None)
 
 
-def _marked_as_unverified(headers: ObjectHeaders) -> ObjectHeaders:
-    """Return the headers with a note that nothing at the source could verify the bytes."""
+def _with_unverified_flag(headers: ObjectHeaders) -> ObjectHeaders:
+    """Return the headers with the flag that says that no checksum could verify the bytes."""
     return replace(headers, imported={**headers.imported, UNVERIFIED: "true"})
 
 
@@ -189,6 +187,7 @@ def import_version(
     here, and the result is 0.
 
     Args:
+        listed: The version as the source's listing describes it. Its `tag` is the ETag, or "".
         exact: How to store the version in an exact import; None for an ordinary write.
 
     Raises:
@@ -199,7 +198,7 @@ def import_version(
         Rs3gwError: The object cannot be stored.
     """
     if listed.is_delete:
-        condition = _unchanged_condition(bucket, listed.key)
+        condition = _no_client_change_condition(bucket, listed.key)
         object_writes.delete_object(
             bucket=bucket, key=listed.key, condition=condition, imported=listed.mark
         )
@@ -219,10 +218,11 @@ def _import_whole(
     exact: ExactCopy | None,
 ) -> int:
     """Fetch an object in one request, verify and store it, and return its size."""
-    key = listed.key
-    source_object, chunks = source.open(key, listed.version_id)
+    object_key = listed.key
+    # `source_object` has the version's headers, and in `listed` its present size and ETag.
+    source_object, chunks = source.open(object_key, listed.version_id)
     size_bytes, etag = source_object.listed.size_bytes, source_object.listed.tag
-    headers = _headers_for(bucket, source_object, exact)
+    headers = _choose_headers(bucket, source_object, exact)
     body = new_bodies.receive(
         transfer.read(chunks),
         bucket,
@@ -232,23 +232,23 @@ def _import_whole(
     )
     try:
         if body.size_bytes != size_bytes:
-            raise EventRefused(f"{key}: {body.size_bytes} of {size_bytes} bytes arrived")
+            raise EventRefused(f"{object_key}: {body.size_bytes} of {size_bytes} bytes arrived")
         digests = [PartDigest(size_bytes, body.md5_hex)]
-        if not _is_verified(source, source_object, digests, transfer):
-            headers = _marked_as_unverified(headers)
+        if not _verify_bytes(source, source_object, digests, transfer):
+            headers = _with_unverified_flag(headers)
         # `md5_hex` becomes the stored ETag. Keep the source's ETag even if it is not the MD5, so
         # that clients find the object unchanged.
         body.md5_hex = etag or body.md5_hex
         if exact:
             # Unlike an ordinary write, `exact.save` does not put the body's files in place.
             body.install()
-            entry = Entry(bucket_id=bucket.pk, key=key, headers=headers, etag=body.md5_hex)
+            entry = Entry(bucket_id=bucket.pk, key=object_key, headers=headers, etag=body.md5_hex)
             entry.sha256, entry.size_bytes = body.sha256_hex, body.size_bytes
             exact.save(source_object, entry, body.inline)
         else:
-            condition = _unchanged_condition(bucket, key)
+            condition = _no_client_change_condition(bucket, object_key)
             object_writes.put_object(
-                bucket=bucket, key=key, body=body, headers=headers, condition=condition
+                bucket=bucket, key=object_key, body=body, headers=headers, condition=condition
             )
         return size_bytes
     finally:
@@ -256,7 +256,7 @@ def _import_whole(
         body.discard()
 
 
-def _is_verified(
+def _verify_bytes(
     source: Source, source_object: SourceObject, digests: Sequence[PartDigest], transfer: Transfer
 ) -> bool:
     """Return True if the bytes match the ETag, or another checksum that the source has recorded.
@@ -269,20 +269,20 @@ def _is_verified(
     return matches_etag or source.verify(source_object, digests, transfer.read)
 
 
-def _unchanged_condition(bucket: Bucket, key: str) -> Callable[[Entry | None], None]:
+def _no_client_change_condition(bucket: Bucket, key: str) -> Callable[[Entry | None], None]:
     """Return a check that keeps an import from replacing what a client wrote or deleted here.
 
     The write calls the check, which raises `KeyChangedLocally` unless the key has no history, or
-    its newest version is an imported copy. The check ignores the entry that the write passes to it,
-    and reads the key's newest entry itself, which may be a delete.
+    its newest version is an imported copy.
     """
 
     def check(_: Entry | None) -> None:
+        # Ignore the entry that the write passes in, and read the newest entry, deletes included.
         local = local_key_state(selectors.newest_entries(bucket, [key]).get(key))
-        # A key without an entry may still have the record of a delete, which `has_values` finds.
-        exists = local is not None or key_heads.has_values(bucket.pk, key)
+        # `has_values` is True if the database has any version or delete of the key at all.
+        has_history = local is not None or key_heads.has_values(bucket.pk, key)
         is_imported_copy = local is not None and bool(local.mark)
-        if exists and not is_imported_copy:
+        if has_history and not is_imported_copy:
             raise KeyChangedLocally
 
     return check
@@ -313,7 +313,7 @@ def _import_in_parts(
         bucket=bucket,
         new=multipart_parts.NewUpload(
             key=listed.key,
-            headers=_headers_for(bucket, source_object, exact),
+            headers=_choose_headers(bucket, source_object, exact),
             owner=bucket.owner,
         ),
     )
@@ -321,20 +321,24 @@ def _import_in_parts(
         source, bucket, listed, part_sizes, transfer, upload=upload
     )
     has_reused_parts = fetched_count < len(part_sizes)
-    # Verify the parts, and store them as one object.
+    # Prepare the request with which an ordinary write completes the upload.
     parts = list(UploadPart.objects.filter(upload=upload).order_by("number"))
     etags = [(part.number, part.etag) for part in parts]
     completion = multipart_uploads.Completion(
         parts=etags,
         # The object gets no S3 checksums, and so no checksum type.
         checksums=lambda _: ({}, ""),
-        condition=_unchanged_condition(bucket, listed.key),
+        condition=_no_client_change_condition(bucket, listed.key),
     )
+    # Verify the parts, and store them as one object.
     try:
-        entry = _entry_of(upload, etags)
-        if not _is_verified(source, source_object, _digests_of(entry, listed, transfer), transfer):
-            entry.headers = _marked_as_unverified(entry.headers)
-            # `complete_upload` below ignores `entry`, and takes the headers from `upload`.
+        entry = _preview_completed_entry(upload, etags)
+        if not _verify_bytes(
+            source, source_object, _digests_for_etag(entry, listed, transfer), transfer
+        ):
+            # Flag both: `exact.save` takes the headers of `entry`, and `complete_upload` takes the
+            # headers of `upload`.
+            entry.headers = _with_unverified_flag(entry.headers)
             upload.headers = entry.headers.to_json()
         if exact:
             exact.save(source_object, entry, None)
@@ -382,25 +386,24 @@ def _fetch_missing_parts(
     return len(missing)
 
 
-def _entry_of(upload: MultipartUpload, etags: Sequence[tuple[int, str]]) -> Entry:
+def _preview_completed_entry(upload: MultipartUpload, etags: Sequence[tuple[int, str]]) -> Entry:
     """Return the entry that completing an upload with these parts would store.
 
-    `etags` has the number and the ETag of each part. This raises `InvalidPart` if a part is lost.
+    `etags` has each part's number and ETag. This raises `InvalidPart` if a part is lost.
     """
     chosen = multipart_uploads.choose_parts(multipart_uploads.gather_parts(upload.upload_id), etags)
     part_writes.require_bodies(upload, chosen)
     return multipart_parts.multipart_entry(upload, chosen)
 
 
-def _digests_of(entry: Entry, listed: ListedVersion, transfer: Transfer) -> list[PartDigest]:
-    """Return the digests that are compared with the entity tag of an object fetched in parts.
+def _digests_for_etag(entry: Entry, listed: ListedVersion, transfer: Transfer) -> list[PartDigest]:
+    """Return the MD5s with which to check the source's ETag, for an object fetched in parts.
 
-    If the object has no parts at its source, its entity tag is the MD5 of the whole object. The
-    stored parts are then read back to compute that MD5.
+    A multipart ETag ("<hex>-3") is checked with the MD5 of each part. A plain ETag is checked with
+    the MD5 of the whole object, for which the stored parts are read back.
     """
     if listed.tag and not part_count_of(listed.tag):
-        # For an entry with a multipart ETag, `stored_md5s` would return one MD5 for each part. With
-        # the source's plain ETag in the entry, the function returns the MD5 of the whole object.
+        # `stored_md5s` hashes the object as a whole only if the entry has a plain ETag.
         [md5] = body_reads.stored_md5s(replace(entry, etag=listed.tag), pace=transfer.read_stored)
         return [PartDigest(entry.size_bytes, md5)]
     return [PartDigest(part.size_bytes, part.etag) for part in entry.parts]
