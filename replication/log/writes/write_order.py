@@ -2,19 +2,18 @@
 
 Any node of a region (a cluster, whose nodes are its *members*) accepts writes, and of two writes of
 a key the one with the later timestamp wins. Suppose that a client writes a key on node A, and then
-again on node B, whose clock is behind. The second write must still win. So `object_writes` calls
-this module in two steps:
+again on node B, whose clock is behind. The second write must still win. So `object_writes`, on B,
+calls this module in two steps:
 
-1. Before the write, `fetch_earlier_writes` fetches the key's earlier writes from the other members.
-   The new write then gets a later timestamp than theirs.
-2. After the write, `WriteOrder.is_kept_by` checks that step 1 has missed nothing. It is called only
-   if a member has confirmed the write, but may serve another version of the key.
+1. Before the write, `fetch_earlier_writes` fetches A's write. B's write then gets a later timestamp
+   than A's. (`fetch_earlier_attributes` does the same before a change of tags, ACLs or locks.)
+2. B replicates its write. If a member's confirmation shows that another version of the key may win
+   there, `WriteOrder.is_kept_by` checks whether step 1 has missed an earlier write.
 
-Step 1 usually needs no request, thanks to *promises*. A promise is a short lease in which a member
-undertakes to notify this node of each write before it answers its own client. If every member's
-promise is valid, this node knows which writes it lacks. Otherwise it asks a majority of the members
-for the key. A promise can break unnoticed, and does not cover the writes of background jobs, which
-is why step 2 is needed.
+Step 1 could always ask a majority of the members for the key, but *promises* usually save that
+request. A promise is a short lease: A undertakes to notify B of each write before A answers its own
+client. While B has a valid promise from every member, B knows which writes it lacks. But a promise
+can break unnoticed, and does not cover the writes of background jobs, which is why step 2 exists.
 
 Both steps apply to the write modes `quorum` and `sync`, in which a majority or all of the members
 must confirm a write. A write in the mode `async` waits for no confirmation, and fetches only the
@@ -59,27 +58,27 @@ class WriteOrder:
     def is_kept_by(self, event: ReplicationEvent) -> bool:
         """Return whether the write `event` certainly follows all writes acknowledged before it.
 
-        A *rival* is a write that wins over `event`, although neither write has seen the other. A
-        rival is harmless if it was concurrent. It violates the order if it was acknowledged before
-        `event` began. To find the rivals, the key is now fetched from a majority, unless that was
-        done before the write.
+        A *rival* is a write that wins over `event`, although neither write has seen the other. That
+        is fine if the two overlapped in time, but not if the rival was acknowledged before `event`
+        began. The result depends on the evidence from before the write:
+
+        - `MAJORITY`: True. Any two majorities share a member, so no earlier write was missed.
+        - `PROMISES`: True if each rival was written under a promise that was kept.
+        - `NONE`: True only if there is no rival.
 
         False means that the order is unknown, or that the check itself has failed. The client then
         gets an error. The fetched rivals stay on this node, so a retry of the write will get a
         later timestamp than theirs.
         """
         if self.evidence is Evidence.MAJORITY:
-            # Any two majorities share a member, so the fetch before the write has found every
-            # write that a majority had confirmed.
             return True
         try:
             timeout_seconds = settings.RS3GW_WRITE_TIMEOUT_SECONDS
+            # Fetch the key's versions from a majority, so that the rivals are on this node.
             quorum_reads.merge_key(self.bucket, event.key, timeout_seconds=timeout_seconds)
-            rivals = _overtaking_writes_of_region(self.bucket, event)
+            rivals = _rivals_in_region(self.bucket, event)
             if self.evidence is Evidence.NONE:
-                # Without promises, nothing can show that a rival was concurrent.
                 return not rivals
-            # The evidence is `PROMISES`. Without rivals, the result is True.
             return _were_all_promised(self.bucket, rivals)
         except Rs3gwError, OperationalError:
             # The write is stored already. Raising would tell its client that it was refused.
@@ -131,7 +130,7 @@ def fetch_promised_writes(bucket: Bucket, key: str) -> bool:
 
 
 def fetch_earlier_attributes(bucket: Bucket, key: str, mode: ReplicationMode) -> bool:
-    """Fetch the acknowledged changes of a key's tags, access lists and locks.
+    """Fetch the acknowledged changes of a key's tags, ACLs and locks.
 
     The changes that were announced under promises are fetched in every mode. A majority is then
     asked too, even if all promises hold, because such changes are rare enough for that.
@@ -154,16 +153,15 @@ def _fetch_from_majority(bucket: Bucket, key: str) -> Evidence:
     return Evidence.MAJORITY
 
 
-def _overtaking_writes_of_region(bucket: Bucket, event: ReplicationEvent) -> list[Entry]:
+def _rivals_in_region(bucket: Bucket, event: ReplicationEvent) -> list[Entry]:
     """Return the rivals of `event` (see `is_kept_by`) that were written in this region."""
     current_bucket = selectors.find_bucket(bucket.name) or bucket
-    # A key can have several concurrent values, called siblings. Its "heads" are the siblings that
-    # decide which value wins.
-    heads = key_heads.read_heads(current_bucket.pk, event.key, [event.version_id])
-    # `actor` and `seq` identify a write by its writer's ID and that writer's sequence number. `hlc`
-    # is the write's timestamp, and `context` says which other writes its writer had seen.
+    # A key can have several concurrent values (`Sibling`). Read those that decide which value wins.
+    candidates = key_heads.read_heads(current_bucket.pk, event.key, [event.version_id])
+    # A `Stamp` has a write's ID (`actor`, `seq`) and timestamp (`hlc`). `context` is the vector
+    # clock of the writes that it had seen.
     own_write = Sibling(Stamp(event.actor, event.seq, event.hlc), event.context)
-    winners = overtaking_values(heads, own_write)
+    winners = overtaking_values(candidates, own_write)
     # An entry is the full record of one version of an object.
     entries = rows.read_entries([winner.row_id for winner in winners])
     # An expiry (a delete by a lifecycle rule) is no rival: it loses against every write that it has
@@ -175,28 +173,28 @@ def _overtaking_writes_of_region(bucket: Bucket, event: ReplicationEvent) -> lis
     ]
 
 
-def _were_all_promised(bucket: Bucket, writes: list[Entry]) -> bool:
-    """Return whether each of these rival writes was made under a promise that its writer kept.
+def _were_all_promised(bucket: Bucket, rivals: list[Entry]) -> bool:
+    """Return whether each rival was written under a promise that the rival's node has kept.
 
     If so, this node would have been notified of any rival that was acknowledged before this node's
-    own write began. The rivals were therefore concurrent, and may win.
+    own write began. The rivals therefore overlapped with that write in time, and may win.
 
     Raises:
-        PeerError: The node that made one of the writes does not answer.
+        PeerError: The node that wrote one of the rivals does not answer.
     """
-    # Ask the writers for a new promise. The result has only those that have answered.
-    members = promise_requests.ask_again({entry.origin_node for entry in writes})
-    for entry in writes:
-        member = members.get(entry.origin_node)
+    # Renew the promises of the rivals' nodes, because a node's next promise reveals whether it has
+    # left out a notification.
+    answering_members = promise_requests.ask_again({entry.origin_node for entry in rivals})
+    for entry in rivals:
+        member = answering_members.get(entry.origin_node)
         if member is None:
             return False
-        # `held` has the promises that this node has received from the member. `has_promised` is
-        # False if the member may have acknowledged this write without notifying this node.
         promises_from_member = member.held
         if not promises_from_member.has_promised(entry.actor, entry.seq):
+            # The member may have acknowledged the rival without notifying this node.
             return False
-        # Read the write from its writer's log; None if the log no longer has it. `UNNOTED` marks a
-        # write of a job or a command, of which no member is notified.
+        # Promises do not cover the writes of jobs and commands, which the member's log marks as
+        # `UNNOTED`. If the log no longer has the rival (None), it may have been such a write.
         event = latest_changes.read_event(member, bucket.name, entry.key, (entry.actor, entry.seq))
         if event is None or UNNOTED in event.payload:
             return False

@@ -51,16 +51,15 @@ def counted(tally: Tally, plan: PiecePlan, sharing: Sharing) -> Margin | None:
     Return None while the files are still being counted, or while uncounted losses could lower the
     result.
     """
-    # First check that the tally can be trusted about its weakest body. `copies_of` says how many
-    # whole copies the files of a group are worth. With `node_copies=0` it considers only failures
-    # of disks, and not of nodes.
-    by_disks = replace(tally, node_copies=0)
-    fewest_copies = min([tally.wanted_copies, *map(by_disks.copies_of, tally.groups)])
+    # Find how many copies the weakest body has. `copies_of` converts pieces into the number of
+    # whole copies that is equally safe. With `node_copies=0` it considers only failures of disks.
+    tally_by_disks = replace(tally, node_copies=0)
+    fewest_copies = min([tally.wanted_copies, *map(tally_by_disks.copies_of, tally.groups)])
     if not tally.is_counted:
         return None
     # A node may have lost files that the tally still lists. Count the bodies that such losses could
     # have left with fewer than `fewest_copies`.
-    perhaps_weaker_bodies = by_disks.perhaps_below(fewest_copies).bodies
+    perhaps_weaker_bodies = tally_by_disks.perhaps_below(fewest_copies).bodies
     if perhaps_weaker_bodies:
         return None
     # The bodies of a group all have the same `Files`, so one entry stands for the whole group.

@@ -1,21 +1,23 @@
 """Sends the bytes of new objects to another node, before that node learns of the objects.
 
-The nodes of a region (a cluster) are its *members*. They tell each other of changes, such as a new
-version of an object, by *events*. The object's bytes, its *body*, travel separately, and must
-arrive first. A member may lack a body because it was down during the write, or because the write
-had the mode `async`, which is acknowledged when only this node has the body.
+The nodes of a cluster (its *members*) tell each other of new object versions by *events*. An
+object's bytes, its *body*, travel separately and must arrive first. A member may lack a body
+because it was down, or because the write had the mode `async`, which waits for no other node.
 
-This node has one *lane* for each other member: the sender that delivers events to that member. The
-lane calls `place_at_member` before it sends a batch of events. A body is then handled in one of two
-ways, depending on its size:
+This node has one *lane* for each other member: the sender that delivers events to that member.
+Before each batch of events, the lane calls `place_at_member` with their bodies. Each `Body`, a pair
+of SHA-256 and size, then takes one of three paths:
 
-- As whole copies. Each lane sends only the copies that the placement map assigns to its own member,
-  so a slow member delays no other member.
-- As the pieces of an erasure code. The lane that comes first makes the pieces for all nodes in one
-  pass. This module calls that *spreading* the body.
+1. A body that is to be erasure-coded is *spread*: the first lane to reach it makes the pieces for
+   all nodes in one pass (`start_spreading`).
+2. A body of up to `MEDIUM_BYTES_MAX` that the member almost surely lacks is sent as a whole copy,
+   together with other such bodies in one request (`_send_without_asking`).
+3. For any other body, the lane asks the member whether it has a copy, and sends a copy if not
+   (`_ask_and_start_copying`).
 
-Copies and pieces are both called the body's *files*. A file that cannot be stored now is left to
-the background repair queue. In the code, a `Body` is the pair of a body's SHA-256 and its size.
+A lane sends only the copies that the placement map assigns to its own member, so a slow member
+delays no other. Copies and pieces are both called a body's *files*. A file that cannot be stored
+now is left to the background repair queue.
 """
 
 import logging
@@ -88,7 +90,7 @@ def place_at_member(
             sent_chunk_sizes.append(len(chunk))
             yield chunk
 
-    are_placed = store_before_events(
+    has_all_copies = store_before_events(
         node_id,
         bodies,
         paced,
@@ -98,7 +100,7 @@ def place_at_member(
         on_wait=pacing.must_end,
         placed_on_arrival=placed_on_arrival,
     )
-    return sum(sent_chunk_sizes), are_placed
+    return sum(sent_chunk_sizes), has_all_copies
 
 
 def store_before_events(
@@ -124,29 +126,30 @@ def store_before_events(
         PeerUnreachable: The member does not answer.
         TransferInterrupted: The lane was paused, or the process stops.
     """
-    # A `Placer` stores the files of one body, and a `Need` holds the requirements for that. Here,
-    # two nodes must end up with the body. Objects already refer to these bodies (`is_accepted`), so
-    # none is refused for lack of room.
+    # A `Placer` stores the files of one body, and a `Need` holds its requirements. `copies` is only
+    # the least number of nodes that counts as success; the placement map may want more. Objects
+    # already refer to these bodies (`is_accepted`), so none is refused for lack of room.
     need = planners.need_without_client(is_accepted=True, copies=2)
     # `reachable` leaves out the nodes that have failed lately, but this member is tried anyway.
     need = replace(need, reachable={*need.reachable, node_id})
-    is_complete = True
+    has_all_copies = True
     distinct_bodies = list(dict(bodies).items())
     for batch in stored_bodies.batches(distinct_bodies):
-        # Bodies that are to be erasure-coded are spread in other threads, which are awaited below.
-        # Pieces are made from this node's whole copy, so a body without one here is skipped.
+        # Path 1: erasure coding, in other threads. The pieces are made from this node's whole copy.
         coded = [body for body in batch if _is_to_be_coded(body)]
-        spreading = [start_spreading(body, need, paced) for body in coded if _is_here(body)]
-        # The other bodies go to the member as whole copies. First send those that it probably
-        # lacks, without asking. Then ask the member about the rest, and send what is missing.
+        spreading = [start_spreading(body, need, paced) for body in coded if _has_local_copy(body)]
+        # Path 2: whole copies that are sent without asking.
         due = _copies_due_at(node_id, [body for body in batch if body not in coded])
         probably_lacking = [body for body in due if body not in placed_on_arrival]
-        sent = _send_fresh_copies(node_id, probably_lacking, paced)
-        copying = _start_copies(node_id, [body for body in due if body not in sent], need, paced)
-        are_sent = _results_of(copying, on_wait)
-        is_complete = is_complete and all(are_sent)
-        _results_of(spreading, on_wait)
-    return is_complete
+        already_sent = _send_without_asking(node_id, probably_lacking, paced)
+        # Path 3: all other whole copies, also in other threads.
+        copying = _ask_and_start_copying(
+            node_id, [body for body in due if body not in already_sent], need, paced
+        )
+        copy_successes = _wait_for_results(copying, on_wait)
+        has_all_copies = has_all_copies and all(copy_successes)
+        _wait_for_results(spreading, on_wait)
+    return has_all_copies
 
 
 def _is_to_be_coded(body: Body) -> bool:
@@ -156,7 +159,7 @@ def _is_to_be_coded(body: Body) -> bool:
     return pieces_needed_to_read > 1
 
 
-def _results_of[T](started: Sequence[Future[T]], on_wait: Callable[[], object]) -> list[T]:
+def _wait_for_results[T](started: Sequence[Future[T]], on_wait: Callable[[], object]) -> list[T]:
     """Wait for futures and return their results, calling `on_wait` about once a second meanwhile.
 
     Raises:
@@ -175,7 +178,7 @@ def _results_of[T](started: Sequence[Future[T]], on_wait: Callable[[], object]) 
 
 
 def _copies_due_at(node_id: str, bodies: Sequence[Body]) -> list[Body]:
-    """Return the bodies of which the placement map wants a copy on a member, and that fit there.
+    """Return the bodies that the placement map assigns to a member, and for which it has room.
 
     A full member gets the event without the body. The repair queue of the next node in the map then
     fetches the body.
@@ -188,7 +191,7 @@ def _copies_due_at(node_id: str, bodies: Sequence[Body]) -> list[Body]:
     ]
 
 
-def _send_fresh_copies(node_id: str, bodies: Sequence[Body], paced: Paced) -> set[Body]:
+def _send_without_asking(node_id: str, bodies: Sequence[Body], paced: Paced) -> set[Body]:
     """Send a member the medium-sized bodies that it probably lacks, without asking it first.
 
     Return the bodies that the member has stored. Most `async` writes end here, with one request for
@@ -197,24 +200,25 @@ def _send_fresh_copies(node_id: str, bodies: Sequence[Body], paced: Paced) -> se
     """
     medium = [(sha256, size) for sha256, size in bodies if size <= MEDIUM_BYTES_MAX]
     plan = body_holders.current_plan()
-    # `plan.pieces` describes the redundancy that an operator has set for the region, if any. It
-    # wants `copies` whole copies on `factor` nodes, so with more copies a node keeps several.
-    has_further_copies = plan.pieces is not None and plan.pieces.copies > plan.pieces.factor
-    if not medium or has_further_copies or settings.RS3GW_BODY_ENDPOINT:
+    # Despite its name, `plan.pieces` is the operator's whole redundancy setting, or None. It asks
+    # for `copies` whole copies on `factor` nodes; for example, 3 copies on 2 nodes.
+    has_several_copies_per_node = (
+        plan.pieces is not None and plan.pieces.copies > plan.pieces.factor
+    )
+    if not medium or has_several_copies_per_node or settings.RS3GW_BODY_ENDPOINT:
         return set()
-    # This node keeps a census of which nodes have files of each body. A body is "fresh" if the
-    # census knows of no file on the member.
-    counted_files = copy_counts.nodes_with([sha256 for sha256, _ in medium])
-    fresh = [
+    # Leave out the bodies that the member has already, according to this node's database.
+    known_files_by_hash = copy_counts.nodes_with([sha256 for sha256, _ in medium])
+    not_on_member = [
         (sha256, size)
         for sha256, size in medium
-        if node_id not in holdings.nodes_in(counted_files.get(sha256, frozenset()))
+        if node_id not in holdings.nodes_in(known_files_by_hash.get(sha256, frozenset()))
     ]
     sent = set[Body]()
-    for group in _fitting_one_request(fresh):
+    for group in _split_into_requests(not_on_member):
         writes: dict[Body, SegmentWrite] = {}
         for body in group:
-            if write := _whole_copy(body, paced):
+            if write := _build_write_request(body, paced):
                 writes[body] = write
         results = member_files.write_together(node_id, list(writes.values())) if writes else []
         # A result's `holding` lists the files of the body that the member has after the write.
@@ -222,7 +226,7 @@ def _send_fresh_copies(node_id: str, bodies: Sequence[Body], paced: Paced) -> se
     return sent
 
 
-def _fitting_one_request(bodies: Sequence[Body]) -> Iterator[Sequence[Body]]:
+def _split_into_requests(bodies: Sequence[Body]) -> Iterator[Sequence[Body]]:
     """Split bodies into groups that each fit into one request, by their number and total size."""
     first = total_bytes = 0
     for number, (_, size_bytes) in enumerate(bodies):
@@ -233,7 +237,7 @@ def _fitting_one_request(bodies: Sequence[Body]) -> Iterator[Sequence[Body]]:
     yield bodies[first:]
 
 
-def _whole_copy(body: Body, paced: Paced) -> SegmentWrite | None:
+def _build_write_request(body: Body, paced: Paced) -> SegmentWrite | None:
     """Build the request that stores a medium-sized body on a member as a single segment.
 
     The bytes come from this node's copy. The result is None if that copy cannot be read.
@@ -243,14 +247,14 @@ def _whole_copy(body: Body, paced: Paced) -> SegmentWrite | None:
     except StorageError:
         return None
     sha256, size_bytes = body
-    # The segment is for the file `WHOLE`, the member's first whole copy. Passing the hash to `cut`
-    # makes it the file's last segment, and `files=None` makes it the first. The member chooses the
-    # disk by the `Terms`.
+    # A file is uploaded in segments. This segment is both the last (`cut` gets the hash) and the
+    # first (`files=None`: the member has no temporary file to append to). `WHOLE` names a node's
+    # first whole copy, and `Terms` tells the member how to choose a disk.
     segment = Cutter([WHOLE], sha256, size_bytes).cut(chunks, sha256)
     return SegmentWrite(segment, files=None, terms=Terms(name=sha256, file_bytes=size_bytes))
 
 
-def _start_copies(
+def _ask_and_start_copying(
     node_id: str, due: Sequence[Body], need: Need, paced: Paced
 ) -> list[Future[bool]]:
     """Ask a member which copies it lacks, and start threads that send those copies.
@@ -259,14 +263,14 @@ def _start_copies(
     """
     if not due:
         return []
-    # For each body, get its holdings: the files that this node and the member have, by node ID. The
-    # call also protects those files from garbage collection.
+    # Ask which files of each body this node and the member have (the body's `Holdings`). The call
+    # also protects those files from garbage collection.
     held_by_hash = member_files.keep_here_and_at(node_id, [sha256 for sha256, _ in due])
     lacking = []
     for body in due:
         sha256, _ = body
         held = held_by_hash[sha256]
-        if missing_from(_copies_of_lane(node_id, body, held), held):
+        if missing_from(_wanted_copies(node_id, body, held), held):
             lacking.append(body)
 
     def send_each(bodies: Sequence[Body]) -> bool:
@@ -276,7 +280,9 @@ def _start_copies(
         placers = {
             (sha256, size): Placer(patient_need, held_by_hash[sha256]) for sha256, size in bodies
         }
-        are_sent = [_send_copies(node_id, body, placer, paced) for body, placer in placers.items()]
+        are_sent = [
+            _copy_body_to_member(node_id, body, placer, paced) for body, placer in placers.items()
+        ]
         return all(are_sent)
 
     medium = [(sha256, size) for sha256, size in lacking if size <= MEDIUM_BYTES_MAX]
@@ -294,11 +300,12 @@ def _start_copies(
     return started
 
 
-def _copies_of_lane(node_id: str, body: Body, held: holdings.Holdings) -> Files:
+def _wanted_copies(node_id: str, body: Body, held: holdings.Holdings) -> Files:
     """Return the whole copies of a body that a member's lane is to store, by node ID.
 
-    Those are the copies that the placement map wants on the member. If this node has a copy, they
-    include those that the map wants on this node, which may be further copies on its other disks.
+    Those are the copies that the placement map wants on the member. The map may also want several
+    copies on this node, on different disks. If this node has its first copy, the result includes
+    them all, and the missing ones are written from the same read of the body.
 
     Args:
         held: The files of the body that each node has already.
@@ -314,7 +321,7 @@ def _has_whole_copy(node_id: str, held: holdings.Holdings) -> bool:
     return WHOLE in holdings.pieces_in(held.get(node_id, ()))
 
 
-def _send_copies(node_id: str, body: Body, placer: Placer, paced: Paced) -> bool:
+def _copy_body_to_member(node_id: str, body: Body, placer: Placer, paced: Paced) -> bool:
     """Send the missing whole copies of one body; return whether the member has a copy now."""
     sha256, _ = body
     # `placer.own` is this node's ID. `placer.stored` has each node's files of the body, and grows
@@ -323,7 +330,7 @@ def _send_copies(node_id: str, body: Body, placer: Placer, paced: Paced) -> bool
     # `read_checked` takes the body from wherever it is, and verifies its hash.
     read = _read_own_copy if is_on_disk else read_checked
     try:
-        placer.store_exactly(_copies_of_lane(node_id, body, placer.stored), body, paced(read(body)))
+        placer.store_exactly(_wanted_copies(node_id, body, placer.stored), body, paced(read(body)))
     except (OSError, StorageError) as error:
         logger.info("%s has not got the body %s: %s", node_id, sha256, error)
     finally:
@@ -333,21 +340,23 @@ def _send_copies(node_id: str, body: Body, placer: Placer, paced: Paced) -> bool
 
 
 def start_spreading(body: Body, need: Need, paced: Paced = iter) -> Future[None]:
-    """Start a thread that stores all other files of a body, made from this node's whole copy.
+    """Start a thread that makes a body's missing pieces or copies from this node's whole copy.
 
     Besides the lanes, `new_bodies` calls this for a new body that only this node has. Whatever
     fails is left to the repair queue. By default, `paced` does not limit the bandwidth.
     """
-    return peer_threads.start(("own", "SPREAD", "bodies"), partial(_spread_once, body, need, paced))
+    return peer_threads.start(
+        ("own", "SPREAD", "bodies"), partial(_spread_under_lock, body, need, paced)
+    )
 
 
-def _is_here(body: Body) -> bool:
-    """Return whether this node's table of files lists a whole copy of the body."""
+def _has_local_copy(body: Body) -> bool:
+    """Return whether this node's database lists a whole copy of the body."""
     sha256, size_bytes = body
     return body_locations.recorded_size(sha256) == size_bytes
 
 
-def _spread_once(body: Body, need: Need, paced: Paced) -> None:
+def _spread_under_lock(body: Body, need: Need, paced: Paced) -> None:
     """Spread a body under its lock, unless another lane has done so.
 
     Nothing is done either if the lock stays busy, or if this node's whole copy is gone by then.
@@ -361,7 +370,7 @@ def _spread_once(body: Body, need: Need, paced: Paced) -> None:
     try:
         has_lock = lock.acquire(LOCK_SECONDS + size_bytes / BYTES_PER_SECOND_MIN)
         # `checked_codes` lists the bodies whose pieces were verified lately, and so exist already.
-        if has_lock and _is_here(body) and not checked_codes.among([sha256]):
+        if has_lock and _has_local_copy(body) and not checked_codes.among([sha256]):
             _spread(body, need, paced)
     except TransferInterrupted:
         raise

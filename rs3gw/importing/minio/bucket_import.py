@@ -1,25 +1,20 @@
 """Creates MinIO's buckets with their settings, and starts the jobs that copy their objects.
 
-This is one step of a move from MinIO to rs3gw ("here"), and `services` calls `import_buckets` for
-it. A move has one of two sources:
+`services` calls `import_buckets` as one step of a move from MinIO to rs3gw ("here"). For each
+bucket, that function checks that the name is free and the objects fit, creates the bucket, converts
+its settings, and starts a background job. A repeated import adds only what is missing.
 
-- A running MinIO. The settings come as the files of a bucket export (`mc admin cluster bucket
-  export`).
-- The drives of a stopped MinIO, which is called a "takeover". The settings were read from the
-  drives into the same form as an export.
+The operator's request, `spec`, names the account that will own the buckets (`spec.name`), and one
+of two sources:
 
-`spec` is the operator's request:
+- A running MinIO, which is registered here as the remote region `spec.region`. The settings come
+  as the files of `mc admin cluster bucket export`.
+- The drives of a stopped MinIO, in a *takeover*. The settings were read from the drives into the
+  same form. Only a takeover has a nonzero `spec.scanned_ms`, the time when the drives were scanned.
 
-- `spec.scanned_ms` is the time at which the drives were scanned, and 0 for a running MinIO. So
-  `if spec.scanned_ms` means "if this is a takeover".
-- `spec.name` is the account that will own the buckets.
-- `spec.region` is the name under which the running MinIO is registered here as a remote region. It
-  is "" in a takeover.
-
-The `Report` for the operator has an item for each bucket and each setting. Raising `Skipped` inside
-`with report.item(...)` marks that item as skipped with the given reason, and the import goes on
-after the `with` block. The project's other errors (`Rs3gwError`) do the same, unless they are
-retryable, in which case they end the import. A repeated import adds only what is missing.
+The operator gets a `Report`, with an item for each bucket and each setting. `with report.item(...)`
+catches `Skipped` and any other `Rs3gwError` that is not retryable. It marks the item as skipped,
+adds the error's message to the item's notes, and lets the import go on after the block.
 """
 
 from collections.abc import Mapping
@@ -70,10 +65,13 @@ def import_buckets(
                 raise Skipped("It is not in the bucket export. Export again to import it.")
             if name not in bytes_by_bucket:
                 raise Skipped("MinIO no longer has it, or does not show it to this key.")
-            bucket, job = selectors.find_bucket(name), _earlier_job(spec, name)
-            _check_importable(spec, name, bucket, job)
+            bucket, earlier_job = (
+                selectors.find_bucket(name),
+                _last_job_from_this_source(spec, name),
+            )
+            _check_importable(spec, name, bucket, earlier_job)
             # Room is checked only before a bucket's first job, and not when that job is restarted.
-            if job is None:
+            if earlier_job is None:
                 _require_room(bytes_by_bucket[name], room_bytes)
                 room_bytes -= bytes_by_bucket[name]
             if bucket is not None:
@@ -88,8 +86,8 @@ def import_buckets(
             for file, setting in SETTINGS.items():
                 if file in files:
                     _import_setting(spec, report, name, setting, files[file], target_names, rules)
-            if _is_job_due(spec, job) and not report.is_dry_run:
-                _start_import_job(spec, name, job)
+            if _should_start_job(spec, earlier_job) and not report.is_dry_run:
+                _start_import_job(spec, name, earlier_job)
 
 
 def _unclaimed_room_bytes() -> int:
@@ -109,12 +107,12 @@ def _require_room(size_bytes: int, room_bytes: int) -> None:
         )
 
 
-def _is_job_due(spec: ImportRequest, job: CopyJob | None) -> bool:
+def _should_start_job(spec: ImportRequest, job: CopyJob | None) -> bool:
     """Return whether to start or restart the copy of a bucket, given its earlier job if any."""
     if job is None or job.state == JobState.CANCELLED:
         return True
     if spec.scanned_ms:
-        # Copy again if the drives were scanned anew since the job began.
+        # In a takeover, copy again if the drives were scanned anew since the job began.
         return Options.from_json(job.options).scanned_ms != spec.scanned_ms
     # A finished import is not repeated, because that would bring back what clients have deleted.
     # An unfinished import is restarted only if it is waiting for the operator. In that case
@@ -123,7 +121,7 @@ def _is_job_due(spec: ImportRequest, job: CopyJob | None) -> bool:
     return waits_for_operator
 
 
-def _earlier_job(spec: ImportRequest, name: str) -> CopyJob | None:
+def _last_job_from_this_source(spec: ImportRequest, name: str) -> CopyJob | None:
     """Return the bucket's last import job if it came from this MinIO, or else None.
 
     Raises:
@@ -144,16 +142,17 @@ def _earlier_job(spec: ImportRequest, name: str) -> CopyJob | None:
 def _check_importable(
     spec: ImportRequest, name: str, bucket: Bucket | None, job: CopyJob | None
 ) -> None:
-    """Raise `Skipped` if a bucket's name is invalid or taken, or if it was deleted here before.
+    """Raise `Skipped` if a bucket's name is invalid or taken, or the bucket was deleted here.
 
-    `bucket` is the bucket that has this name here, and `job` is the result of `_earlier_job`.
+    `bucket` has this name here, and `job` is its last import job from this MinIO; each may be None.
     """
-    rename = "Import it under another name with `rs3gw imports start`."
+    rename_advice = "Import it under another name with `rs3gw imports start`."
     is_takeover = bool(spec.scanned_ms)
     if bucket is None:
         if problem := check_new_bucket_name(name):
-            raise Skipped(f"{problem} {rename}")
-        # A cancelled import may start afresh, except in a takeover.
+            raise Skipped(f"{problem} {rename_advice}")
+        # A job without a bucket means that somebody has deleted the bucket here. Do not bring it
+        # back, unless the job was a cancelled import from a running MinIO.
         if job is not None and (job.state != JobState.CANCELLED or is_takeover):
             raise Skipped("It was imported before, and deleted here.")
         return
@@ -162,7 +161,7 @@ def _check_importable(
         raise Skipped("It was imported before, and deleted here. Another bucket has its name now.")
     # An existing bucket is used only if it is the account's, and is empty or filled by this import.
     if bucket.owner != spec.name or (job is None and not selectors.is_bucket_empty(bucket)):
-        raise Skipped(f"{bucket.owner} already has a bucket with this name here. {rename}")
+        raise Skipped(f"{bucket.owner} already has a bucket with this name here. {rename_advice}")
 
 
 def _import_setting(  # noqa: PLR0913  (the import, the setting, and what it refers to)
@@ -170,14 +169,19 @@ def _import_setting(  # noqa: PLR0913  (the import, the setting, and what it ref
     report: Report,
     bucket_name: str,
     setting: str,
-    data: bytes,
+    minio_file: bytes,
     target_names: Mapping[MinioTarget, str],
     rules: AccessRules,
 ) -> None:
     """Convert one setting of a bucket, and store it unless the setting was written here before.
 
-    `data` is the content of MinIO's file for the setting. In a dry run nothing is stored, and the
-    bucket may not exist.
+    `minio_file` is the content of MinIO's file for the setting. In a dry run nothing is stored, and
+    the bucket may not exist. The report shows the setting as follows:
+
+    - Stored now: as new.
+    - Set or deleted here before: as existing.
+    - Empty at MinIO, which exports such settings too: not at all.
+    - Not convertible, refused here, or a policy that would expose a private bucket: as skipped.
 
     Raises:
         Skipped: A setting that protects objects (versioning, object lock or encryption) cannot be
@@ -196,23 +200,24 @@ def _import_setting(  # noqa: PLR0913  (the import, the setting, and what it ref
             keys=encryption_keys,
             is_silo=rules.is_silo,  # Silo is a fork of MinIO that reads policies differently.
         )
-        document = converter.convert(setting, data)
+        document = converter.convert(setting, minio_file)
         is_policy = setting == "policy"
-        ban = restriction_of_anonymous(rules.restrictions, bucket_name) if is_policy else None
+        # MinIO may have forbidden anonymous access although the bucket's policy allows it.
+        anonymous_ban = (
+            restriction_of_anonymous(rules.restrictions, bucket_name) if is_policy else None
+        )
         if not document:
             # The conversion has left nothing to set.
             item.result = Result.SKIPPED
         elif bucket and registers.settings_of(bucket).last_write_hlc(setting):
-            # `last_write_hlc` is the timestamp of the setting's last write. There is one, so the
-            # setting was set or deleted here before, and the import leaves it alone.
+            # The setting has a timestamp (`hlc`) of a write here, so the import leaves it alone.
             item.result = Result.EXISTS
-        elif ban:
-            # MinIO forbade anonymous access despite the policy, so the policy is not stored. The
-            # converter's notes would read as if it were in force.
+        elif anonymous_ban:
+            # The policy is not stored, but the converter's notes would read as if it were in force.
             item.notes.clear()
             raise Skipped(
-                f"The bucket arrives private. {ban.reason} To open it to anonymous requests, give "
-                f"it this policy: {document}"
+                f"The bucket arrives private. {anonymous_ban.reason} To open it to anonymous "
+                f"requests, give it this policy: {document}"
             )
         elif bucket and not report.is_dry_run:
             handler = handlers.get_handler(setting)
@@ -222,13 +227,11 @@ def _import_setting(  # noqa: PLR0913  (the import, the setting, and what it ref
                 handler.write_untested(bucket, document, author=spec.author)
             else:
                 handler.write(bucket, document, author=spec.author)
-    # A `Skipped` from the block above has ended there, and left its reason in the setting's notes.
-    # The `Skipped` below is outside that block, and so reaches the item of the whole bucket.
     if item.result == Result.SKIPPED and not item.notes:
-        # A skipped setting without notes was empty at MinIO, which exports such settings too.
-        # Take its item, the last one, out of the report.
+        # No note names a problem, so the setting was empty. Remove its item from the report.
         report.items.pop()
     elif item.result == Result.SKIPPED and handlers.get_handler(setting).setting.protects_objects:
+        # This is outside the setting's `with` block, and so skips the whole bucket.
         raise Skipped(f"Its objects are not copied without its {label}.")
 
 
@@ -239,7 +242,7 @@ def _start_import_job(spec: ImportRequest, name: str, earlier: CopyJob | None) -
     """
     limit = spec.bytes_per_second
     options = Options(source=name, has_versions=True, is_exact=True, bytes_per_second=limit)
-    if spec.scanned_ms:
+    if spec.scanned_ms:  # A takeover.
         options = replace(
             options,
             is_from_drives=True,

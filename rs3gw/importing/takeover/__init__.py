@@ -1,10 +1,17 @@
-"""The jobs that end a takeover of MinIO's drives. They run on the node that has the drives.
+"""The background jobs that verify the objects imported from MinIO's drives, and free the drives.
 
-The check (`recheck`) compares the objects that release 0.5.0 copied with the entity tags and
-checksums that MinIO recorded, and repairs wrong or missing copies. As part of the check,
-`client_copies` repairs the copies that clients have made of wrong objects, and `older_regions`
-resends the repairs to regions that were upgraded later.
+In a *takeover*, an rs3gw node starts on the drives of a stopped MinIO, and imports the objects into
+its own format. Two jobs can follow. Both run on that node, because no other can read the drives.
 
-The removal (`file_removal`) deletes the files of MinIO that are no longer needed, through
-`key_removal` and `file_deletion`. `removal_plan` previews the removal.
+The check (`recheck`) exists because rs3gw 0.5.0 did not verify its imports, and could store wrong
+bytes. The job compares the imported objects with MinIO's checksums, and imports wrong or missing
+objects again. It then repairs two consequences:
+
+- S3 clients may have copied a wrong object to other keys. `client_copies` repairs those copies.
+- Another region (a cluster to which this one replicates) may refuse a repaired object while it runs
+  0.5.0. `older_regions` sends the object again once that region is upgraded.
+
+The removal (`file_removal`) deletes MinIO's files of the imported objects. For each batch of keys,
+`key_removal` verifies the imported objects, and `file_deletion` deletes the files. `removal_plan`
+gives the operator a preview.
 """
