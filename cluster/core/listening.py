@@ -109,7 +109,7 @@ class Listening:
         )
 
     def advice(self) -> str:
-        """Return a sentence that says how to open the advertised port on all addresses."""
+        """Return a sentence that says how to listen on the advertised port on all addresses."""
         is_ipv6 = ":" in self.advertised.host
         wildcard = "::" if is_ipv6 else "0.0.0.0"  # noqa: S104  (nothing is bound here)
         return (

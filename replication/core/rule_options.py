@@ -305,6 +305,7 @@ class RuleOptions:
         commands=Commands.SHOW,
         api_help="",
     )
+    # "A new limit" means a limit set with 0.6.0 or later; see `is_limit_per_node`.
     limit_per_node: bool = option(
         default=False,
         meaning="Each node may send as much as the limit. The nodes share a new limit otherwise.",
@@ -334,6 +335,7 @@ class RuleOptions:
         label="RPO target",
         form_help="How long a change may wait, such as 15 min; 0 for no target.",
     )
+    # "That region" is the destination region.
     read_through: bool = option(
         default=False,
         meaning="Clients of that region can read objects that have not arrived there yet.",

@@ -55,6 +55,7 @@ def _combine_target(by_node: Mapping[str, TargetStatus]) -> RegionTarget:
         worst,
         waiting=max(status.waiting for status in statuses),
         lag_seconds=max(status.lag_seconds for status in statuses),
+        # Each node's figure counts the deliveries of the whole region.
         delivered=max(status.delivered for status in statuses),
         # Each node drops the same events from its replica of a full queue.
         dropped=max(status.dropped for status in statuses),

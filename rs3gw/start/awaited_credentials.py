@@ -1,18 +1,14 @@
 """Creates and prints the first admin login and access key of a new region, once its nodes have met.
 
 A region is a cluster of nodes. An empty node that is configured with the addresses of other nodes
-(its seeds) cannot tell whether the region is new or the others are only down. So it creates no
-credentials at its start, and marks them as "awaited". The web process then starts a background
-thread of this module, which asks each other node for a `Report` on its credentials. When all have
-answered that they have none, exactly one node creates and prints each credential, and the other
-nodes print where to find it.
+cannot tell whether the region is new or the others are only down. So it creates neither credential
+at its start. Instead, it marks each credential that it would have created as "awaited".
 
-`first_creator.choose` turns the reports into one of four outcomes, on which `advance` acts:
-
-- `UNKNOWN`: a node has not answered, and may have the credential.
-- `EXISTS`: the region has the credential. `creator` is the node that printed it, if that is known.
-- `CHOSEN`: the region is new, and `creator` is the node that must create the credential.
-- `NOBODY`: the region is new, but no node is set up to create the credential.
+The web process then calls `settle_in_background`. Its thread keeps asking the other nodes whether
+they have the credentials, and passes their answers to `advance`. For example, nodes A and B start
+empty, and each learns that the other has no login. Both compute that A must create the login. A
+creates and prints the login, and B prints that the login is in A's output. On a later poll,
+both see that the login exists, and stop waiting for it.
 """
 
 import logging
@@ -33,8 +29,8 @@ from rs3gw.s3.accounts.core.first_creator import Credential, Outcome, Report, ch
 from rs3gw.start import first_key, first_login
 
 logger = logging.getLogger(__name__)
-# The pause between two polls of the other nodes grows from the first value to the second. It is
-# short for nodes that start together, and long while a node is still missing.
+# The pause between two polls of the other nodes grows by 20% each time, from the first value to the
+# second. It is short for nodes that start together, and long while a node is still missing.
 FIRST_PAUSE_SECONDS = 0.5
 PAUSE_SECONDS_MAX = 5.0
 # For the printed messages: what each credential is called, and the command that creates it by hand.
@@ -45,26 +41,26 @@ COMMANDS = {Credential.LOGIN: "rs3gw createsuperuser", Credential.KEY: "rs3gw ke
 def settle_in_background() -> None:
     """Start the thread that waits for or creates the first credentials, if this node awaits any."""
     is_clustered = conf.is_enabled()
-    if is_clustered and _awaited():
-        threading.Thread(target=_settle, name="first-credentials", daemon=True).start()
+    if is_clustered and _awaited_credentials():
+        threading.Thread(target=_poll_while_awaited, name="first-credentials", daemon=True).start()
 
 
-def _awaited() -> list[Credential]:
+def _awaited_credentials() -> list[Credential]:
     """Return the kinds of credential that this node is still waiting for."""
     return list(filter(first_credentials.is_awaited, Credential))
 
 
-def _settle() -> None:
+def _poll_while_awaited() -> None:
     """Poll the other nodes and print each new message, until no credential is awaited any more.
 
     There is no time limit, because the last node of a new region may start days later.
     """
     printed: set[str] = set()
     pause_seconds = FIRST_PAUSE_SECONDS
-    while _awaited() and not stopping.is_stopping():
+    while _awaited_credentials() and not stopping.is_stopping():
         try:
             answers = first_credentials.ask_region()
-            for credential in _awaited():
+            for credential in _awaited_credentials():
                 text = advance(credential, answers)
                 if text and text not in printed:
                     printed.add(text)
@@ -82,6 +78,15 @@ def _settle() -> None:
 def advance(credential: Credential, answers: Mapping[str, Report | None]) -> str:
     """Create one credential, stop awaiting it, or keep waiting, as the nodes' answers require.
 
+    `choose` turns the answers into an outcome, and may name a node as the credential's `creator`:
+
+    - `UNKNOWN`: a node has not answered, and may have the credential. Keep waiting.
+    - `CHOSEN`: the region is new, and `creator` must create the credential. Create it if this node
+      is the creator. Otherwise keep waiting, since a later poll may choose this node instead.
+    - `EXISTS`: the region has the credential. Stop waiting. `creator` is the node that printed the
+      credential, or None if that is not known.
+    - `NOBODY`: the region is new, but no node is set up to create the credential. Stop waiting.
+
     Args:
         answers: The report of each other node by its address; None for a node that did not answer.
 
@@ -92,33 +97,36 @@ def advance(credential: Credential, answers: Mapping[str, Report | None]) -> str
     choice = choose(credential, own_report, answers)
     name, region, creator = NAMES[credential], settings.RS3GW_REGION, choice.creator
     if choice.outcome is Outcome.UNKNOWN:
-        silent = ", ".join(sorted(address for address, report in answers.items() if report is None))
+        silent_addresses = ", ".join(
+            sorted(address for address, report in answers.items() if report is None)
+        )
         return (
             f"If the region {region} is new, one node prints its first {name} once all have "
-            f"answered. This node waits for {silent}. To go on without them, run "
+            f"answered. This node waits for {silent_addresses}. To go on without them, run "
             f"`{COMMANDS[credential]}`."
         )
     is_this_node_creator = creator is not None and creator.node_id == own_report.node_id
     if choice.outcome is Outcome.CHOSEN and is_this_node_creator:
-        return _create(credential)
-    # If another node is chosen but has not created the credential yet, this node keeps waiting, so
-    # that it can take that node's place.
+        return _create_credential(credential)
     if choice.outcome in (Outcome.EXISTS, Outcome.NOBODY):
         first_credentials.end_waiting(credential)
+    # The rest only picks the message.
     if is_this_node_creator:
-        # This node has created and printed the credential in a past round.
+        # `EXISTS`: this node has printed the credential after an earlier poll.
         return ""
     if creator is not None:
+        # Another node has printed the credential (`EXISTS`), or is about to (`CHOSEN`).
         return (
             f"The first {name} of the region {region} is in the output of {creator.node_id} "
             f"({creator.address}), and works on this node too."
         )
     if choice.outcome is Outcome.EXISTS:
         return f"The {name}s of the region {region} work on this node too."
+    # Only `NOBODY` is left.
     return f"The region {region} has no {name} yet. Create one with `{COMMANDS[credential]}`."
 
 
-def _create(credential: Credential) -> str:
+def _create_credential(credential: Credential) -> str:
     """Create a credential and return the lines to print; "" while this node refuses writes."""
     if selectors.write_refusal_reason():
         return ""

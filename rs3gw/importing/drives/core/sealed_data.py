@@ -1,20 +1,18 @@
 """Decrypts the objects and settings files that MinIO has encrypted on its drives.
 
-The import needs this when it reads the files of a stopped MinIO directly. MinIO calls encrypting
-"sealing", and uses a chain of keys for an object:
+rs3gw needs this when it imports from a stopped MinIO by reading MinIO's files directly. MinIO calls
+encrypting "sealing". An object is decrypted through a chain of three keys:
 
-1. The *master key*, from the variable `MINIO_KMS_SECRET_KEY`, seals a *data key* for each object.
-2. A key derived from the data key seals the *object key*. In this module, that term means an
-   encryption key and not the object's name. Both sealed keys are in the object's metadata.
-3. The object key encrypts the object's bytes. In a multipart upload, each part has its own key,
-   which is derived from the object key.
+1. The *master key* comes from the variable `MINIO_KMS_SECRET_KEY` (`MasterKey.parse`).
+2. The master key unseals the object's *data key*, and the data key unseals the *object key*
+   (`MasterKey.object_key`). Both sealed keys are in the object's metadata.
+3. The object key decrypts the object's bytes, one packet of 64 KiB at a time (`open_packet`). Each
+   part of a multipart upload uses its own key, which is derived from the object key (`part_key`).
 
-A data key is sealed with a *context*: a JSON object that the cipher authenticates as associated
-data, so that unsealing fails with any other context.
+The packets have MinIO's format DARE 2.0. A settings file has a shorter chain: its data key decrypts
+its content directly (`MasterKey.open_file`).
 
-An object's encrypted bytes have MinIO's format DARE 2.0: a sequence of packets, each encrypted with
-AES-GCM or ChaCha20-Poly1305. The functions that decrypt raise `ValueError` if the key is wrong or
-the data is damaged.
+The functions that decrypt raise `ValueError` if the key is wrong or the data is damaged.
 """
 
 import base64
@@ -39,16 +37,15 @@ from rs3gw.importing.core import minio_formats
 PAYLOAD_BYTES = 65_536
 PACKET_BYTES = 16 + PAYLOAD_BYTES + 16
 KEY_BYTES = 32
-# In the metadata that MinIO keeps for itself, the names about encryption begin with this text.
+# The prefix of the attributes about encryption in MinIO's internal metadata of an object.
 PREFIX = "server-side-encryption-"
 # MinIO's name for its way of sealing an object key. The name goes into the key derivation.
 _SEAL_METHOD = b"DAREv2-HMAC-SHA256"
 # The first byte of a packet of DARE 2.0.
-_PACKET_FORMAT = b"\x20"
+_DARE_2_FORMAT_BYTE = b"\x20"
 # The four constant words at the start of ChaCha20's state.
 _CHACHA_WORDS = struct.unpack("<4I", b"expand 32-byte k")
-# MinIO escapes these characters in JSON. A context must be encoded to the very same bytes, because
-# the cipher authenticates it.
+# The characters that MinIO escapes in JSON and Python does not, with their escape sequences.
 _ESCAPED_BY_MINIO = {ord(char): f"\\u{ord(char):04x}" for char in "<>&\u2028\u2029"}
 # The errors that parsing raises for data with an unexpected structure.
 _SHAPE_ERRORS = (AttributeError, LookupError, TypeError, struct.error, RecursionError)
@@ -56,7 +53,7 @@ _SHAPE_ERRORS = (AttributeError, LookupError, TypeError, struct.error, Recursion
 
 @dataclass(frozen=True, slots=True)
 class MasterKey:
-    """The key of MinIO's built-in key management service, which seals all other keys."""
+    """The key of MinIO's built-in key management service, which seals the data keys."""
 
     secret: bytes = field(repr=False)
 
@@ -72,32 +69,39 @@ class MasterKey:
     def object_key(self, internal: Mapping[str, bytes], bucket: str, key: str) -> bytes:
         """Unseal and return the key that encrypts an object's bytes.
 
-        This works for SSE-S3 and SSE-KMS, the two kinds of S3 encryption with server-side keys.
+        This works for SSE-S3 and SSE-KMS, the two kinds of S3 encryption with server-side keys. It
+        reads these attributes, which are in Base64 and have `PREFIX` before their names:
+
+        - `s3-kms-sealed-key`: the sealed data key, for both kinds.
+        - `s3-sealed-key` (SSE-S3) or `kms-sealed-key` (SSE-KMS): the sealed object key.
+        - `iv`: an input for deriving the key that unseals the object key.
+        - `context` (optional): a JSON object with further associated data for the data key.
 
         Args:
-            internal: MinIO's own metadata of the object version, which has the sealed keys.
-            bucket, key: The object's name, to which MinIO has bound the sealed keys.
+            internal: MinIO's internal metadata of the object version, which has the attributes.
+            bucket: The name of the object's bucket.
+            key: The object's name in the bucket, not an encryption key.
         """
         path = posixpath.normpath(f"{bucket}/{key}")
-        kind = "kms" if f"{PREFIX}kms-sealed-key" in internal else "s3"
+        sse_kind = "kms" if f"{PREFIX}kms-sealed-key" in internal else "s3"
         try:
-            # The metadata may have further entries for the context. They count only for SSE-KMS:
-            # an object that was copied with SSE-S3 inherits the stored context of its source,
-            # although its own data key was sealed without that context.
-            encoded_context = internal.get(f"{PREFIX}context", b"") if kind == "kms" else b""
+            # Ignore the stored context for SSE-S3. A copy inherits that attribute from its source,
+            # although the copy's data key was sealed without it.
+            encoded_context = internal.get(f"{PREFIX}context", b"") if sse_kind == "kms" else b""
             stored_context = json.loads(base64.b64decode(encoded_context) or "{}")
-            # The data key's attribute has this name for both kinds.
             sealed_data_key = base64.b64decode(internal[f"{PREFIX}s3-kms-sealed-key"])
             iv = base64.b64decode(internal[f"{PREFIX}iv"])
-            sealed_object_key = base64.b64decode(internal[f"{PREFIX}{kind}-sealed-key"])
-            # The context maps the bucket to the path, unless the stored context has that entry.
+            sealed_object_key = base64.b64decode(internal[f"{PREFIX}{sse_kind}-sealed-key"])
+            # For example {"photos": "photos/cat.jpg"}, plus the stored entries. `stored_context` is
+            # None if the stored JSON is `null`.
             context = {bucket: path} | (stored_context or {})
-            data_key = self._unseal(sealed_data_key, context)
+            data_key = self._unseal_data_key(sealed_data_key, context)
         except _SHAPE_ERRORS:
             raise ValueError("its keys have an unknown format") from None
-        # The derivation binds the object key to the kind of encryption and to the object's name.
-        purpose = iv + f"SSE-{kind.upper()}".encode() + _SEAL_METHOD + path.encode()
-        return open_packet(_derive(data_key, purpose), sealed_object_key, number=0)
+        # The sealed object key is a single packet. The key for that packet is derived from the data
+        # key, and depends on the kind of encryption and on the object's name.
+        purpose = iv + f"SSE-{sse_kind.upper()}".encode() + _SEAL_METHOD + path.encode()
+        return open_packet(_derive_key(data_key, purpose), sealed_object_key, number=0)
 
     def open_file(self, data: bytes, folder: str, name: str) -> bytes:
         """Decrypt a file of MinIO's configuration or users.
@@ -110,19 +114,22 @@ class MasterKey:
         try:
             header = json.loads(data[5:header_end])
             context = {folder: f"{folder}/{name}"}
-            key = self._unseal(base64.b64decode(header["kmskey"]), context)
+            key = self._unseal_data_key(base64.b64decode(header["kmskey"]), context)
             cipher = AESGCM(key) if "AES" in header["algorithm"] else ChaCha20Poly1305(key)
             nonce = base64.b64decode(header["nonce"])
             return minio_formats.decrypt_stream(cipher, nonce, data[header_end:])
         except _SHAPE_ERRORS:
             raise ValueError("it has an unknown format") from None
 
-    def _unseal(self, sealed: bytes, context: Mapping[str, str]) -> bytes:
+    def _unseal_data_key(self, sealed: bytes, context: Mapping[str, str]) -> bytes:
         """Decrypt a data key with the master key.
 
-        `sealed` has one of two formats: a JSON object, or the encrypted key followed by an IV of 16
-        bytes and a nonce of 12 bytes. The cipher's key is derived from the master key and the IV.
-        `context` must be the context with which the data key was sealed.
+        Args:
+            sealed: The sealed data key, in one of two formats: a JSON object, or the encrypted key
+                followed by an IV (16 bytes) and a nonce (12 bytes). The cipher's key is derived
+                from the master key and the IV.
+            context: The associated data with which MinIO sealed the data key. Decryption fails
+                unless it is encoded to the very same JSON bytes as in MinIO.
         """
         context_json = json.dumps(
             context, ensure_ascii=False, separators=(",", ":"), sort_keys=True
@@ -135,7 +142,7 @@ class MasterKey:
             data, iv, nonce = sealed[:-28], sealed[-28:-12], sealed[-12:]
             method = "AES"
         cipher = (
-            AESGCM(_derive(self.secret, iv))
+            AESGCM(_derive_key(self.secret, iv))
             if "AES" in method
             else ChaCha20Poly1305(_hchacha20(self.secret, iv))
         )
@@ -152,18 +159,19 @@ def is_sealed_file(data: bytes) -> bool:
 
 def plain_bytes(stored_bytes: int) -> int:
     """Return the decrypted size of an object or part that takes `stored_bytes` when encrypted."""
-    packets = math.ceil(stored_bytes / PACKET_BYTES)
-    return max(0, stored_bytes - packets * (PACKET_BYTES - PAYLOAD_BYTES))
+    packet_count = math.ceil(stored_bytes / PACKET_BYTES)
+    # Each packet adds a header and an authentication tag to its payload.
+    return max(0, stored_bytes - packet_count * (PACKET_BYTES - PAYLOAD_BYTES))
 
 
 def part_key(object_key: bytes, number: int) -> bytes:
     """Return the key that encrypts one part of a multipart object."""
-    return _derive(object_key, number.to_bytes(4, "little"))
+    return _derive_key(object_key, number.to_bytes(4, "little"))
 
 
 def open_etag(object_key: bytes, sealed_hex: str) -> str:
-    """Decrypt the entity tag that MinIO has stored in encrypted form; both are hexadecimal."""
-    return open_packet(_derive(object_key, b"SSE-etag"), bytes.fromhex(sealed_hex), 0).hex()
+    """Decrypt an object's stored ETag. The input and the result are hexadecimal."""
+    return open_packet(_derive_key(object_key, b"SSE-etag"), bytes.fromhex(sealed_hex), 0).hex()
 
 
 def open_packet(key: bytes, packet: bytes, number: int) -> bytes:
@@ -173,7 +181,8 @@ def open_packet(key: bytes, packet: bytes, number: int) -> bytes:
     has the format (1 byte), the cipher (1 byte, 0 for AES-GCM), the length (2 bytes), and a nonce
     (12 bytes). The last four bytes of the nonce are XORed with `number`.
     """
-    if packet[:1] != _PACKET_FORMAT or len(packet) < PACKET_BYTES - PAYLOAD_BYTES:
+    # A packet needs room for at least its header and its authentication tag.
+    if packet[:1] != _DARE_2_FORMAT_BYTE or len(packet) < PACKET_BYTES - PAYLOAD_BYTES:
         raise ValueError("a packet has an unknown format")
     header, payload_and_tag = packet[:16], packet[16:]
     cipher_id, associated_data = header[1], header[:4]
@@ -186,7 +195,7 @@ def open_packet(key: bytes, packet: bytes, number: int) -> bytes:
         raise ValueError("a packet is damaged") from None
 
 
-def _derive(key: bytes, purpose: bytes) -> bytes:
+def _derive_key(key: bytes, purpose: bytes) -> bytes:
     """Derive a key for one purpose from another key, with HMAC-SHA256."""
     return hmac.digest(key, purpose, "sha256")
 

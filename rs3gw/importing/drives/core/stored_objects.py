@@ -1,16 +1,18 @@
 """Turns a version on MinIO's drives into the object that S3 clients saw, or says why it cannot.
 
-When a node takes over the drives of a stopped MinIO, it reads MinIO's files directly. `xl_meta`
-parses a metadata file into versions. Each `Version` has the HTTP headers that the client sent, and
-MinIO's "internal" attributes, which tell whether the bytes are encrypted, compressed or moved to
-another store. `open_object` turns a version into an `OpenedObject`, which gives the size, entity
-tag (S3's ETag), headers, object tags and lock that the import stores. The bytes themselves are read
-by `version_reads`.
+When a node takes over the drives of a stopped MinIO, it imports the objects from MinIO's files. The
+module `xl_meta` parses a metadata file into a `Version` for each version of an object. The import
+passes a version to `open_object`, and calls `describe` on the result to get the size, ETag,
+headers, tags and object lock to store. The object's bytes are read elsewhere, by `version_reads`.
 
-In the code, `key` is an object's name in its bucket, whereas `object_key` encrypts the object's
-bytes. MinIO stores the `object_key` *sealed*, that is, encrypted with another key: MinIO's master
-key (SSE-S3), a key that the client names (SSE-KMS), or a key that the client sends with each
-request (SSE-C). The names of all internal attributes about encryption begin with `PREFIX`.
+`Version.internal` holds MinIO's own attributes of a version. The names of those about encryption
+begin with `PREFIX`. An encrypted object has its own encryption key, `object_key` (a plain `key` in
+the code is the object's name). MinIO stores the object key "sealed", which means encrypted, in an
+attribute whose name tells the kind of encryption:
+
+- `s3-sealed-key`: SSE-S3. MinIO's master key is needed to unseal the key.
+- `kms-sealed-key`: SSE-KMS. The client named a key of the server, which must be that master key.
+- `sealed-key`: SSE-C. Only the client has the key to unseal it, so the import cannot read the data.
 """
 
 from dataclasses import dataclass, field
@@ -36,7 +38,7 @@ from rs3gw.importing.drives.core.sealed_data import PREFIX, MasterKey
 from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, ObjectHeaders
 
 # Maps each field of `ObjectHeaders` to the name of the header in MinIO's metadata.
-_HEADERS = {
+_HEADER_NAMES_BY_FIELD = {
     "cache_control": "cache-control",
     "content_disposition": "content-disposition",
     "content_encoding": "content-encoding",
@@ -51,7 +53,10 @@ _MD5_CHARS = 32
 
 
 class Obstacle(StrEnum):
-    """Why a version cannot be taken from the drives, as the end of "These objects ..."."""
+    """A reason why a version cannot be imported from the drives.
+
+    Each value completes a message for the operator, as in "These objects are compressed".
+    """
 
     COMPRESSED = "are compressed"
     IN_TIER = "are in a remote tier"
@@ -95,7 +100,7 @@ class OpenedObject:
 
     @cached_property
     def listed(self) -> ListedVersion:
-        """The version as an S3 listing shows it. Its `tag` is the entity tag."""
+        """The version as an S3 listing shows it. The field `tag` is the ETag."""
         return ListedVersion(
             key=self.key,
             tag=normalize_etag(self._etag()),
@@ -106,17 +111,17 @@ class OpenedObject:
 
     @property
     def has_comparable_etag(self) -> bool:
-        """Whether the entity tag has a form that can be compared with an MD5 of the bytes.
+        """Whether the ETag has a form that can be compared with an MD5 of the bytes.
 
-        The tag must look like an MD5, and must name as many parts as the object has.
+        The ETag must look like an MD5, and must name as many parts as the object has.
         """
-        # `listed.tag` is "" if MinIO's entity tag does not look like an MD5.
+        # `listed.tag` is "" if MinIO's ETag does not look like an MD5.
         if not self.listed.tag:
             return False
-        # The entity tag of a multipart upload ends with the number of its parts, as in "...-3".
+        # The ETag of a multipart upload ends with the number of its parts, as in "...-3".
         # Any other object is stored as one part.
-        parts_in_tag = part_count_of(self.listed.tag) or 1
-        return parts_in_tag == len(self.part_sizes)
+        parts_in_etag = part_count_of(self.listed.tag) or 1
+        return parts_in_etag == len(self.part_sizes)
 
     @cached_property
     def checksum(self) -> RecordedChecksum | None:
@@ -133,8 +138,10 @@ class OpenedObject:
 
     def part_key(self, number: int) -> bytes:
         """Return the encryption key of one part. Only multipart uploads have a key per part."""
-        has_parts = "encrypted-multipart" in self.version.internal
-        return sealed_data.part_key(self.object_key, number) if has_parts else self.object_key
+        has_key_per_part = "encrypted-multipart" in self.version.internal
+        return (
+            sealed_data.part_key(self.object_key, number) if has_key_per_part else self.object_key
+        )
 
     def describe(self) -> SourceObject:
         """Return all that an import stores besides the bytes: headers, tags, lock and encryption.
@@ -148,26 +155,29 @@ class OpenedObject:
             for name, text in minio_headers.items()
             if name.startswith(_METADATA_PREFIX)
         }
-        # This drops the entry `IDENTITY_NAME`, which rs3gw reserves for itself. The result is None
-        # if the rest is too large to store.
+        # `IDENTITY_NAME` is a metadata name that rs3gw reserves, and its entry is dropped. The
+        # result is None if the remaining metadata is too large to store.
         metadata = clean_metadata(user_metadata, IDENTITY_NAME)
         if metadata is None:
             raise Unreadable(Obstacle.NOT_ALLOWED)
         standard_headers: dict[str, Any] = {
-            ours: decode_header_value(minio_headers.get(theirs))
-            for ours, theirs in _HEADERS.items()
+            field_name: decode_header_value(minio_headers.get(header_name))
+            for field_name, header_name in _HEADER_NAMES_BY_FIELD.items()
         }
         headers = ObjectHeaders(
             content_type=decode_header_value(minio_headers.get("content-type"))
             or DEFAULT_CONTENT_TYPE,
             metadata=metadata,
             tags=dict(parse_qsl(minio_headers.get("x-amz-tagging", ""), keep_blank_values=True)),
-            # The mark holds MinIO's entity tag and version ID. It is stored with the imported
+            # The mark holds MinIO's ETag and version ID. It is stored with the imported
             # object, so that the import can recognise what it has copied.
             imported=self.listed.mark,
             **standard_headers,
         )
-        key_name = self.version.internal.get(f"{PREFIX}s3-kms-key-id", b"").decode(errors="replace")
+        # The name of the server's key. The import keeps that name only for SSE-KMS.
+        kms_key_name = self.version.internal.get(f"{PREFIX}s3-kms-key-id", b"").decode(
+            errors="replace"
+        )
         is_multipart = part_count_of(self.listed.tag) > 0
         return SourceObject(
             listed=self.listed,
@@ -175,7 +185,7 @@ class OpenedObject:
             # An encrypted object is verified by its decryption, and not by an MD5.
             has_md5=not self.object_key,
             is_encrypted=bool(self.object_key),
-            key_name=key_name if self._has_named_key else None,
+            key_name=kms_key_name if self._is_sse_kms else None,
             lock=self._lock(),
             part_sizes=self.part_sizes if is_multipart else (),
         )
@@ -189,22 +199,23 @@ class OpenedObject:
             raise Unreadable(Obstacle.DAMAGED) from None
 
     @property
-    def _has_named_key(self) -> bool:
+    def _is_sse_kms(self) -> bool:
         """Whether the object is encrypted with SSE-KMS, where the client names the key."""
         return f"{PREFIX}kms-sealed-key" in self.version.internal
 
     def _etag(self) -> str:
-        """Return the entity tag that MinIO showed to clients.
+        """Return the ETag that MinIO showed to clients.
 
-        For an encrypted object without parts, MinIO stores the tag encrypted. With SSE-S3 it showed
-        the decrypted tag, and with SSE-KMS the last digits of the encrypted tag.
+        For an encrypted object that is not multipart, MinIO stores the ETag encrypted, which makes
+        it longer than an MD5. With SSE-S3, clients saw the decrypted ETag. With SSE-KMS, they saw
+        the last 32 digits of the encrypted ETag.
         """
         etag = self._headers.get("etag", "")
         is_multipart = "-" in etag
         is_etag_encrypted = bool(self.object_key) and not is_multipart and len(etag) > _MD5_CHARS
         if not is_etag_encrypted:
             return etag
-        if self._has_named_key:
+        if self._is_sse_kms:
             return etag[-_MD5_CHARS:]
         try:
             return sealed_data.open_etag(self.object_key, etag)
@@ -212,7 +223,7 @@ class OpenedObject:
             raise Unreadable(Obstacle.DAMAGED) from None
 
     def _lock(self) -> dict[str, str]:
-        """Return the retention and the legal hold, in the form of `ObjectHeaders.lock`.
+        """Return the version's S3 object lock: its retention and its legal hold.
 
         The result has "mode" and "until" if there is a retention, and "hold" if a hold was set.
         """
@@ -246,11 +257,10 @@ def open_object(bucket: str, key: str, version: Version, master: MasterKey | Non
         raise Unreadable(Obstacle.IN_TIER)
     if "compression" in internal:
         raise Unreadable(Obstacle.COMPRESSED)
-    # Only SSE-C uses this exact attribute name.
     if f"{PREFIX}sealed-key" in internal:
         raise Unreadable(Obstacle.CUSTOMER_KEY)
-    # Any encryption attribute shows that the object is encrypted, except `context`: MinIO leaves
-    # that attribute on an unencrypted copy of an encrypted object.
+    # The object is encrypted with SSE-S3 or SSE-KMS if it has any encryption attribute other than
+    # `context`. MinIO leaves `context` behind on an unencrypted copy of an encrypted object.
     if any(name.startswith(PREFIX) for name in internal.keys() - {f"{PREFIX}context"}):
         if master is None:
             raise Unreadable(Obstacle.OTHER_KEY)

@@ -1,14 +1,19 @@
 """Checks MinIO's IAM records for content that may restrict access and cannot be imported.
 
-An import of MinIO's users must give nobody more rights than MinIO did. A field that rs3gw does not
-know might have limited somebody's access. So each such field, and each case in which MinIO refuses
-an access key, becomes a `Restriction`: a reason to import the affected access keys turned off. A
-restriction's scope and name say whose keys it affects, such as `Scope.GROUP` and "staff".
+An import of MinIO's users must give nobody more rights than MinIO did, and a field that rs3gw does
+not know might have limited somebody's access. So `find_restrictions` reports each such field as a
+`Restriction`: a reason to import some access keys turned off. For example, an unknown field in the
+group "staff" gives a restriction with `Scope.GROUP` and the name "staff", which turns off the keys
+of that group's members. Keys that the server itself refused get a restriction too.
 
-`exports.parse_iam` calls this module with `files`: the parsed JSON files of
-`mc admin cluster iam export`, by their names without `.json`. Each file maps names to records. The
-records describe users, groups, policies, service accounts (further access keys of a user), and the
-"mappings" that attach policies to users and groups. They may also come from Silo, a fork of MinIO.
+The parameter `files` holds the parsed JSON files of `mc admin cluster iam export`, by their names
+without `.json`. Each file maps names to records, as in `files["groups"]["staff"]`:
+
+- `users`, `groups` and `policies`.
+- `svcaccts`: service accounts, which are further access keys of a user.
+- `user_mappings` and `group_mappings`: the policies that are attached to each user and group.
+
+The export may also come from Silo, a fork of MinIO.
 
 For malformed records, every function may raise one of `exports.SHAPE_ERRORS`.
 """
@@ -23,7 +28,7 @@ from rs3gw.importing.minio.core.restrictions import Restriction, Scope, restrict
 Record = Mapping[str, Any]
 # For each file of an IAM export: the known fields of its records, the scope of a restriction that a
 # record causes, and the words that name a record in a message.
-_RECORDS: Mapping[str, tuple[Table, Scope, str]] = {
+_RECORD_FILES: Mapping[str, tuple[Table, Scope, str]] = {
     "users": (known_settings.USER_FIELDS, Scope.USER, "The user"),
     "groups": (known_settings.GROUP_FIELDS, Scope.GROUP, "The group"),
     "svcaccts": (known_settings.SERVICE_ACCOUNT_FIELDS, Scope.KEY, "The service account"),
@@ -38,47 +43,58 @@ _KINDS_OF_POLICY = ("embedded-policy", "inherited-policy")
 
 def find_restrictions(files: Mapping[str, Any]) -> Iterator[Restriction]:
     """Yield a restriction for each record with content that is unknown, or that MinIO refuses."""
-    # `unknown_fields` lists the fields that have a value and are not in a table of known names.
-    # `restrictions_for_unknown` turns such a list into one restriction, or into none if it is
-    # empty. Its third argument is the beginning of the restriction's message.
+    # `restrictions_for_unknown` gives no restriction if its last argument, the unknown names, is
+    # empty. Otherwise it gives one, with a message such as "The IAM export has files that rs3gw
+    # does not know ...". `Scope.EVERYONE` needs no name, hence the "".
     unknown_files = unknown_fields(known_settings.EXPORT_FILES, files)
     yield from restrictions_for_unknown(
         Scope.EVERYONE, "", "The IAM export has files", unknown_files
     )
-    for file, (table, scope, noun) in _RECORDS.items():
-        for name, record in sorted(files[file].items()):
-            unknown = unknown_fields(table, record)
+    for file_name, (known_fields, scope, noun) in _RECORD_FILES.items():
+        for name, record in sorted(files[file_name].items()):
+            unknown = unknown_fields(known_fields, record)
             if record.get("version", 1) not in _KNOWN_VERSIONS:
                 unknown.append("version")
             yield from restrictions_for_unknown(scope, name, f"{noun} {name} has fields", unknown)
     for name, document in sorted(files["policies"].items()):
-        lead = f"The policy {name} has elements"
-        yield from restrictions_for_unknown(Scope.POLICY, name, lead, _unknown_elements(document))
+        message_start = f"The policy {name} has elements"
+        yield from restrictions_for_unknown(
+            Scope.POLICY, name, message_start, _unknown_elements(document)
+        )
     for name, record in sorted(files["svcaccts"].items()):
-        yield from _of_service_account(name, record, files)
+        yield from _service_account_restrictions(name, record, files)
 
 
-def _of_service_account(name: str, record: Record, files: Record) -> Iterator[Restriction]:
+def _service_account_restrictions(
+    name: str, record: Record, files: Record
+) -> Iterator[Restriction]:
     """Yield the restrictions from a service account's own policy, groups and token claims.
 
-    In the record, `parent` is the account's user, `sessionPolicy` is its own policy, and `claims`
-    are the fields of the token that MinIO has issued for it. A restriction `is_certain` if the
-    server is known to have refused the account.
+    `record` is the account's entry in `files["svcaccts"]`, with these fields:
+
+    - `parent`: the name of the user who owns the account.
+    - `sessionPolicy`: the account's own policy, if it has one.
+    - `groups`: the groups that the user was in when the account was made.
+    - `claims`: the fields of the token that MinIO has issued for the account.
+
+    `is_certain=True` means that the server did refuse the account, not only that it may have.
     """
     parent = record["parent"]
-    lead = f"The service account {name} has"
+    message_start = f"The service account {name} has"
     unknown_elements = _unknown_elements(record.get("sessionPolicy") or {})
     yield from restrictions_for_unknown(
-        Scope.KEY, name, f"{lead} policy elements", unknown_elements
+        Scope.KEY, name, f"{message_start} policy elements", unknown_elements
     )
-    # MinIO also applies the groups that the user was in when the account was made. So a group that
-    # the user has left since then may still deny the account something.
+    # MinIO still applies a group in `groups` after the user has left it. So such a group may deny
+    # the account something that the user's present groups allow.
     for group in record.get("groups") or ():
         if group not in files["groups"]:
             continue
         has_left = parent not in (files["groups"][group]["members"] or ())
-        if has_left and _may_deny(group, files):
-            reason = f"{lead} the restrictions of the group {group}, which its user has left."
+        if has_left and _group_may_deny(group, files):
+            reason = (
+                f"{message_start} the restrictions of the group {group}, which its user has left."
+            )
             yield Restriction(Scope.KEY, name, reason)
     # An export of MinIO's release of 2023-08-23 has no claims.
     claims = record.get("claims")
@@ -87,19 +103,24 @@ def _of_service_account(name: str, record: Record, files: Record) -> Iterator[Re
     unknown = unknown_fields(known_settings.CLAIMS, claims)
     if claims.get("sa-policy") not in _KINDS_OF_POLICY:
         unknown.append("sa-policy")
-    yield from restrictions_for_unknown(Scope.KEY, name, f"{lead} claims", unknown)
+    yield from restrictions_for_unknown(Scope.KEY, name, f"{message_start} claims", unknown)
     if claims.get("parent") != parent:
         reason = f"MinIO refused the service account {name}, whose token names another user."
         yield Restriction(Scope.KEY, name, reason, is_certain=True)
+    # If a user is deleted and the name is used again, Silo keeps the deleted user's accounts in its
+    # files, but refuses them.
     if silo_revocations.is_key_revoked(claims, files["users"].get(parent, {})):
         reason = f"Silo refused the service account {name}, which a deleted user {parent} had made."
         yield Restriction(Scope.KEY, name, reason, is_certain=True)
+    # An account that Silo refused for certain needs no further restriction.
     elif is_of_silo(record) and _has_empty_policy(record):
-        reason = f"{lead} an empty policy of its own, with which Silo may deny every request."
+        reason = (
+            f"{message_start} an empty policy of its own, with which Silo may deny every request."
+        )
         yield Restriction(Scope.KEY, name, reason)
 
 
-def _may_deny(group: str, files: Record) -> bool:
+def _group_may_deny(group: str, files: Record) -> bool:
     """Return whether a group is disabled, or has a policy with any effect other than Allow."""
     # A mapping's `policy` is a comma-separated list of policy names.
     mapping = files["group_mappings"].get(group, {"policy": ""})
@@ -113,7 +134,7 @@ def _may_deny(group: str, files: Record) -> bool:
 
 
 def _has_empty_policy(record: Record) -> bool:
-    """Return whether a service account has an embedded policy without any statement."""
+    """Return whether a service account has its own policy, and that policy has no statement."""
     is_embedded = record["claims"].get("sa-policy") == "embedded-policy"
     return is_embedded and not (record.get("sessionPolicy") or {}).get("Statement")
 
