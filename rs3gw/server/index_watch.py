@@ -61,8 +61,8 @@ def _is_index_elsewhere() -> bool:
 def run(*, is_elsewhere_at_start: bool) -> None:
     """Ask for a restart once the watched drive fails and another drive has the whole index.
 
-    If the drive fails and no other drive had the whole index, the loop just goes on, and reports
-    nothing. `is_index_elsewhere` cannot change until the drive works again.
+    Whether another drive has the whole index is known from the last check that succeeded. If no
+    other drive had it, the loop just goes on after a failure, and reports nothing.
 
     Args:
         is_elsewhere_at_start: The result of `check_at_start`, which is used if the drive fails
@@ -103,7 +103,7 @@ class _Watch:
         self._busy_count = 0
 
     def check_forever(self) -> None:
-        """Run the checks, count them, and keep the errors of the last two if they failed."""
+        """Check the drive again and again, and update the count of checks and their errors."""
         while True:
             try:
                 self._check()
@@ -170,7 +170,7 @@ def _is_locked(path: Path) -> bool:
 
 
 def _write_test_file(folder: Path) -> None:
-    """Write and sync a small file; raise `OSError` if that fails, unless the drive is full."""
+    """Write and sync a small file; raise `OSError` on failure, unless the drive is full."""
     try:
         write_durably(folder / "write-test", "x")
     except OSError as error:

@@ -126,7 +126,7 @@ def after_recovery(data_dir: Path, given: Mapping[str, str]) -> dict[str, str]:
 
 
 def _variables_of_minio() -> dict[str, str]:
-    """Return those of MinIO's environment variables that the node's takeover reads."""
+    """Return the environment variables of MinIO that the node's takeover reads."""
     # This changes `os.environ` as MinIO does at its start: it loads MinIO's file of variables, and
     # copies the values of deprecated variable names to the current names.
     minio_variables.resolve()

@@ -2,18 +2,23 @@
 
 A *body* is the stored bytes of an object; the type `Body` is a pair of its SHA-256 and its size.
 Its files are whole copies (`k` = 1), or *pieces* of an erasure code of which any `k` restore it.
-The files that the body should have in the *region* (the cluster) are its *final form*. A write is
-*safe* once enough files are stored to acknowledge it to the client, which can be fewer.
 
-The code that writes a body creates a `Placer` for it, and usually calls `complete`. That method
-works in *rounds* of three steps:
+The code that writes a body creates a `Placer` and calls `complete`, which works in *rounds*:
 
-1. A `WritePlanner` makes a plan (`Files`), which lists the files that each node should have.
-2. A `FileStream` reads the body, and sends the missing files to their nodes, segment by segment.
+1. `next_files` asks a `WritePlanner` for a plan (`Files`): the files that each node should have.
+2. `open_stream` creates a `FileStream`, which sends the missing files to their nodes.
 3. `learn` records which files were stored, and which nodes or disks have failed.
 
-In a healthy region the first round stores all files. A further round reads the body again, and
-gives the files of a failed node or disk to others.
+For example, the plan is one copy each on the nodes A, B and C. In a healthy *region* (cluster), the
+first round stores all three, and the body has its *final form*. If C fails, a second round reads
+the body again and sends that copy to D. If there is no D, the write may still be *safe*: it has
+enough files to be acknowledged to the client. Otherwise `complete` raises the error of `refusal`.
+
+Two callers work differently:
+
+- An upload (`arriving_bodies`) runs the three steps itself while the client's bytes arrive. It then
+  calls `complete` for any files that are still missing.
+- Background copying to one given node (`async_writes`) calls `store_exactly`.
 """
 
 import hashlib
@@ -72,10 +77,10 @@ class Placer:
         self.stored: dict[str, Holding] = dict(stored or {})
         # The nodes and disks that have failed or were full during this write.
         self._obstacles = Obstacles()
-        # The files that were stored on this node, which still need their rows in the database.
-        self._own_files: list[NewFiles] = []
+        # The files that this write has stored on this node. Each needs a row in the database.
+        self._new_local_files: list[NewFiles] = []
         # The last error of this node's own storage, which `refusal` may pass on to the client.
-        self._own_error: OSError | BodyStoreDown | None = None
+        self._local_error: OSError | BodyStoreDown | None = None
         # When the nodes last stored or confirmed their files; see `_renew_if_due`.
         self._renewed_at = clock.monotonic()
         # False once erasure coding has failed on this node.
@@ -88,7 +93,7 @@ class Placer:
         """
         planner = planners.for_body(name, size_bytes, self.need, self._obstacles)
         if not self._can_code:
-            planner.k = 1
+            planner.k = 1  # Plan whole copies instead of pieces.
         return planner
 
     def give_up_coding(self, error: CodeBroken) -> None:
@@ -107,7 +112,7 @@ class Placer:
         Raises:
             RegionFull: The region has no room for the body's final form.
         """
-        if self._may_keep_here(planner):
+        if self._is_local_copy_enough(planner):
             return {} if self.stored.get(self.own) else write_plans.only_here(self.own)
         try:
             return planner.next_files(self.stored)
@@ -116,11 +121,11 @@ class Placer:
                 needed=error.needed, with_room=error.fitting, files=error.files
             ) from None
 
-    def _may_keep_here(self, planner: WritePlanner) -> bool:
+    def _is_local_copy_enough(self, planner: WritePlanner) -> bool:
         """Return whether one copy on this node is enough for now.
 
-        That is so only for an asynchronous write, whose other files are stored later, and only
-        while this node can take the copy and the region has plenty of room for those other files.
+        An asynchronous write is acknowledged after one local copy, and its other files are stored
+        later. This node must be able to take the copy, and the region must have plenty of room.
         """
         must_wait_for_other_nodes = self.need.waits
         if must_wait_for_other_nodes or not planner.takes_copy(self.own):
@@ -150,35 +155,36 @@ class Placer:
             if not files:
                 break
             try:
-                is_complete = self._store(files, planner, read)
+                is_plan_stored = self._run_round(files, planner, read)
             except CodeBroken as error:
                 self.give_up_coding(error)
-                is_complete = False
+                is_plan_stored = False
             except BodyMissing:
                 # The body cannot be read again, so the files stored so far have to be enough.
                 break
             # After a long round, a nearly full node may already have deleted its files as garbage.
             # The loop then runs once more, so that `_renew_if_due` asks what the nodes still have.
-            if is_complete and clock.monotonic() - self._renewed_at < RENEW_SECONDS:
+            if is_plan_stored and clock.monotonic() - self._renewed_at < RENEW_SECONDS:
                 break
+            # A new planner sees the current state of the region, and what this round has shown.
             planner = self.planner(sha256, size_bytes)
         if not planner.is_safe(self.stored):
             raise self.refusal(planner)
 
-    def _store(self, files: Files, planner: WritePlanner, read: Read) -> bool:
-        """Run one round: send the missing ones of these files, and return whether all exist now."""
+    def _run_round(self, files: Files, planner: WritePlanner, read: Read) -> bool:
+        """Send the planned files that are missing, and return whether the whole plan is stored."""
         missing = file_sets.missing_from(files, self.stored)
-        # Pass on the whole plan of each node that lacks a file. `open_stream` needs it to keep the
-        # new files off the disks of the existing ones.
-        unfinished = {node: planned for node, planned in files.items() if node in missing}
-        if unfinished:
-            stream = self.open_stream(unfinished, planner, may_lose=planner.may_lose(files))
-            stream.send_all(self._renewing(planner.name, read()), planner.name)
+        # Keep each node's whole plan, so that its new files avoid the disks of its stored files.
+        unfinished_plans = {node: planned for node, planned in files.items() if node in missing}
+        if unfinished_plans:
+            stream = self.open_stream(unfinished_plans, planner, may_lose=planner.may_lose(files))
+            # In `complete`, `planner.name` is always the body's real hash.
+            stream.send_all(self._chunks_with_renewal(planner.name, read()), planner.name)
             self.learn(stream)
         return file_sets.are_held(files, self.stored)
 
     def store_exactly(self, files: Files, body: Body, chunks: Iterable[bytes]) -> None:
-        """Send the missing ones of these files once, without trying other nodes after a failure.
+        """Send the planned files that are missing, in one round and without trying other nodes.
 
         A file that a node's disks do not take causes no error. Look at `stored` for the outcome.
 
@@ -195,7 +201,7 @@ class Placer:
             if connection_error := share.result.unreachable:
                 raise connection_error
 
-    def _give_up(self, node: str) -> None:
+    def _avoid_slow_node(self, node: str) -> None:
         """Leave a node that was too slow out of this write, and tell later writes to avoid it."""
         planners.record_overdue(node)
         self._obstacles.down.add(node)
@@ -210,7 +216,7 @@ class Placer:
         is_named: bool = True,
         can_read_again: bool = True,
     ) -> FileStream:
-        """Return a stream that writes those of the planned files that are not stored yet.
+        """Return a stream that writes the planned files that are not stored yet.
 
         Pass the stream to `learn` once it has been sent. This method first commits the database
         rows of the files that this node has stored so far, because the choice of disks reads them.
@@ -218,6 +224,7 @@ class Placer:
         Args:
             files: The plan. At least one of its files must be missing.
             may_lose: How many files a node may abandon because their disks are slow.
+            purpose: `SPOOL` for a file that only buffers an upload, and is deleted soon.
             is_named: Whether `planner.name` is the body's real hash.
             can_read_again: False if the body arrives only once, so that a further round has to
                 restore it from the files of this stream. The stream then drops slow nodes only if
@@ -243,6 +250,7 @@ class Placer:
 
         def may_give_up(nodes: Collection[str]) -> bool:
             """Return whether the stream may go on without these slow nodes."""
+            # `stream` is created below, and calls this function while it sends.
             is_readable = can_read_again or stream.file_count(without=nodes) >= stream.k
             return is_readable and planner.can_do_without(nodes, self.stored)
 
@@ -259,10 +267,15 @@ class Placer:
     def learn(self, stream: FileStream) -> None:
         """Record which files a stream has stored, and which nodes were too slow or have failed.
 
-        The stream has a `Share` for each node. `asked` are the files that the node was asked to
-        write, `pieces` are those that it is still writing (whole copies too), and `result` is its
-        last answer. `is_overdue` means that the stream has gone on without the node, which was too
-        slow. The stream need not have ended: an upload also calls this when files fail midway.
+        Call this when the stream has ended. An upload also calls it when files fail midway, and
+        again at the end if it goes on with that stream.
+
+        The stream has a `Share` for each node, in which `asked` lists the files that the node was
+        asked to write, and `pieces` lists the files that it is still writing. The cases are:
+
+        - The stream has dropped the node for being too slow (`is_overdue`). Later rounds avoid it.
+        - The node is still writing all its files. There is nothing to learn yet.
+        - Some or all of the node's files are finished or have failed. Its last answer tells which.
         """
         if not self.stored:
             # These are the first files, so start the timer of `_renew_if_due`. Start it at the
@@ -271,33 +284,37 @@ class Placer:
             self._renewed_at = stream.ended_at
         for share in stream.shares:
             if share.is_overdue:
-                self._give_up(share.node_id)
+                self._avoid_slow_node(share.node_id)
             elif len(share.pieces) < len(share.asked):
-                # The node has finished or dropped some files. While it is still writing all of
-                # them, there is nothing to learn.
-                self._learn_from(share, stream.k)
+                self._learn_from_answer(share, stream.k)
 
-    def _learn_from(self, share: Share, k: int) -> None:
-        """Record which files a node has stored, and add an obstacle if it has taken too few."""
+    def _learn_from_answer(self, share: Share, k: int) -> None:
+        """Record a node's stored files, and limit later plans if some of its files have failed.
+
+        For example, a node should have three pieces, but stores two because a disk is full. Later
+        rounds then plan at most two pieces for that node.
+        """
         node, result = share.node_id, share.result
         # `apart_from` has the planned files that the node had before this stream.
         planned_count = len(share.asked) + len(share.terms.apart_from)
+        # `holding` is empty until the node has finished. Then it lists the node's earlier files of
+        # the body as well as the new files.
         if result.holding:
             self.stored[node] = result.holding
+        # Only this node's result has `new_files`. Other nodes write their own database rows.
         if result.new_files:
-            self._own_files.append(result.new_files)
+            self._new_local_files.append(result.new_files)
         if node == self.own:
-            self._own_error = result.error or self._own_error
-        # The node has taken the files that it has stored, and those that it is still writing. Only
-        # files with the stream's `k` count, and several on one disk count once, as they fail
-        # together.
+            self._local_error = result.error or self._local_error
+        # Count the stored files with the stream's `k`. Files on one disk count as one, because they
+        # fail together.
         stored_count = holdings.disks_with_code(self.stored.get(node, ()), k)
-        taken_count = stored_count + len(share.pieces)
-        if taken_count >= planned_count:
+        stored_or_writing_count = stored_count + len(share.pieces)
+        if stored_or_writing_count >= planned_count:
             return
-        # Later rounds ask this node for no more files than it has taken.
-        self._obstacles.files_max[node, k] = taken_count
-        is_peer_without_files = node != self.own and not taken_count
+        # Some files have failed, so ask this node for no more than it has managed.
+        self._obstacles.files_max[node, k] = stored_or_writing_count
+        is_peer_without_files = node != self.own and not stored_or_writing_count
         if result.full_disks:
             self._obstacles.full_disks[node, k] = result.full_disks
             # `_obstacles` lasts only for this write. The two `record_` calls warn later writes too.
@@ -306,10 +323,10 @@ class Placer:
                 # `file_bytes` is 0 if the body's size is not known yet.
                 write_room.record_refusal(node, size_bytes=max(1, share.terms.file_bytes))
         elif is_peer_without_files:
-            # Another node has taken nothing although no disk was full, so treat it as down.
+            # The peer has taken no file although no disk was full, so treat it as down.
             self._obstacles.down.add(node)
 
-    def _renewing(self, sha256: str, chunks: Iterable[bytes]) -> Iterator[bytes]:
+    def _chunks_with_renewal(self, sha256: str, chunks: Iterable[bytes]) -> Iterator[bytes]:
         """Pass the chunks of a body on, and call `_renew_if_due` before each chunk."""
         for chunk in chunks:
             self._renew_if_due(sha256)
@@ -329,7 +346,7 @@ class Placer:
             self._renewed_at = clock.monotonic()
 
     def read_stored(self, body: Body) -> Iterator[bytes]:
-        """Read a body back from its stored files; raise `BodyMissing` if that fails."""
+        """Read a body back from its stored files; raise `BodyMissing` if the read fails."""
         self.record_own_files()
         try:
             yield from read_checked(body)
@@ -342,18 +359,22 @@ class Placer:
         # `rule.copies` is the number of nodes that must have the body.
         needs_one_node = not cluster_selectors.registered_peers() or self.need.rule.copies == 1
         # `BodyStoreDown` comes from a node that keeps its bodies at an S3 endpoint.
-        if needs_one_node and isinstance(self._own_error, BodyStoreDown):
-            return self._own_error
+        if needs_one_node and isinstance(self._local_error, BodyStoreDown):
+            return self._local_error
         would_lack_room_with_all_nodes_up = planner.is_kept_out_by_room()
         if would_lack_room_with_all_nodes_up:
             return RegionFull()
-        if needs_one_node and isinstance(self._own_error, OSError):
-            return StorageFull.because("The body cannot be stored safely", self._own_error)
+        if needs_one_node and isinstance(self._local_error, OSError):
+            return StorageFull.because("The body cannot be stored safely", self._local_error)
         return TooFewHolders.of(needed=self.need.rule.copies, taken=len(self.stored))
 
     def record_in_transaction(self) -> None:
-        """Add the database rows of this node's new files to the caller's transaction."""
-        for files in self._own_files:
+        """Add the database rows of this node's new files to the caller's transaction.
+
+        An upload calls this in the transaction that stores its object, to save a separate commit.
+        `record_own_files` must still be called afterwards.
+        """
+        for files in self._new_local_files:
             files.record_in_transaction()
 
     def record_own_files(self) -> None:
@@ -361,7 +382,7 @@ class Placer:
 
         Errors of the database or the disk are ignored.
         """
-        for files in self._own_files:
+        for files in self._new_local_files:
             with body_locations.if_possible():
                 files.record()
 

@@ -4,12 +4,15 @@ A *body* is the stored bytes of an object; the type `Body` is a pair of its SHA-
 Its files are whole copies (`k` = 1), or pieces of an erasure code of which any `k` restore it. The
 type `Piece` names a file of either kind. Each file goes to a separate disk.
 
-The repair queue calls `make` after a disk was lost, and when a body is converted to another code.
-It calls `rewrite` for a piece that is damaged.
+The repair queue calls `make` when this node lacks files that it should have. There are two cases:
 
-There are two ways to make files. If other nodes have all the pieces that this node lacks, `_copy`
-fetches them as they are. Otherwise `_compute` reads the body from wherever it is stored, and
-encodes it. Computed files are stored only if the bytes that were read match the body's hash.
+- Other nodes have the very pieces that are missing, for example because the pieces have been
+  reassigned to this node. `_copy_from_peers` fetches them as they are.
+- Otherwise, for example after a disk was lost or when a body changes to another code,
+  `_encode_and_store` reads the body from wherever it is stored, and encodes it. The new files are
+  stored only if the bytes that were read match the body's hash.
+
+The repair queue calls `rewrite` for a piece that exists but is damaged.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -60,37 +63,41 @@ def make(body: Body, decision: Decision, paced: Paced) -> None:
     # All missing files have the same `k`.
     k = missing[0].k
     # `kept_share` is the fraction of each disk that the new files must leave free for clients.
-    own_terms = _terms(body, k, _own_files_to_avoid(decision), decision.room.kept_share(k))
-    # Copy the pieces if the census (the periodic count of all files) has seen them on other nodes.
-    # Whole copies (`k` = 1) get no sources here, and so are always made by `_compute`.
+    own_terms = _repair_terms(body, k, _own_files_to_avoid(decision), decision.room.kept_share(k))
+    # Copy the pieces if the census (a background scan of all bodies) has seen them on other nodes.
+    # Whole copies (`k` = 1) are never made this way.
     seen_elsewhere = piece_places.by_census(sha256) if k > 1 else []
     source_of = {source.piece: source for source in seen_elsewhere}
     if all(piece in source_of for piece in missing):
         with suppress(BodyMissing):
-            _copy(body, [source_of[piece] for piece in missing], own_terms, paced)
+            _copy_from_peers(body, [source_of[piece] for piece in missing], own_terms, paced)
             return
     # Otherwise, or if those nodes have not delivered the pieces, compute the files from the body.
-    for_others = decision.to_make_for_others
+    missing_by_peer = decision.to_make_for_others
     terms = {own_node: own_terms}
-    for node, missing_there in for_others.items():
+    for node, missing_there in missing_by_peer.items():
         # `wanted.files` has all files that each node should have, so these exist there already.
-        staying = [piece for piece in decision.wanted.files[node] if piece not in missing_there]
+        existing = [piece for piece in decision.wanted.files[node] if piece not in missing_there]
         # `CLIENT_SHARE` is the usual fraction of a disk that repairs leave free for clients.
-        terms[node] = _terms(body, k, apart_from=staying, kept_share=CLIENT_SHARE)
-    _compute(body, {own_node: missing, **for_others}, terms, paced)
+        terms[node] = _repair_terms(body, k, apart_from=existing, kept_share=CLIENT_SHARE)
+    _encode_and_store(body, {own_node: missing, **missing_by_peer}, terms, paced)
 
 
 def _own_files_to_avoid(decision: Decision) -> list[Piece]:
     """Return this node's existing files whose disks must not get one of the new files.
 
-    Of the existing files (`present.here`), this node should keep those in `wanted.own`. The others
-    are *spare*, and will be deleted later. All existing files are avoided if enough disks have room
-    and no file of this code yet. Otherwise a new file may share a disk with a spare file.
+    Two files on one disk would be lost together, so normally all existing files are avoided. If too
+    few disks are left for that, a new file may join a surplus file, which will be deleted later.
+    For example, a node has one disk, with piece 3, and should have piece 5 instead. Piece 5 then
+    goes on that disk too.
     """
-    # A device is a group of disks that fail together, and counts as one disk.
-    unused_devices, _devices_with_spare_files = decision.devices_for(decision.to_make[0])
-    if len(unused_devices) >= len(decision.to_make):
+    # The free disks have room, and no file of the body with the same `k`. Disks that fail together
+    # count as one. Any of the missing files gives the same answer.
+    free_disks, _disks_with_surplus_files = decision.devices_for(decision.to_make[0])
+    if len(free_disks) >= len(decision.to_make):
+        # Avoid all files that this node has.
         return list(decision.present.here)
+    # Avoid only the files that this node should keep.
     return [piece for piece in decision.present.here if piece in decision.wanted.own]
 
 
@@ -102,17 +109,17 @@ def rewrite(body: Body, piece: Piece) -> None:
     """
     own_node = identity.load().node_id
     # No disk is ruled out, and the new file may use the space that is kept free for clients.
-    terms = _terms(body, piece.k, apart_from=(), kept_share=0.0)
+    terms = _repair_terms(body, piece.k, apart_from=(), kept_share=0.0)
     # `iter` passes the chunks on without a bandwidth limit.
-    _compute(body, {own_node: [piece]}, {own_node: terms}, paced=iter)
+    _encode_and_store(body, {own_node: [piece]}, {own_node: terms}, paced=iter)
 
 
-def _terms(body: Body, k: int, apart_from: Iterable[Piece], kept_share: float) -> Terms:
+def _repair_terms(body: Body, k: int, apart_from: Iterable[Piece], kept_share: float) -> Terms:
     """Return the instructions by which a node chooses the disks for repaired files.
 
     Args:
-        apart_from: The node's existing files, whose disks must not get a new file. Files of a code
-            other than `k` are ignored.
+        apart_from: The node's existing files, whose disks must not get a new file. Files with a
+            different `k` are ignored.
         kept_share: The fraction of each disk that must stay free for the writes of clients.
     """
     sha256, body_bytes = body
@@ -125,7 +132,7 @@ def _terms(body: Body, k: int, apart_from: Iterable[Piece], kept_share: float) -
     )
 
 
-def _compute(body: Body, files: Files, terms: Mapping[str, Terms], paced: Paced) -> None:
+def _encode_and_store(body: Body, files: Files, terms: Mapping[str, Terms], paced: Paced) -> None:
     """Read the body, encode it, and write the given files on their nodes.
 
     The first node in `files` must be this node, and only its failure raises an error. Another node
@@ -139,34 +146,43 @@ def _compute(body: Body, files: Files, terms: Mapping[str, Terms], paced: Paced)
     )
     # `read_checked` raises an error at the end if the bytes do not match the hash.
     stream.send_all(paced(read_checked(body)), sha256)
-    # `shares` has each node's part of the write, this node's first; it has nothing to do with
-    # `kept_share`. The other nodes record their new files themselves.
-    _record(stream.shares[0].result)
+    # `stream.shares` has one entry for each node, in the order of `files`, so the first is this
+    # node's. The other nodes record their new files themselves.
+    _record_or_raise(stream.shares[0].result)
 
 
-def _copy(body: Body, sources: Sequence[StoredPiece], terms: Terms, paced: Paced) -> None:
-    """Copy pieces from other nodes to this node's disks, without decoding the body."""
+def _copy_from_peers(
+    body: Body, sources: Sequence[StoredPiece], terms: Terms, paced: Paced
+) -> None:
+    """Copy pieces from other nodes to this node's disks, without decoding the body.
+
+    The pieces are written together, in *segments*: each segment has the next bytes of every piece.
+    The first segment creates a temporary file for each piece, the following segments append to
+    those files, and the last segment moves the files into place.
+    """
     result = Result()
     try:
-        # A segment is the next bytes of each of the files.
-        for segment in _copied_segments(body, sources, paced):
-            # `result.files` are the temporary files to append to. For the first segment there are
-            # none yet, and passing None creates them. `result.files` is empty again after the last
-            # segment, or if all writes have failed.
+        for segment in _segments_from_peers(body, sources, paced):
+            # `result.files` are the temporary files so far. Passing None creates them.
             result = own_files.write(SegmentWrite(segment, result.files or None, terms))
             if not result.files:
+                # The files are in place, or all of them have failed.
                 break
     finally:
         # Temporary files are left only if the copy was interrupted.
         segment_writes.discard(result.files.values())
-    _record(result)
+    _record_or_raise(result)
 
 
-def _copied_segments(body: Body, sources: Sequence[StoredPiece], paced: Paced) -> Iterator[Segment]:
+def _segments_from_peers(
+    body: Body, sources: Sequence[StoredPiece], paced: Paced
+) -> Iterator[Segment]:
     """Read pieces from other nodes, and yield their bytes as segments that can be written.
 
-    Each segment has one block of each piece, with the block's checksum. The first segment also has
-    the files' header. A last, empty segment completes the files.
+    The sources deliver only the blocks of data, so the header and the checksums are added here:
+
+        file of a piece:  header, block 0, checksum | block 1, checksum | ... | (no bytes)
+        segment:          first                     | second            | ... | last
 
     Raises:
         BodyMissing: The sources have not delivered the complete pieces.
@@ -187,22 +203,28 @@ def _copied_segments(body: Body, sources: Sequence[StoredPiece], paced: Paced) -
             chunks = iter([bytes(blocks[piece.number])])
             block = b"".join(paced(chunks))
             data[piece] = [*header, block, pieces.block_sum(seed, stripe, block)]
-        # Each file gets the same number of bytes, so measure the first.
+        # Each file gets the same number of bytes, so measure the first file.
         size_bytes = sum(map(len, data[sources[0].piece]))
         yield Segment(offset, size_bytes, data, ending=None)
         offset += size_bytes
+    # `file_bytes` is the size of a piece's complete file.
     if offset != Stripes(sources[0].piece.k, body_bytes).file_bytes:
         raise BodyMissing("its source ended early")
+    # The `Ending` marks the last segment.
     yield Segment(offset, 0, dict.fromkeys(seeds, ()), Ending(sha256))
 
 
-def _record(result: Result) -> None:
-    """Record this node's new files in the database; raise an error if it has stored none."""
-    # `folders` has the disk of each file that was moved into place.
+def _record_or_raise(result: Result) -> None:
+    """Record this node's new files in the database; raise an error if no file was stored.
+
+    Raises:
+        OSError, StorageError: The write's own error, if it had one and no disk was full.
+        StorageFull: A disk was full, or no disk could take a file.
+    """
+    # `folders` has one entry for each file that was moved into place.
     if result.new_files and result.new_files.folders:
         result.new_files.record()
     elif result.error and not result.full_disks:
-        # If any disk was full, the lack of room is reported instead of this error.
         raise result.error
     else:
         raise StorageFull(NO_DISK)
