@@ -1,18 +1,19 @@
 """Implements the command `rs3gw jobs`, and its subcommands `show`, `pause`, `resume` and `cancel`.
 
-There are two kinds of background jobs, with different REST paths:
+The commands are clients of the REST API, which has two kinds of background jobs:
 
-- A *job of the region* (the cluster) copies to or compares with other regions. It is under `JOBS`,
-  and any node can act on it.
-- A *job of a node* is a repair (under `HEALING_JOBS`) or a comparison between nodes (under
-  `COMPARISONS`). Only that node has it. These commands name it `KIND:ID`, such as `scrub:3`.
+- A *region job* copies to or compares with other regions (clusters). It is under `JOBS`, and any
+  node can act on it.
+- A *node job* is a repair (under `HEALING_JOBS`) or a comparison between nodes (under
+  `COMPARISONS`). Only one node has it. These commands name it `KIND:ID`, such as `scrub:3`.
 
-The commands show both kinds in one list, and send each action to the right path and node.
+`list_jobs` shows both kinds in one list. `_subcommand` builds the subcommands, which must find the
+job first. For example, `rs3gw jobs pause scrub:3` chooses a node, looks for `scrub:3` among that
+node's jobs, and posts to `HEALING_JOBS` + `3/pause/`. Any name not found is taken for a region job.
 
-`invocation` stands for the running command. It sends the REST requests, and prints the result in
-the format for its `Reader`: a person, a script on a node, or a script that uses `--url`. `VIEWS`
-has the formats for a person. `node_choice` chooses the node to which the further requests go, and
-`node_answers` sends a request to all nodes.
+`invocation` stands for the running command. It sends the requests, and prints the result for its
+`Reader`: a person (in a format from `VIEWS`), a script on a node, or a script that uses `--url`.
+Once `node_choice` has chosen a node, all later requests for node jobs go to that node.
 """
 
 from collections.abc import Iterator
@@ -44,17 +45,17 @@ def list_jobs() -> None:
     """List copying and comparing jobs."""
     jobs = invocation.all_pages(JOBS, {})
     answers = []
-    # A script that uses `--url` expects every row to have the fields of a region's job. So it gets
-    # the jobs of single nodes only if it asks for them with `--node`.
+    # So far, `jobs` has the region jobs. A script that uses `--url` expects every row to have their
+    # fields, so it gets node jobs only if it asks for them with `--node`.
     is_script_with_url = invocation.reader() is Reader.SCRIPT_WITH_URL
     if node_choice.given_node() or not is_script_with_url:
-        # `lists_region` returns True if all nodes are to be shown. Otherwise it chooses the single
-        # node that `_jobs_of_node` then asks.
+        # True means "show all nodes", as with `--node all`. Before `lists_region` returns False, it
+        # chooses the one node to show.
         if node_choice.lists_region():
             answers = _jobs_of_each_node()
             jobs += node_answers.rows_of(answers)
         else:
-            jobs += [job for _, job in _jobs_of_node()]
+            jobs += [job for _, job in _jobs_of_chosen_node()]
     invocation.show(jobs, lambda rows: printing.table(rows, COLUMNS.split()), VIEWS["jobs"])
     # Say which nodes did not answer, and so are missing from the list.
     node_answers.tell_unknown(answers)
@@ -77,7 +78,7 @@ def _jobs_of_each_node() -> list[Answer]:
     # Each of the two lists has one `Answer` for each node. Merge them node by node.
     answers = [*repair_answers, *comparison_answers]
     # `rows_of` adds the field "node" to each job.
-    jobs = [_named(job) for job in node_answers.rows_of(answers) if _is_open(job)]
+    jobs = [_with_table_fields(job) for job in node_answers.rows_of(answers) if _is_unfinished(job)]
     failure_by_node = {answer.node: answer.unknown for answer in answers if answer.unknown}
     nodes = [answer.node for answer in repair_answers]
     return [
@@ -86,40 +87,38 @@ def _jobs_of_each_node() -> list[Answer]:
     ]
 
 
-def _is_open(job: dict[str, Any]) -> bool:
+def _is_unfinished(job: dict[str, Any]) -> bool:
     """Return whether a job is unfinished."""
     return job["state"] in ("waiting", "running", "paused")
 
 
-def _nodes_with_job(name: str) -> list[str]:
-    """Return the nodes that list the job `name`, and those that did not answer and so may have it.
+def _nodes_that_may_have(name: str) -> list[str]:
+    """Return the names of the nodes that may have the job `name`; never an empty list.
 
-    If there are none, the result is the node that received this command's first request.
+    These are the nodes that list the job, and the nodes that did not answer.
     """
     answers = _jobs_of_each_node()
     nodes = owners.possible_owners(answers, lambda jobs: any(job["name"] == name for job in jobs))
-    # If no node has the job, `name` may be that of a job of the region, on which any node can act.
+    # If no node has the job, it may be a region job, on which any node can act. So take the node
+    # that has answered this command's first request.
     return nodes or [node_choice.region().answering]
 
 
-def _jobs_of_node() -> Iterator[tuple[str, dict[str, Any]]]:
-    """Yield the REST path and the fields of each unfinished repair and comparison of one node.
-
-    The requests go to the node that `node_choice` has chosen.
-    """
+def _jobs_of_chosen_node() -> Iterator[tuple[str, dict[str, Any]]]:
+    """Yield the REST path and the fields of each unfinished job of the chosen node."""
     try:
         for path in (HEALING_JOBS, COMPARISONS):
             for job in invocation.all_pages(path, {}):
-                if _is_open(job):
-                    yield f"{path}{job['id']}/", _named(job)
+                if _is_unfinished(job):
+                    yield f"{path}{job['id']}/", _with_table_fields(job)
     except RemoteError as error:
         # A user who may see only the jobs of a team's buckets is refused here. That is no error.
         if error.status != HTTPStatus.FORBIDDEN:
             raise
 
 
-def _named(job: dict[str, Any]) -> dict[str, Any]:
-    """Return a node's job with the fields `name`, `kind` and `last_error` that the table needs.
+def _with_table_fields(job: dict[str, Any]) -> dict[str, Any]:
+    """Return a node job with the fields `name`, `kind` and `last_error` that the table needs.
 
     A comparison has no `kind` of its own, and calls its last error `error`.
     """
@@ -128,51 +127,53 @@ def _named(job: dict[str, Any]) -> dict[str, Any]:
     return {"name": f"{completed['kind']}:{completed['id']}", **completed}
 
 
-def _find_node_job(name: str) -> str:
-    """Return the REST path of a node's unfinished job with this name; "" if there is no such job.
+def _choose_node_and_find_job(name: str) -> str:
+    """Choose the node for the job `name`, and return the job's REST path on that node.
 
-    If the name has the form `KIND:ID`, this also chooses the node to which later requests go.
+    The result is "" if that node has no such unfinished job. It is also "", and no node is
+    chosen, if the name does not have the form `KIND:ID`.
     """
     _, _, job_id = name.partition(":")
     if not job_id.isdigit():
         return ""
     # `choose` takes the node of `--node`, or else the node at the command's address. If that
-    # address is a load balancer, it takes the node that the lambda returns. If the lambda returns
+    # address is a load balancer, `choose` calls the lambda to find the node. If the lambda returns
     # several nodes, the command fails and asks the user for `--node`.
-    node_choice.choose(lambda: _nodes_with_job(name))
-    return next((path for path, job in _jobs_of_node() if job["name"] == name), "")
+    node_choice.choose(lambda: _nodes_that_may_have(name))
+    return next((path for path, job in _jobs_of_chosen_node() if job["name"] == name), "")
 
 
-def _step(step: str, text: str) -> Procedure:
-    """Return the subcommand `rs3gw jobs STEP NAME`, such as `pause`, with `text` as its help."""
+def _subcommand(action: str, help_text: str) -> Procedure:
+    """Return the subcommand `rs3gw jobs ACTION NAME`, where the action is `pause`, for example."""
 
     def run(name: str) -> None:
-        node_job_path = _find_node_job(name)
-        # Any other name is taken for a job of the region, even that of a node's finished job.
+        node_job_path = _choose_node_and_find_job(name)
+        # A finished node job is not found either, and so is taken for a region job too.
         path = node_job_path or f"{JOBS}{quote(name, safe='')}/"
         # `looking_for` turns "not found" into an error that points to `rs3gw jobs`.
         with invocation.looking_for(name, listed_by="jobs"):
-            if step == "show":
+            if action == "show":
                 job = invocation.api().send("GET", path)
             else:
-                job = invocation.api().send("POST", f"{path}{step}/", body={})
-        # The step can also be written as an option, as in `rs3gw jobs --pause NAME`. A script on a
-        # node that uses this form gets the list of all jobs as output, and not only this job.
-        is_option = click.get_current_context().meta[STEP_AS_OPTION]
-        if is_option and invocation.reader() is Reader.SCRIPT_ON_NODE:
+                job = invocation.api().send("POST", f"{path}{action}/", body={})
+        # The action can also be written as an option, as in `rs3gw jobs --pause NAME`. A script on
+        # a node that uses this form gets the list of all jobs as output, and not only this job.
+        is_action_an_option = click.get_current_context().meta[STEP_AS_OPTION]
+        if is_action_an_option and invocation.reader() is Reader.SCRIPT_ON_NODE:
+            # `list_jobs` is a `Procedure`; this calls the function that was decorated.
             list_jobs.function()
         else:
-            shown = _named(job) if node_job_path else job
+            shown = _with_table_fields(job) if node_job_path else job
             invocation.show(shown, printing.field_lines, VIEWS["jobs show"])
 
-    run.__doc__ = text
-    return procedure(f"jobs {step}", click.Argument(["name"]), NODE)(run)
+    run.__doc__ = help_text
+    return procedure(f"jobs {action}", click.Argument(["name"]), NODE)(run)
 
 
 COMMANDS = (
     list_jobs,
-    _step("show", "Show a job."),
-    _step("pause", "Pause a job."),
-    _step("resume", "Resume a job."),
-    _step("cancel", "Cancel a job."),
+    _subcommand("show", "Show a job."),
+    _subcommand("pause", "Pause a job."),
+    _subcommand("resume", "Resume a job."),
+    _subcommand("cancel", "Cancel a job."),
 )

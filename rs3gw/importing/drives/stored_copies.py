@@ -12,10 +12,9 @@ deleted. Both functions work in two stages:
 
 The parameter `transfer` limits the rate of all these reads, and can interrupt them.
 
-A copy can carry a *mark* in `entry.headers.imported`. `WRONG_BYTES` keeps the copy from being
-served, and `UNVERIFIED` says that nothing could verify its bytes. A mark is not the same as a
-`TakenState`, which is the result that `check_and_repair` returns for the takeover's report. In
-particular, the result `TakenState.UNVERIFIED` does not by itself give a copy the mark `UNVERIFIED`.
+`check_and_repair` returns a `TakenState` for the takeover's report. It may also change the *mark*
+that is stored with the copy itself, in `entry.headers.imported`. The mark `WRONG_BYTES` keeps the
+copy from being served, and the mark `UNVERIFIED` says that nothing could verify its bytes.
 """
 
 from collections.abc import Sequence
@@ -70,7 +69,7 @@ class _Original(NamedTuple):
 
     @property
     def md5s(self) -> list[str]:
-        """The MD5 of each part if the entity tag is a multipart tag, else that of the whole."""
+        """The MD5 of each part if the entity tag is a multipart tag, else the object's MD5."""
         return [part.md5 for part in self.verdict.digests]
 
 
@@ -85,7 +84,7 @@ def is_verified(copy: StoredCopy, transfer: Transfer) -> bool:
         return False
     if gives_etag(md5s, copy.entry.etag):
         return True
-    original = _judge_original(copy, transfer)
+    original = _first_usable_original(copy, transfer)
     if original is None:
         return False
     return original.verdict.is_verified and original.md5s == md5s
@@ -108,14 +107,14 @@ def check_and_repair(copy: StoredCopy, transfer: Transfer) -> TakenState:
     md5s = _read_md5s(entry, transfer)
     # The usual case: the stored bytes give the entity tag.
     if md5s is not None and gives_etag(md5s, entry.etag):
-        return _mark(copy, TakenState.VERIFIED)
+        return _update_mark(copy, TakenState.VERIFIED)
     # Otherwise compare the copy with an original, and fetch the original if they differ.
-    original = _judge_original(copy, transfer)
+    original = _first_usable_original(copy, transfer)
     if original is not None:
         source, version, verdict = original
         if original.md5s == md5s:
             state = TakenState.VERIFIED if verdict.is_verified else TakenState.UNVERIFIED
-            return _mark(copy, state)
+            return _update_mark(copy, state)
         # If the fetch fails (`EventRefused`) or finds no room, the code below decides the state.
         with suppress(EventRefused, NoRoomForImport):
             version_corrections.fetch_again(source, version, bucket, entry, transfer)
@@ -127,11 +126,11 @@ def check_and_repair(copy: StoredCopy, transfer: Transfer) -> TakenState:
     # If there is an original, its bytes differ from the copy's, and the repair has failed. Without
     # an original, only the entity tag is left, which the copy has failed to match.
     differs_from_original = original is not None
-    is_wrong = differs_from_original or _should_give_etag(copy)
-    return _mark(copy, TakenState.WRONG if is_wrong else TakenState.UNVERIFIED)
+    is_wrong = differs_from_original or _must_match_etag(copy)
+    return _update_mark(copy, TakenState.WRONG if is_wrong else TakenState.UNVERIFIED)
 
 
-def _mark(copy: StoredCopy, state: TakenState) -> TakenState:
+def _update_mark(copy: StoredCopy, state: TakenState) -> TakenState:
     """Set or clear the mark `WRONG_BYTES` on a copy according to its state; return that state.
 
     The bytes stay as they are. A copy that is not wrong and has no such mark is left alone, so this
@@ -157,7 +156,7 @@ def _read_md5s(entry: Entry, transfer: Transfer) -> list[str] | None:
         return None
 
 
-def _judge_original(copy: StoredCopy, transfer: Transfer) -> _Original | None:
+def _first_usable_original(copy: StoredCopy, transfer: Transfer) -> _Original | None:
     """Read and verify a copy's originals in turn, and return the first usable original.
 
     The result is None if every original is unreadable or contradicts what MinIO recorded.
@@ -180,7 +179,7 @@ def can_prove_wrong() -> bool:
     return len(settings.RS3GW_MINIO_DRIVES) != 1
 
 
-def _should_give_etag(copy: StoredCopy) -> bool:
+def _must_match_etag(copy: StoredCopy) -> bool:
     """Return whether a copy's entity tag must be the MD5 of its bytes or of its parts.
 
     If so, a mismatch proves that the copy is wrong, even if no original can be read.

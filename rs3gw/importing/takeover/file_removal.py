@@ -5,14 +5,14 @@ MinIO's files. Afterwards an operator calls `start`, through the REST API or the
 space. A worker then calls `work` again and again, each time for one time slice (a `Turn`). The job
 has three phases:
 
-1. Wait until the imported objects are *protected*: they have all their replicas or erasure-coded
-   pieces.
-2. Walk the *catalog*, the list of all versions on MinIO's drives, in batches of keys. `KeyRemoval`
-   verifies each imported copy once more, and deletes MinIO's files of the original.
-3. Record which files remain on the drives.
+1. `_WAITING_FOR_PROTECTION`: wait until the imported objects have all their replicas or
+   erasure-coded pieces.
+2. `_REMOVING`: walk the *catalog*, the list of all versions on MinIO's drives, in batches of keys.
+   Verify each imported copy once more, and delete MinIO's files of the original.
+3. `_RECORDING_LEFTOVERS`: note for the operator which files remain on the drives.
 
-The *check* is another job (see `recheck`). It compares the imported copies with the checksums that
-MinIO recorded, and fetches wrong or missing copies again. After a check, the removal starts over.
+If a copy fails the verification, this job starts the *check* (`recheck`), another job that fetches
+wrong or missing copies again. The removal waits for the check, and then starts over with phase 1.
 
 The job is stored as a `HealingJob`, the model of the repair jobs, so the names of its counters do
 not fit. `_remove_next_keys` says what they count here.
@@ -45,10 +45,11 @@ from rs3gw.importing.takeover.key_removal import KeyRemoval
 
 # Why the job runs, as the list of jobs shows it.
 REASON = "their objects are verified and protected here"
-# The values of `job.phase`. The string `job.cursor` saves the position within a phase. In the first
-# phase it is an opaque token of `goal_progress`; see `_is_protected`. In the second phase it is the
-# JSON list `[bucket, last finished key]`. The third phase does not use it.
-_WAITING_FOR_PROTECTION, _REMOVING, _NAMING_WHAT_IS_LEFT = range(3)
+# The values of `job.phase`. The string `job.cursor` saves the position within the phase:
+# - phase 1: an opaque token of `goal_progress` (see `_is_protected`);
+# - phase 2: the JSON list `[bucket, last finished key]`;
+# - phase 3: unused.
+_WAITING_FOR_PROTECTION, _REMOVING, _RECORDING_LEFTOVERS = range(3)
 
 
 def start(author: str) -> HealingJob:
@@ -81,12 +82,13 @@ def work(turn: Turn[HealingJob]) -> None:
     """
     # `threads` reads the copies in parallel for their verification.
     job, threads = turn.job, JobThreads(turn)
-    # When this job last looked whether a check has run. At first, that is its previous turn.
-    last_look_at = job.worked_at or job.started_at
+    # Each round of the loop asks whether a check has run since the previous round began. The first
+    # round looks back to the job's previous turn.
+    round_began_at = job.worked_at or job.started_at
     while turn.should_continue():
-        previous_look_at = last_look_at
-        last_look_at = clock.utcnow()
-        if job.phase != _NAMING_WHAT_IS_LEFT and _has_check_run(previous_look_at):
+        previous_round_began_at = round_began_at
+        round_began_at = clock.utcnow()
+        if job.phase != _RECORDING_LEFTOVERS and _has_check_run(previous_round_began_at):
             # The copies that the check has fetched again need their protection too, so the job
             # begins again. The second walk retries the keys whose deletion has failed, so their
             # count (`damaged_bodies`) is reset.
@@ -99,12 +101,12 @@ def work(turn: Turn[HealingJob]) -> None:
         if job.phase == _WAITING_FOR_PROTECTION:
             if not _is_protected(turn):
                 return
-            # The empty name sorts before all buckets, so the first step moves to the first bucket.
+            # No bucket has the name "", so `_remove_next_keys` will move on to the first bucket.
             job.phase, job.cursor = _REMOVING, json.dumps(["", ""])
         elif job.phase == _REMOVING:
             _remove_next_keys(turn, threads)
         else:
-            _name_what_is_left(turn)
+            _record_leftovers(turn)
             return
         turn.save()
 
@@ -137,9 +139,12 @@ def _remove_next_keys(turn: Turn[HealingJob], threads: JobThreads) -> None:
 
     At the end of a bucket, this only moves the cursor to the next bucket or begins the last phase.
 
-    A key keeps its files, without counting as a failure, if the takeover may still need one of its
-    versions, for example because its copy is missing or wrong. The cursor passes such a key. But if
-    a copy fails the verification here, nothing of the batch is deleted, and the cursor stays.
+    A key can keep its files for two reasons:
+
+    - MinIO's files are known to be needed, for example because the check has recorded a copy as
+      missing or wrong. The key is skipped, which is no failure, and the cursor moves on.
+    - A copy that was recorded as good fails the verification now. Then nothing of the whole batch
+      is deleted, and the check is started.
 
     The job's counters have these meanings:
 
@@ -155,10 +160,11 @@ def _remove_next_keys(turn: Turn[HealingJob], threads: JobThreads) -> None:
     start_at = minio_catalog.position_after(last_key)
     versions_of_each_key = minio_catalog.keys_from(bucket_name, start_at, KEYS_PER_STEP)
     if bucket_name not in imports or not versions_of_each_key:
+        # There is nothing (more) to remove in this bucket.
         if later_buckets := [name for name in imports if name > bucket_name]:
             job.cursor = json.dumps([min(later_buckets), ""])
         else:
-            job.phase = _NAMING_WHAT_IS_LEFT
+            job.phase = _RECORDING_LEFTOVERS
         return
     # The bucket is None if it was deleted here after its import.
     bucket = takeover_status.bucket_of(imports[bucket_name])
@@ -185,32 +191,30 @@ def _remove_next_keys(turn: Turn[HealingJob], threads: JobThreads) -> None:
         job.cursor = json.dumps([bucket_name, versions_of_last_key[0].key])
 
 
-def _name_what_is_left(turn: Turn[HealingJob]) -> None:
+def _record_leftovers(turn: Turn[HealingJob]) -> None:
     """Record in the catalog which files remain on the drives, and end the job.
 
-    Each remaining path becomes a *remark*, a note in the catalog for the operator. A remark is the
-    triple (kind, bucket or other top folder, path in that folder). If the job is paused or
-    cancelled meanwhile, this returns without ending the job.
+    Each remaining path becomes a *remark*, a note in the catalog for the operator. If the job is
+    paused or cancelled meanwhile, this returns without ending the job.
     """
-    # The catalog's summary has the names of MinIO's buckets. It exists, or `work` would have met an
-    # obstacle.
-    state = minio_catalog.state()
-    assert state is not None
+    # The catalog exists, or `work` would have met an obstacle.
+    catalog_state = minio_catalog.state()
+    assert catalog_state is not None
     minio_catalog.delete_remarks(minio_catalog.NOT_REMOVED)
     # A volume is the set of MinIO's drives.
     volume = open_drives.volume()
-    # A missing drive keeps all its files.
+    # A missing drive keeps all its files, so a single remark names the whole drive.
     minio_catalog.add_remarks((minio_catalog.NOT_REMOVED, drive, "") for drive in volume.absent)
     for drive in volume.drives:
-        for paths in _files_left(drive, "", state.buckets):
+        for paths in _files_left(drive, "", catalog_state.buckets):
             if turn.is_halted():
                 return
-            minio_catalog.add_remarks(map(_remark_on, paths))
+            minio_catalog.add_remarks(map(_not_removed_remark, paths))
     failed_keys = turn.job.damaged_bodies
     # This means that all files that may be deleted are gone. Files that were kept on purpose, or on
     # a missing drive, do not make it False.
-    state.are_files_removed = not failed_keys
-    minio_catalog.save_state(state)
+    catalog_state.are_files_removed = not failed_keys
+    minio_catalog.save_state(catalog_state)
     problem = (
         f"Keys whose files could not be deleted: {failed_keys:,}. Check that the drives can be "
         "written, and run `rs3gw takeover remove-files` as root."
@@ -218,8 +222,11 @@ def _name_what_is_left(turn: Turn[HealingJob]) -> None:
     turn.finish(problem if failed_keys else "")
 
 
-def _remark_on(path: str) -> tuple[str, str, str]:
-    """Return the remark that a path, relative to its drive, was not removed."""
+def _not_removed_remark(path: str) -> tuple[str, str, str]:
+    """Return the remark that a path, relative to its drive, was not removed.
+
+    For example, `photos/a/xl.meta` gives `(NOT_REMOVED, "photos", "a/xl.meta")`.
+    """
     # The catalog cannot store bytes of a file name that are not UTF-8, so they become "?".
     top_folder, _, rest = path.encode(errors="replace").decode().partition("/")
     return minio_catalog.NOT_REMOVED, top_folder, rest
@@ -241,14 +248,15 @@ def _files_left(drive: str, folder: str, buckets: Sequence[str]) -> Iterator[lis
         return
     is_top = not folder
     subfolders = [name for name, is_folder in entries.items() if is_folder]
-    to_enter = [name for name in subfolders if name in buckets] if is_top else subfolders
+    folders_to_enter = [name for name in subfolders if name in buckets] if is_top else subfolders
     # `OWN_FOLDER` has this node's own files.
-    not_of_minio = (OWN_FOLDER, "lost+found") if is_top else ()
-    if remaining := sorted(entries.keys() - {*to_enter, *not_of_minio}):
+    ignored_names = (OWN_FOLDER, "lost+found") if is_top else ()
+    if remaining := sorted(entries.keys() - {*folders_to_enter, *ignored_names}):
         yield [folder + name for name in remaining]
-    for name in to_enter:
+    for name in folders_to_enter:
         yield from _files_left(drive, f"{folder}{name}/", buckets)
     if not is_top and not entries:
+        # `delete` also removes the parent folders that become empty.
         drive_reads.read_one(drive, partial(file_deletion.delete, drive, [folder]))
 
 

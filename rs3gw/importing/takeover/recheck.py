@@ -1,27 +1,26 @@
-"""Runs the *check*: the job that verifies and repairs the objects taken over from MinIO's drives.
+"""Runs the *check*: the job that verifies and repairs the objects imported from MinIO's drives.
 
-In a takeover, a node imports the object versions from the drives of a stopped MinIO. An import
-verifies each *copy* (the version as it is stored here), and saves the outcome as a *record*
-(`TakenVersion`). Release 0.5.0 did neither. The check makes up for that, in three steps:
+A node can take over the drives of a stopped MinIO, and import each bucket with a `CopyJob`. Release
+0.5.0 did not verify what it imported, so an object version may be wrong or missing here. The check
+makes up for that. It is a `HealingJob` of the kind `RECHECK`, on the node that has the drives.
 
-1. It *walks* the keys of each imported bucket. It compares the copies with MinIO's checksums, and
-   fetches wrong or missing versions again. The *catalog*, a list of all versions on the drives,
-   says what should exist. The bucket's `TakenBucket` row goes from `UNCHECKED` to `WALKED`.
-2. It searches all buckets for wrong objects that S3 clients have copied further (`client_copies`).
-3. It sends the repaired versions again to the other *regions* (clusters) to which this one
-   replicates, if they may have refused them while they ran 0.5.0 (`older_regions`). All walked
-   buckets then become `CHECKED`.
+When the node starts, it calls `adopt_unrecorded_imports` to mark such buckets as unchecked, and
+then `start_if_needed`. A worker calls `work` for one time slice (`Turn`) after another, until these
+steps are done:
 
-`CHECKED` does not mean that all is well. A version that could not be repaired or verified keeps a
-record that says so, and the job's result names such versions.
+1. Walk the keys of each unchecked bucket (`_BucketWalk`). Compare the imported versions with
+   MinIO's checksums, and fetch wrong or missing versions again. The *catalog*, a list of all
+   versions on the drives, says what should exist.
+2. Search all buckets for copies that clients have made of wrong objects with S3's CopyObject
+   (`client_copies`).
+3. Resend the repaired versions to the other regions (clusters), if necessary (`older_regions`).
+   A region refuses new bytes for a locked version as long as that region runs 0.5.0.
 
-The node calls `adopt_unrecorded_imports` and `start_if_needed` when it starts. A worker then calls
-`work` for one time slice (`Turn`) after another. The check is a `HealingJob` of the kind `RECHECK`,
-whereas a `CopyJob` is the import of one bucket.
+A bucket's `TakenBucket` row is `UNCHECKED` at first, `WALKED` after step 1, and `CHECKED` after
+step 3. The outcome for each version is saved as a *record* (`TakenVersion`). A `CHECKED` bucket may
+still have versions that could not be repaired or verified; the job's result names them.
 
-The check belongs to this node and not to the region, because no other node can read the drives.
-Once the node is in a cluster, no import from the drives can run. The check then also fetches the
-versions that become readable when a missing drive returns.
+`check_again` repeats the check later, for example to fetch versions from a drive that was missing.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -76,24 +75,27 @@ Keys = Mapping[str, Sequence[ListedVersion]]
 
 
 def adopt_unrecorded_imports() -> list[CopyJob]:
-    """Mark the buckets of imports that have left no records as unchecked; return those imports.
+    """Find the imports that have no `TakenBucket` row, and mark their buckets as unchecked.
 
     Each such bucket gets a `TakenBucket` row with the outcome of its import (`EarlierImport`). The
     check needs that outcome to tell a version that the import has missed from one that a client has
     deleted. Call this before an import restarts, because a restart overwrites the job's outcome.
+
+    Returns:
+        The import jobs whose buckets were marked.
     """
     recorded_buckets = set(TakenBucket.objects.values_list("name", flat=True))
     adopted = [
         job
         for job in takeover_status.jobs()
-        if job.bucket not in recorded_buckets and _is_ours(job)
+        if job.bucket not in recorded_buckets and _must_check_here(job)
     ]
     # A catalog in the present format was made by a release that keeps records. If an import has no
     # records all the same, the node has lost them.
     has_lost_records = bool(adopted) and _has_current_catalog()
     for job in adopted:
         # The job's `sample` names some keys that had a problem, and `left` counts the failures.
-        failed = [
+        failed_keys = [
             problem["key"] for problem in job.sample if problem["cause"] in (NOT_READ, NOT_STORED)
         ]
         earlier = EarlierImport(
@@ -103,9 +105,9 @@ def adopt_unrecorded_imports() -> list[CopyJob]:
             scanned_ms=job.options.get("scanned_ms", 0),
             since_ms=job.options.get("since_ms", 0),
             failed_count=job.left,
-            failed_keys=failed,
-            # The index is this node's database of objects. If the records were lost, copied
-            # versions may have been lost from the index too.
+            failed_keys=failed_keys,
+            # The records are in the same database (the "index") as the imported versions. If the
+            # records were lost, versions may have been lost too, without any client's delete.
             is_index_the_same=not has_lost_records,
         )
         row = TakenBucket(job.bucket, CheckStage.UNCHECKED, earlier_import=asdict(earlier))
@@ -121,29 +123,27 @@ def _has_current_catalog() -> bool:
 
 
 def _has_minio_files(drives: Iterable[str]) -> bool:
-    """Return whether one of these drives answers, and still has MinIO's files."""
+    """Return whether any of `drives` responds and still has MinIO's files."""
     last_use_by_drive = traces.read(drives)
     return bool(last_use_by_drive)
 
 
-def _is_ours(job: CopyJob) -> bool:
-    """Return whether this node must check the objects that an import took from MinIO's drives.
+def _must_check_here(job: CopyJob) -> bool:
+    """Return whether this node must check an import for which it has no records.
 
-    This is asked for imports of which this node has no records. The check falls to the node that
-    has the drives. A node without the drives takes it on only if no other node of the cluster can
-    have run the import, which means that the importing node is this one or is gone. That node can
-    compare the copies only with their entity tags, and cannot fetch anything again.
+    The check is up to the node that has MinIO's drives. A node without the drives steps in only if
+    no other current node of the cluster can have run the import. Without the drives, the check can
+    only compare the objects with their entity tags, and cannot repair them.
     """
     if job.options.get("verifies_all"):
-        # The import has verified its copies and kept records, which this node does not have. The
-        # copies need no second check. But MinIO's files cannot be removed without the records, so
-        # the check must make them anew if this node still has those files.
+        # This import has verified every version, so only its records are missing. They are needed
+        # to remove MinIO's files, and must be rebuilt only if this node still has such files.
         return _has_minio_files(settings.RS3GW_MINIO_DRIVES)
-    others = {node.node_id for node in cluster_selectors.registered_peers()}
+    peer_ids = {node.node_id for node in cluster_selectors.registered_peers()}
     # `job.node` is the node that has run the import. If it is "", any node may have.
-    may_be_of_other_node = bool(others) and (job.node == "" or job.node in others)
+    may_have_run_on_peer = bool(peer_ids) and (job.node == "" or job.node in peer_ids)
     has_drives = bool(settings.RS3GW_MINIO_DRIVES)
-    return has_drives or not may_be_of_other_node
+    return has_drives or not may_have_run_on_peer
 
 
 def check_again(buckets: Collection[str] | None = None) -> None:
@@ -160,10 +160,11 @@ def check_again(buckets: Collection[str] | None = None) -> None:
         # The buckets that were not chosen go back only to `WALKED`, and are not walked again.
         all_rows.filter(stage=CheckStage.CHECKED).update(stage=CheckStage.WALKED)
         chosen_rows.update(stage=CheckStage.UNCHECKED, cursor_key="")
-        # A worker can save a job only while it holds the job's lease. Clearing the lease keeps a
-        # running turn from overwriting the reset cursor with its old one.
+        # The job's own cursor is its position in step 2 or 3. A worker can save the job only while
+        # it holds the lease, so clearing the lease keeps a running turn from restoring the cursor.
         open_jobs = HealingJob.objects.filter(kind=JobKind.RECHECK, state__in=OPEN_STATES)
         open_jobs.update(cursor="", lease_token="", lease_until=None)
+        # A job that has reached step 3 must go through step 2 again.
         older_regions.postpone_sending(open_jobs)
 
     commit.run(mark)
@@ -184,7 +185,7 @@ def decide_unexplained(*, should_fetch: bool) -> None:
 
 
 def start_if_needed(author: str = "") -> HealingJob | None:
-    """Return the open check job, starting it if needed; None if all buckets are checked."""
+    """Start the check job unless it is open, and return it; None if all buckets are checked."""
     if open_check := takeover_status.open_job(JobKind.RECHECK):
         return open_check
     unchecked_names = takeover_status.unchecked_buckets()
@@ -200,17 +201,17 @@ def start_if_needed(author: str = "") -> HealingJob | None:
 
 
 def work(turn: Turn[HealingJob]) -> None:
-    """Continue to check the copies of MinIO's objects until the job's turn ends."""
+    """Continue to check the objects imported from MinIO's drives until the job's turn ends."""
     try:
-        _check(turn)
+        _run_steps(turn)
     except WritesHeld:
         # After a fail-over, another region takes the bucket's writes, and this region takes none
         # (not even repairs) until the fail-back.
         turn.set_error("A repair waits for a fail-back, because another site takes the writes now.")
 
 
-def _check(turn: Turn[HealingJob]) -> None:
-    """Run one turn of the check, which continues the three steps in the module's docstring."""
+def _run_steps(turn: Turn[HealingJob]) -> None:
+    """Walk the buckets, search for clients' copies, and resend repairs, until the turn ends."""
     has_current_catalog = _has_current_catalog()
     # Without MinIO's files the check still runs, but can only verify and mark what is stored here.
     has_files = _has_minio_files(open_drives.answering())
@@ -219,45 +220,48 @@ def _check(turn: Turn[HealingJob]) -> None:
         return
     turn.set_error("")
 
-    # First, walk the keys of each unchecked bucket.
+    # Step 1: walk the keys of each unchecked bucket.
     threads = JobThreads(turn)
-    jobs = {job.bucket: job for job in takeover_status.jobs()}
-    unchecked = TakenBucket.objects.filter(stage=CheckStage.UNCHECKED, name__in=jobs)
-    if unchecked.exists():
-        # Note in the job whether another region may refuse the coming repairs, for the last step.
+    import_by_bucket = {import_job.bucket: import_job for import_job in takeover_status.jobs()}
+    unchecked_rows = TakenBucket.objects.filter(
+        stage=CheckStage.UNCHECKED, name__in=import_by_bucket
+    )
+    if unchecked_rows.exists():
+        # Note in the job whether a region may refuse the coming repairs, which calls for step 3.
         older_regions.note_before_repairs(turn.job)
-    for taken in unchecked.order_by("name"):
-        job = jobs[taken.name]
-        # An import that is still copying checks the existing copies itself as it comes to them.
-        if not takeover_status.is_copying(job):
+    for bucket_row in unchecked_rows.order_by("name"):
+        import_job = import_by_bucket[bucket_row.name]
+        # An import that is still copying verifies the existing versions itself as it reaches them.
+        if not takeover_status.is_copying(import_job):
             # If MinIO's files are there, the catalog is usable too, as was tested above.
-            _BucketWalk(turn, threads, taken, job, has_catalog=has_files).run()
-    _announce_checked(jobs.values())
-    # This queries the database again, and so finds only a bucket that is still unchecked. The job
-    # then stays open, and a later turn goes on from that bucket's cursor.
-    if waiting := unchecked.first():
+            _BucketWalk(turn, threads, bucket_row, import_job, has_catalog=has_files).run()
+    _mark_imports_as_checked(import_by_bucket.values())
+    # `first` queries the database again. If a bucket is still unchecked, the job stays open, and a
+    # later turn goes on from that bucket's cursor.
+    if unfinished_bucket := unchecked_rows.first():
         # If the turn still has time, the usual reason is that the bucket's import is still copying.
         if turn.should_continue():
-            turn.set_error(f"The check waits for the import of {waiting.name}.")
+            turn.set_error(f"The check waits for the import of {unfinished_bucket.name}.")
         return
 
-    # Then search for clients' copies, unless an earlier turn has got past that search. Last, send
-    # the repaired versions to the older regions again. `check_all` and `send_again` return False
-    # if they need another turn.
-    is_searched = older_regions.is_sending_again(turn.job) or client_copies.check_all(
+    # Step 2: search for clients' copies, unless a previous turn has already begun step 3.
+    # `check_all` returns False if it needs another turn.
+    is_search_done = older_regions.is_sending_again(turn.job) or client_copies.check_all(
         turn, threads, has_files=has_files
     )
-    if is_searched and older_regions.send_again(turn):
+    # Step 3: resend the repaired versions. `send_again` too returns False if it needs another turn.
+    if is_search_done and older_regions.send_again(turn):
         walked = TakenBucket.objects.filter(stage=CheckStage.WALKED)
         commit.run(partial(walked.update, stage=CheckStage.CHECKED))
-        turn.finish(_result())
+        turn.finish(_describe_problems())
 
 
-def _announce_checked(jobs: Iterable[CopyJob]) -> None:
+def _mark_imports_as_checked(jobs: Iterable[CopyJob]) -> None:
     """Set the option `is_checked` on the import jobs of the buckets that have been walked.
 
-    The other nodes see that option, and then count their backups of the bucket as complete. A
-    cancelled import lacks objects in any case, so it gets the option only when it is started again.
+    Other nodes cannot see this node's `TakenBucket` rows, but do see the import jobs. Until the
+    option is set, they assume that the bucket may lack objects. A cancelled import lacks objects in
+    any case, so it gets the option only after it is started again.
     """
     walked = TakenBucket.objects.exclude(stage=CheckStage.UNCHECKED)
     walked_names = set(walked.values_list("name", flat=True))
@@ -267,7 +271,7 @@ def _announce_checked(jobs: Iterable[CopyJob]) -> None:
             controls.note_in_options(job, is_checked=True)
 
 
-def _result() -> str:
+def _describe_problems() -> str:
     """Describe the versions that the check could not repair or verify; "" if there are none."""
     states = TakenState.WRONG, TakenState.MISSING, TakenState.UNEXPLAINED, TakenState.UNVERIFIED
     sentences = []
@@ -317,7 +321,7 @@ class _BucketWalk:
                 # Limit the bytes that may be fetched to the room that imports may still use.
                 threads.transfer.room_bytes = room_for_objects()
                 fetched = self._fetch_missing(self._bucket, keys) if self._bucket else set()
-                # The audit verifies and repairs the copies, and stores a record of each version.
+                # The audit verifies and repairs the stored versions, and saves their records.
                 records = audit.check(keys, fetched)
                 self._turn.job.done_bodies += len(keys)
                 threads.count_checked(records)
@@ -345,12 +349,12 @@ class _BucketWalk:
         # `listed` has one list of versions for each key.
         in_catalog = {versions[0].key: versions for versions in listed}
         rows = ObjectVersion.objects.filter(bucket=self._bucket, key__gt=after).order_by("key")
-        in_index = rows.values_list("key", flat=True).distinct()[:KEYS_PER_STEP]
-        next_keys = sorted({*in_catalog, *in_index})[:KEYS_PER_STEP]
+        in_database = rows.values_list("key", flat=True).distinct()[:KEYS_PER_STEP]
+        next_keys = sorted({*in_catalog, *in_database})[:KEYS_PER_STEP]
         return {key: in_catalog.get(key, []) for key in next_keys}
 
     def _fetch_missing(self, bucket: Bucket, keys: Keys) -> set[ListedVersion]:
-        """Copy the versions of these keys that the import has missed, and return those copied."""
+        """Fetch the versions of `keys` that the import has missed; return the fetched versions."""
         stored_by_key = copy_audit.versions_here(bucket, list(keys))
         # One list of versions for each key that MinIO has, and whose name is valid here.
         listed = [
@@ -358,14 +362,14 @@ class _BucketWalk:
         ]
         # Keep the keys that lack a version here. `without_deleted` first removes the versions that
         # a client may have deleted here, because those must not come back.
-        lacking = [
+        incomplete_keys = [
             versions
             for versions in self._source.without_deleted(listed)
             if any(is_missing(version, stored_by_key[version.key]) for version in versions)
         ]
 
         def fetch(versions: Sequence[ListedVersion]) -> Sequence[ListedVersion]:
-            """Copy what is missing of one key's versions, and return the copied versions."""
+            """Fetch the missing versions of one key, and return the fetched versions."""
             key, transfer = versions[0].key, self._threads.transfer
             # `history.sync` copies those of `versions` that the key lacks here. With
             # `Deletes.KEEP`, it does not delete the key's other versions.
@@ -375,5 +379,5 @@ class _BucketWalk:
                 history.sync(versions)
             return history.fetched
 
-        fetched_per_key = self._threads.parallel.run(fetch, lacking)
+        fetched_per_key = self._threads.parallel.run(fetch, incomplete_keys)
         return {version for versions in fetched_per_key for version in versions}

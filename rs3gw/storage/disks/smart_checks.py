@@ -68,7 +68,7 @@ def check_due(disks: Iterable[Disk]) -> None:
     if settings.RS3GW_SMARTCTL == OFF:
         for disk in disks:
             for drive in disk.drives:
-                _store(drive, warning="")
+                _store_warning(drive, warning="")
         return
     # Skip failed disks: the device name of such a disk may belong to another drive by now.
     # Several disks may be on the same drive, which is queried only once.
@@ -77,11 +77,11 @@ def check_due(disks: Iterable[Disk]) -> None:
         check = _checks.setdefault(key, _Check())
         if check.call is None and _is_due(check, drive):
             # Each drive has its own pool of threads, so a query that hangs delays no other drive.
-            call = threads_of(f"smart {key}").submit(partial(_ask, drive))
+            call = threads_of(f"smart {key}").submit(partial(_query_warning, drive))
             _checks[key] = _Check(asked_at=clock.monotonic(), call=call)
         elif check.call is not None and check.call.is_done:
             call, check.call = check.call, None
-            _store(drive, call.result())
+            _store_warning(drive, call.result())
 
 
 def _is_due(check: _Check, drive: Drive) -> bool:
@@ -100,7 +100,7 @@ def _is_due(check: _Check, drive: Drive) -> bool:
     return was_never_asked or is_awake
 
 
-def _ask(drive: Drive) -> str | None:
+def _query_warning(drive: Drive) -> str | None:
     """Run smartctl, and return the drive's warning, or "" for a healthy drive.
 
     Return None if there is no verdict: smartctl is missing or lacks permission, or the drive sleeps
@@ -126,7 +126,7 @@ def _ask(drive: Drive) -> str | None:
         return None
 
 
-def _store(drive: Drive, warning: str | None) -> None:
+def _store_warning(drive: Drive, warning: str | None) -> None:
     """Save a drive's warning in every disk on that drive, and log the warning if it is new.
 
     `warning` is "" to clear the stored warning, and None (no verdict) to leave it as it is.
