@@ -122,7 +122,7 @@ def forward(request: HttpRequest, node_id: str) -> HttpResponse:
     node = selectors.member(node_id)
     if node is None:
         raise NoSuchNode
-    envelope = _copy_of(request)
+    envelope = _envelope_from_request(request)
     # The member renders the page, so it needs the pending messages, each packed as a `Notice`. A
     # request with `?live` only refreshes a part of an open page, and shows no messages.
     # `_new_envelope` sets a CSRF token only for admin pages.
@@ -182,6 +182,7 @@ def post_to_all(
     nodes = [node for node in selectors.members() if node.node_id in forms]
     replies = _exchange(envelopes, nodes, WORK_SECONDS)
     for node_id in sorted(forms):
+        # `replies` lacks only the IDs in `forms` that name no member.
         reply = replies.get(node_id, f"{node_id} is no member of this region. {NOTHING_CHANGED}")
         if isinstance(reply, str) or reply.status >= HTTPStatus.BAD_REQUEST:
             why_failed = _as_answer(node_id, reply).unknown
@@ -197,7 +198,7 @@ def post_to_all(
 
 
 def show_problem(request: HttpRequest, sentence: str) -> None:
-    """Add an error message for a sentence that begins with a node's name.
+    """Show the person a sentence that begins with a node's name, as an error message.
 
     The words "The node" are put in front, because the admin would capitalise the name.
     """
@@ -229,7 +230,7 @@ def _login_of(request: HttpRequest) -> RelayedLogin:
     return relayed_logins.describe(request)
 
 
-def _copy_of(request: HttpRequest) -> RequestEnvelope:
+def _envelope_from_request(request: HttpRequest) -> RequestEnvelope:
     """Return an envelope with the method, path, query and body of a request.
 
     Raises:
@@ -297,7 +298,9 @@ def _exchange(
     # The ping keeps a change away from a frozen node, which would carry the change out whenever it
     # wakes, long after the person has given up.
     to_ping = [
-        node for node in peers if node.node_id not in unasked and (is_change or _was_silent(node))
+        node
+        for node in peers
+        if node.node_id not in unasked and (is_change or _was_recently_silent(node))
     ]
     unasked |= _nodes_failing_ping(to_ping)
 
@@ -350,7 +353,7 @@ def _nodes_without_relay(peers: Iterable[NodeInfo]) -> dict[str, str]:
     }
 
 
-def _was_silent(node: NodeInfo) -> bool:
+def _was_recently_silent(node: NodeInfo) -> bool:
     """Return whether a node is not known to be alive, or has recently failed a request."""
     return node.liveness != Liveness.ALIVE or recent_failures.is_failing(
         node.node_id, within_seconds=SILENCE_COUNTS_SECONDS
@@ -360,7 +363,7 @@ def _was_silent(node: NodeInfo) -> bool:
 def _nodes_failing_ping(nodes: Sequence[NodeInfo]) -> dict[str, str]:
     """Ping nodes, and return an explaining sentence for each node that fails, by node ID."""
     # All pings share one timeout, so the short one applies only if every node has been silent.
-    seconds = SILENT_NODE_SECONDS if all(map(_was_silent, nodes)) else LIST_SECONDS
+    seconds = SILENT_NODE_SECONDS if all(map(_was_recently_silent, nodes)) else LIST_SECONDS
     errors = call_many(nodes, PING, None, timeout_seconds=seconds).errors if nodes else {}
     return {node_id: _why_no_answer(node_id, error) for node_id, error in errors.items()}
 

@@ -56,7 +56,7 @@ class Holder:
 
     Attributes:
         since: The disk has all records after this position.
-        cut: A random text that changes when a backup begins on the disk. Each process then begins a
+        cut: A marker text that changes when a backup begins on the disk. Each process then begins a
             new journal file there, so that the older files can be deleted after the backup.
         cut_bytes: The value of `JournalState.written_bytes` when `cut` last changed. The difference
             from the present value is how much the journal has grown since that backup began.

@@ -1,14 +1,16 @@
-"""Creates the first S3 access key when a node is initialised.
+"""Creates the first S3 access key when a node is initialised, so that clients can connect.
 
-A start that initialises a node calls `from_minio` and then `ensure`. The first key comes from
-RS3GW_INIT_ACCESS_KEY and RS3GW_INIT_SECRET_KEY, or from MinIO's root user, or is generated.
+The start of a node calls `from_minio` and then `ensure`, and prints the result for the operator.
+The key comes from the first of these sources that is available:
+
+1. The settings RS3GW_INIT_ACCESS_KEY and RS3GW_INIT_SECRET_KEY.
+2. The root user and password of the MinIO server that the node replaces.
+3. A generator of random keys.
 
 The nodes of a region (a cluster) share their access keys, so only one of them may generate the
 first key. A server that is configured with the addresses of other nodes (its *seeds*) therefore
 generates none at its start. The module `awaited_credentials` asks those nodes later, and calls
 `create_awaited` if they choose this node.
-
-Secrets are stored encrypted, and a `SealError` means that a secret cannot be decrypted.
 """
 
 import contextlib
@@ -40,11 +42,13 @@ KEYS_SHOWN_MAX = 5
 class FirstKey:
     """What a start has to tell the operator about access keys.
 
+    If there is nothing to tell, all fields are empty.
+
     Attributes:
-        access_key: The ID of the new key; "" if no key was created. All fields are empty if the key
-            exists already, or if its creation was deferred.
+        access_key: The ID of the new key; "" if no key was created.
         is_from_minio: Whether the key is MINIO_ROOT_USER with MINIO_ROOT_PASSWORD.
-        keys_of_region: For a node that joins others, a message about the region's access keys.
+        keys_of_region: A message that says which of the region's keys work on this node, or which
+            other node creates the first key.
     """
 
     access_key: str = ""
@@ -56,12 +60,13 @@ class FirstKey:
 def from_minio() -> tuple[str, str]:
     """Return MinIO's root user and password if they are to become the first key; else ("", "").
 
-    They apply only if the node is new, is not part of a cluster, and has no RS3GW_INIT_ key in its
+    They come from MINIO_ROOT_USER and MINIO_ROOT_PASSWORD, which a node that replaces MinIO may be
+    given. They apply only if the node is new, is not part of a cluster, and has no key in its
     settings. Clusters are excluded because an empty node cannot know that its region is new: the
     other nodes may just be down.
     """
-    # `rs3gw server` leaves this marker file if it creates a node while MinIO's root user is not
-    # set. The node then still counts as new, so that a later start can take that user as a key.
+    # An operator may forget MINIO_ROOT_USER at the first start. `rs3gw server` then leaves this
+    # marker file, so that the node still counts as new once the variable is set.
     awaits_root_user = (settings.RS3GW_DATA_DIR / minio_root_key.AWAITED_MARK).exists()
     # A node gets its identity file at its first start.
     is_new = awaits_root_user or not identity.path().exists()
@@ -74,35 +79,41 @@ def from_minio() -> tuple[str, str]:
 def ensure(minio_key: tuple[str, str], *, may_defer: bool) -> FirstKey:
     """Create the first access key if this node has to, and return what to tell the operator.
 
-    No key is created in three cases: the key exists already; the node belongs to a region that has
-    keys; or the key would have to be generated, and another node may be the one to do so.
+    The first of these cases that applies decides:
+
+    1. The key exists already: nothing is created.
+    2. The node joins an existing region: it uses that region's keys, and creates none.
+    3. The key must be generated, and the node has seeds: only one of the nodes may generate it.
+    4. Otherwise this node creates the key.
 
     Args:
         minio_key: The result of `from_minio`. Call that function before the node's identity file
             is written, because the node no longer counts as new afterwards.
-        may_defer: Whether this start goes on to serve, and so can print a key later, after it has
-            asked the other nodes.
+        may_defer: Whether the command goes on to run the server, and so can create and print the
+            key later, after it has asked the other nodes.
     """
     minio_user, minio_password = minio_key
     if minio_user:
         # MinIO's root user is taken now, so remove the marker that lets a later start take it.
         (settings.RS3GW_DATA_DIR / minio_root_key.AWAITED_MARK).unlink(missing_ok=True)
     else:
-        _note_ignored_minio_key()
-    # If the settings name a key, only that key counts as existing. Otherwise any key does.
+        _log_if_minio_key_ignored()
+
+    # Case 1. If a key ID is configured, only that key counts as existing. Otherwise any key does.
     if _has_access_key(settings.RS3GW_INIT_ACCESS_KEY or minio_user):
         _warn_of_changed_secret()
         return FirstKey()
-    # A node that joins an existing region creates no key, not even the one in its settings.
-    if keys_of_region := _region_keys_message():
-        return FirstKey(keys_of_region=keys_of_region)
+
+    # Case 2. Not even a key from the settings is created.
+    if message := _message_if_joining_region():
+        return FirstKey(keys_of_region=message)
+
+    # Case 3. A key from the settings is the same everywhere, so every node may create that key.
     config = cluster_conf.cluster_config()
-    # A key from the settings is the same everywhere, so every node may create it. A generated key
-    # must be created by one node only.
     has_seeds = cluster_conf.is_enabled() and bool(config.other_seeds())
     if has_seeds and not settings.RS3GW_INIT_ACCESS_KEY:
         if may_defer:
-            # This only notes that the key is to be created later, and returns at once.
+            # This call returns at once. `awaited_credentials` asks the other nodes later.
             first_credentials.begin_waiting(Credential.KEY)
             return FirstKey()
         # This is `rs3gw init-node`, which cannot defer: it runs before the nodes can meet, and
@@ -113,7 +124,8 @@ def ensure(minio_key: tuple[str, str], *, may_defer: bool) -> FirstKey:
                 keys_of_region=f"The first access key of the region {settings.RS3GW_REGION} is "
                 f"created by its node at {lowest_address}."
             )
-    # An ID or a secret that is None is generated.
+
+    # Case 4. An ID or a secret that is None is generated.
     key, secret = access_keys.create_access_key(
         name="first",
         access_key_id=settings.RS3GW_INIT_ACCESS_KEY or minio_user or None,
@@ -145,6 +157,7 @@ def _warn_of_changed_secret() -> None:
     if not key_id or not secret:
         return
     key = AccessKey.objects.get(access_key_id=key_id)
+    # A `SealError` means that the stored secret cannot be decrypted, and so cannot be compared.
     with contextlib.suppress(SealError):
         if access_keys.decrypt_secret(key) != secret:
             logger.warning(
@@ -154,7 +167,7 @@ def _warn_of_changed_secret() -> None:
             )
 
 
-def _note_ignored_minio_key() -> None:
+def _log_if_minio_key_ignored() -> None:
     """Log a hint if MinIO's root user is set, but no access key has that name and secret."""
     with contextlib.suppress(SettingError, SealError):
         user, password = minio_root_key.read()
@@ -166,38 +179,39 @@ def _note_ignored_minio_key() -> None:
             )
 
 
-def _region_keys_message() -> str:
-    """Return a message that the region's existing access keys work on this node too.
+def _message_if_joining_region() -> str:
+    """Return a message for the operator if this node joins an existing region; otherwise "".
 
-    If this node has no keys yet, it asks its seeds for theirs. The result is "" if the node has no
-    peers, or if the region may have no key yet. Seeds that do not answer look like seeds without
-    keys, so "" does not prove that the region is new.
+    The message says that the region's access keys work on this node too. Seeds that do not answer
+    look like seeds without keys, so "" does not prove that the region is new.
     """
     config = cluster_conf.cluster_config()
     seeds = config.other_seeds()
     # Other nodes are known from the settings, from a file of the last run, or from the database.
-    has_others = seeds or last_members.addresses() or Node.objects.exclude(is_self=True).exists()
-    if not cluster_conf.is_enabled() or not has_others:
+    knows_other_nodes = (
+        seeds or last_members.addresses() or Node.objects.exclude(is_self=True).exists()
+    )
+    if not cluster_conf.is_enabled() or not knows_other_nodes:
         return ""
     region = settings.RS3GW_REGION
-    is_enabled_by_key = _known_keys(seeds)
+    is_enabled_by_key = _local_or_seed_keys(seeds)
     if is_enabled_by_key:
         usable = [key_id for key_id, is_enabled in is_enabled_by_key.items() if is_enabled]
         shown = ", ".join(sorted(usable)[:KEYS_SHOWN_MAX]) or "none is enabled"
         more = f" and {len(usable) - KEYS_SHOWN_MAX} more" if len(usable) > KEYS_SHOWN_MAX else ""
         return f"The access keys of the region {region} work on this node too: {shown}{more}."
-    # No key is known yet. In two cases the node belongs to an existing region all the same, and
-    # will get that region's keys. The join grant is the file that a join with a token leaves.
+    # No key was found, but two other signs show that the region exists. The first is the file that
+    # a node keeps after it has joined with a token.
     has_joined_with_token = join_grant.exists(settings.RS3GW_DATA_DIR)
-    # Without seeds, the other nodes can only be known from an earlier run. And without a first key
-    # either, nothing in the settings sets up a new region.
+    # The second is that the node remembers other nodes from an earlier run, while its settings have
+    # neither the seeds nor the key with which an operator would set up a new region.
     has_only_remembered_peers = not seeds and not settings.RS3GW_INIT_ACCESS_KEY
     if has_joined_with_token or has_only_remembered_peers:
         return f"The access keys of the region {region} work on this node too."
     return ""
 
 
-def _known_keys(seeds: Sequence[str]) -> dict[str, bool]:
+def _local_or_seed_keys(seeds: Sequence[str]) -> dict[str, bool]:
     """Return whether each access key is enabled, by its ID. A node without keys asks its seeds."""
     if local_keys := dict(AccessKey.objects.values_list("access_key_id", "is_enabled")):
         return local_keys

@@ -1,18 +1,18 @@
 """Estimates which disks and nodes have room for the files of a body that is repaired or moved.
 
-A body is the stored bytes of an object. Its files are either whole copies, or pieces of an erasure
-code. `k` is the number of files that are needed to read the body, so each file has 1/`k` of the
-body's size, and a whole copy has `k` = 1. The type `Piece` stands for a file of either kind.
+A *body* is the stored bytes of an object. It is stored in several files, of which any `k` are
+enough to read it. For a body of 12 MB, each file is either a whole copy of 12 MB (`k` = 1), or a
+piece of an erasure code, such as 3 MB for `k` = 4. The type `Piece` stands for both kinds of file.
 
-No two files of a body may share a *device*, which is a group of a node's disks that fail together.
-So where this module counts disks, the disks of one device count as one. A `Room` is the free and
-the total bytes of a device or of a whole node.
+Before `body_steps` and `wanted_files` plan new files in the background, they ask a `FileRoom`
+whether the files fit. Two rules limit that:
 
-Repairs normally leave a few percent of each disk free, the *headroom*, so that clients can still
-write.
+- Each file of a body needs a *device* of its own. A device is a disk, or a group of a node's disks
+  that fail together. Wherever the code counts disks, such a group counts as one disk.
+- Background work normally leaves a few percent of the space free, the *headroom*, so that clients
+  can still write.
 
-`body_steps` and `wanted_files` use these estimates to plan background repairs. The module only
-computes from the values that it is given, and reads no disk.
+The module only computes from the values that it is given, and reads no disk.
 """
 
 from collections.abc import Sequence
@@ -30,8 +30,8 @@ class FileRoom:
     The free space of each device is known only for this node. For another node, the estimate uses
     the free space of the whole node.
 
-    In the methods, `wanted` are the files that the body should have on a node; all have the same
-    `k`.
+    In the methods, `wanted` are the files that the body should have on a node. All have the same
+    `k`. A `Room` is the free and the total bytes of a device or of a whole node.
 
     Args:
         body: The body's size and state.
@@ -47,10 +47,14 @@ class FileRoom:
         self._body, self._region, self._present = body, region, present
 
     def kept_share(self, k: int) -> float:
-        """Return the headroom that a new file must leave for clients, as a fraction of a disk.
+        """Return the headroom that a new file must keep free, as a fraction of the total space.
 
-        The headroom is smaller for a piece than for a whole copy. There is no headroom for a body
-        that has never had all its files, or that was requested to be fetched again after damage.
+        The headroom is:
+
+        - none if the body has never had all its files, because only repairs and moves leave any;
+        - none if an error or a job has reported a file as lacking, and requested to fetch it;
+        - otherwise 5 % for a whole copy, and 2.5 % for a piece. Pieces get more room because they
+          free space in the end, when they replace whole copies.
         """
         never_had_all_files = not self._body.was_protected
         is_fetch_requested = self._body.requested is Step.FETCH
@@ -69,38 +73,42 @@ class FileRoom:
         return {device for device, room in rooms if file_bytes < self.usable_bytes(k, room)}
 
     def files_max(self, node: str, k: int, wanted: Sequence[Piece]) -> int:
-        """Return the most files of the body that a node could hold, with one file on each disk.
+        """Return the most files of the body that a node could hold, with one file on each device.
 
-        A disk counts if it has one of the `wanted` files already, or has room for a new file.
+        A device counts if it has one of the `wanted` files already, or has room for a new file.
         For a node that is down or unknown, only the files that it already has count.
+
+        The result may exceed `len(wanted)`, and so shows whether the node could take further files.
+        `wanted` may be empty, which is why `k` is passed too.
         """
-        state = self._region.members.get(node)
+        node_state = self._region.members.get(node)
         files_by_disk = self._present.held.get(node, ())
-        present_count = holdings.disks_with(files_by_disk, wanted)
-        if state is None or not state.is_up:
-            return present_count
+        existing_file_count = holdings.disks_with(files_by_disk, wanted)
+        if node_state is None or not node_state.is_up:
+            return existing_file_count
         if node == self._region.own:
             own_files = self._present.here.items()
             devices_with_file = {file.device for piece, file in own_files if piece in wanted}
             return len(devices_with_file | self.own_devices(k))
         # For another node, divide its usable bytes by the size of a file, which is 1/k of the body.
         # The node can hold no more than one file on each working disk.
-        fitting_count = self.usable_bytes(k, state.room) * k // max(1, self._body.size_bytes)
-        possible_count = min(state.working_disks, present_count + fitting_count)
-        return max(present_count, possible_count)
+        new_file_count = self.usable_bytes(k, node_state.room) * k // max(1, self._body.size_bytes)
+        total_file_count = min(node_state.working_disks, existing_file_count + new_file_count)
+        return max(existing_file_count, total_file_count)
 
     def keeps(self, node: str, wanted: Sequence[Piece]) -> int:
-        """Return how many of the `wanted` files a node can hold, counting those that it has."""
+        """Return how many of the `wanted` files a node already has, or has room for."""
         k = wanted[0].k
         return min(len(wanted), self.files_max(node, k, wanted))
 
     def is_ample(self, node: str, wanted: Sequence[Piece]) -> bool:
-        """Return whether all `wanted` files fit on a node without using the clients' headroom.
+        """Return whether a node has plenty of room: for all `wanted` files and the full headroom.
 
-        Unlike `keeps`, this test always leaves the headroom of a whole copy free, whatever
-        `kept_share` allows. It also requires room for the files that the node already has.
+        When a body is erasure-coded, a node with plenty of room need not wait for its turn to make
+        its pieces, and another node may make them for it. The test is stricter than `keeps`: it
+        ignores the exceptions in `kept_share`, and counts every wanted file as a new file.
         """
-        # Below, `rebuild_bytes` is the free space minus that headroom.
+        # `Room.rebuild_bytes` is the free space minus the full headroom of 5 %.
         file_bytes = self._body.size_bytes // wanted[0].k
         if node != self._region.own:
             return len(wanted) * file_bytes < self._region.members[node].room.rebuild_bytes

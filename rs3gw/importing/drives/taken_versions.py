@@ -32,10 +32,10 @@ from rs3gw.storage.models import Bucket, BucketState, ObjectVersion
 Records = dict[tuple[str, str], TakenVersion]
 # How many records one transaction writes, so that clients' writes need not wait long for it.
 ROWS_PER_COMMIT = 200
-# How `in_state` tells that a wrong or unverified copy is still stored: by a field in the dictionary
-# `headers.imported` of the stored version. A wrong copy has the field `WRONG_BYTES`. Every imported
-# copy has the field "etag", and a version that a client has written over the copy does not.
-_REQUIRED_IMPORT_FIELDS = {TakenState.WRONG: WRONG_BYTES, TakenState.UNVERIFIED: "etag"}
+# An import leaves notes on each copy, in the dictionary `headers["imported"]` of its row: always
+# "etag", and also `WRONG_BYTES` if the copy is wrong. A version that a client writes has no such
+# notes. So these fields show `in_state` that a wrong or unverified copy is still stored.
+_IMPORT_NOTE_BY_STATE = {TakenState.WRONG: WRONG_BYTES, TakenState.UNVERIFIED: "etag"}
 
 
 def of_keys(bucket: str, keys: Sequence[str]) -> Records:
@@ -78,6 +78,7 @@ def new_record(bucket: str, version: ListedVersion, state: TakenState) -> TakenV
 def save(records: Sequence[TakenVersion]) -> None:
     """Insert records, replacing any existing record of the same version."""
     for start in range(0, len(records), ROWS_PER_COMMIT):
+        # `is_removed` says whether MinIO's files of the version have been deleted.
         store = partial(
             TakenVersion.objects.bulk_create,
             records[start : start + ROWS_PER_COMMIT],
@@ -97,8 +98,8 @@ def forget_unlisted(bucket: str) -> None:
     """
     missing = TakenVersion.objects.filter(bucket=bucket, state=TakenState.MISSING)
     for pk, key, version_id in list(missing.values_list("pk", "key", "version_id")):
-        # `keys_from` returns the versions of one key here. If the catalog lacks `key`, they are
-        # those of the next key, which is why the keys are compared too.
+        # Read the versions of 1 key, starting at `key`. If the catalog lacks `key`, this gives the
+        # versions of the next key, which is why the keys are compared too.
         versions_per_key = minio_catalog.keys_from(bucket, key, 1)
         listed_ids = {(version.key, version.version_id) for version in chain(*versions_per_key)}
         if (key, version_id) not in listed_ids:
@@ -130,14 +131,14 @@ def in_state(state: TakenState) -> QuerySet[TakenVersion]:
     rows = TakenVersion.objects.filter(state=state)
     if state in SETTLED_STATES:
         return rows
-    if state not in _REQUIRED_IMPORT_FIELDS:
+    if state not in _IMPORT_NOTE_BY_STATE:
         # The state is missing or unexplained.
         return rows.filter(bucket__in=Bucket.objects.filter(state=BucketState.LIVE).values("name"))
     still_imported = ObjectVersion.objects.filter(
         bucket__name=OuterRef("bucket"),
         key=OuterRef("key"),
         version_id=OuterRef("version_id"),
-        headers__imported__has_key=_REQUIRED_IMPORT_FIELDS[state],
+        headers__imported__has_key=_IMPORT_NOTE_BY_STATE[state],
     )
     return rows.filter(Exists(still_imported))
 

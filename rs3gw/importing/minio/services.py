@@ -1,18 +1,18 @@
 """Imports a whole MinIO: its buckets, settings, notification targets, users and keys.
 
-There are two ways in:
+An operator who moves from MinIO to rs3gw ("here") uploads two export files: one with the settings
+of the buckets, and one with the users, groups, policies and access keys (IAM). These files, MinIO's
+address and its root key make up the request, `spec`. The REST API and the admin page pass it to
+`run_import`, which takes three steps:
 
-- `run_import` imports a running MinIO, for the REST API and the admin page. The settings and users
-  come from MinIO's export files. The objects are copied over S3, for which MinIO is registered as a
-  remote "S3 region", like any S3 server that rs3gw replicates with.
-- A "takeover" reads the drives of a stopped MinIO instead, and calls `import_contents` directly.
+1. It checks that the import is possible and safe.
+2. It registers MinIO as an *S3 region*, which is rs3gw's record of a remote S3 server, so that
+   background jobs can copy the objects from there.
+3. It calls `import_contents`, which creates an account with MinIO's buckets and users, and starts
+   those jobs. Messages call an account a "team".
 
-`spec` is always the operator's request. Everything goes into the account `spec.name`, which the
-messages call a "team". The S3 region gets the same name. "IAM" is MinIO's users, groups, policies
-and access keys. `config` is MinIO's server configuration, or None if it cannot be read.
-
-"Region" has two more meanings in this file. "This region" is this cluster, and a *signing region*
-is the name, such as us-east-1, that clients put into their request signatures.
+The account and the S3 region are both named `spec.name`. A *takeover* reads the drives of a stopped
+MinIO instead of export files, and calls only `import_contents`.
 
 The `Report` lists each item with its result, and with notes on what works differently here. A dry
 run only fills the report, and a second run adds only what is missing.
@@ -43,8 +43,8 @@ from rs3gw.s3.accounts import users
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.storage import selectors
 
-# A takeover puts this prefix before the names of imported groups and policies, if single sign-on
-# users of another team could otherwise get their rights (see `would_give_rights_to_logins`).
+# A takeover (see `volume_contents`) uses this as `spec.prefix` if `would_give_rights_to_logins`
+# finds that the names of the imported groups and policies need a prefix.
 TAKEOVER_PREFIX = "minio-"
 # The report's note if the source is Silo, a fork of MinIO.
 _SILO_NOTE = (
@@ -60,8 +60,8 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
         BadExport, ControlError: The import is not possible; nothing was changed.
         Rs3gwError: This cluster refuses writes now; a second run continues the import.
     """
-    # First check everything that can refuse the import.
-    buckets = exports.read_buckets(spec.bucket_export)
+    # Step 1: check everything that can refuse the import.
+    exported_buckets = exports.read_buckets(spec.bucket_export)
     iam = exports.read_iam(spec.iam_export) if spec.iam_export else exports.Iam()
     # The import needs the key of MinIO's root user. The export has all other access keys, so a key
     # that is found there is the wrong one.
@@ -81,11 +81,14 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
         creates_buckets=False,
     )
     # An earlier run may have registered MinIO already. Its address and key must then be the same.
-    region = ReplicationRegion.objects.filter(name=spec.name).first()
+    s3_region = ReplicationRegion.objects.filter(name=spec.name).first()
     credentials = (spec.access_key, spec.secret_key)
-    if region is None:
+    if s3_region is None:
         region_writes.check_new_s3_region(spec.name, endpoints, options)
-    elif region.endpoints != endpoints or tuple(region_rows.credentials_of(region)) != credentials:
+    elif (
+        s3_region.endpoints != endpoints
+        or tuple(region_rows.credentials_of(s3_region)) != credentials
+    ):
         raise ControlError(
             f"The region {spec.name} has another address or key. Check what you entered, change "
             "the region, or choose another name."
@@ -94,32 +97,37 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
     from rs3gw.importing.minio.running_minio import RunningMinio
 
     minio = RunningMinio(spec, endpoint)
-    live_buckets, config = minio.bucket_names(), minio.config()
-    _check_account(spec, live_buckets)
+    buckets_at_minio, config = minio.bucket_names(), minio.config()
+    _check_account(spec, buckets_at_minio)
 
-    # Then register MinIO as a region, and import its contents.
+    # Step 2: register MinIO as an S3 region.
     report = Report(is_dry_run)
-    if region is None and not is_dry_run:
+    if s3_region is None and not is_dry_run:
         region_writes.save_s3_region(
             name=spec.name, endpoints=endpoints, options=options, author=spec.author
         )
+
+    # Step 3: compare MinIO's settings with ours, measure its buckets, and import everything.
     notes = [
         *_protection_notes(minio.parity()),
-        *_client_notes(spec, config or ServerConfig.parse("")),
+        *_cors_and_signing_notes(spec, config or ServerConfig.parse("")),
     ]
-    # `sizes` also tells the import which buckets MinIO has now. A bucket that is not in the
-    # export will be skipped, so it is not measured and keeps the size 0.
-    sizes = dict.fromkeys(live_buckets, 0)
-    sizes.update(minio.sizes(live_buckets & buckets.keys()))
-    import_contents(spec, report, exports.Contents(buckets, sizes, iam), config, notes)
+    # Every bucket that MinIO has now needs an entry. A bucket that is not in the export will be
+    # reported as skipped, so it is not measured.
+    bytes_by_bucket = dict.fromkeys(buckets_at_minio, 0)
+    bytes_by_bucket.update(minio.sizes(buckets_at_minio & exported_buckets.keys()))
+    import_contents(
+        spec, report, exports.Contents(exported_buckets, bytes_by_bucket, iam), config, notes
+    )
     return report
 
 
 def would_give_rights_to_logins(spec: ImportRequest, iam: exports.Iam) -> bool:
     """Return whether the imported names could give rights to single sign-on users of another team.
 
-    Such users get the groups and policies that their identity provider names. An imported group or
-    policy could have one of these names by chance, unless `spec.prefix` is put before its name.
+    These users (the "logins") get the groups and policies that their identity provider names. If
+    it names `developers`, and MinIO has a policy `developers`, they would get that policy's rights
+    by accident. With `spec.prefix` "minio-", the policy is imported as `minio-developers`.
     """
     # RS3GW_STS_ACCOUNT names the team of the single sign-on users, and may be empty.
     is_other_team = settings.RS3GW_STS_ACCOUNT not in ("", spec.name)
@@ -137,9 +145,9 @@ def import_contents(
 ) -> None:
     """Create MinIO's buckets, settings, users and keys here, and start to copy the objects.
 
-    The contents may come from MinIO's exports or from its drives.
-
     Args:
+        contents: The buckets and IAM records, read from MinIO's exports or from its drives.
+        config: MinIO's server configuration; None if it cannot be read.
         notes: Sentences for the operator, which the report shows with the account.
         bucket_defaults: Default settings for buckets, as the files of a bucket export by file name.
             A bucket gets each of these files that it lacks.
@@ -160,7 +168,8 @@ def import_contents(
         files["notification.xml"] for files in settings_of_buckets if "notification.xml" in files
     )
     import_targets(spec, report, notification_targets, config or ServerConfig.parse(""))
-    # Users and access keys come last, so that no client finds a bucket without its objects.
+    # A bucket looks empty until its copy job exists. From then on, an object that is not copied yet
+    # is fetched when a client asks for it. So the users and keys, which let clients in, come last.
     import_buckets(spec, report, contents, notification_targets, rules)
     IdentityImport(spec, report, contents.iam, rules).run()
 
@@ -173,8 +182,8 @@ def is_silo(config: ServerConfig | None, contents: exports.Contents) -> bool:
 def _protection_notes(parity: int | None) -> Iterator[str]:
     """Yield a warning if objects would survive fewer failed disks here than under MinIO.
 
-    `parity` is how many of MinIO's drives may fail. If it is None (unknown), the warning is given
-    only if no disk may fail here.
+    `parity` is how many of MinIO's drives may fail without loss of data. If it is None (unknown),
+    the warning is given only if no disk may fail here.
     """
     # `copies` is one more than the disks that may fail, also if objects are erasure-coded.
     disks_that_may_fail = goal_status.current_plan().copies - 1
@@ -191,7 +200,7 @@ def _protection_notes(parity: int | None) -> Iterator[str]:
         )
 
 
-def _client_notes(spec: ImportRequest, config: ServerConfig) -> Iterator[str]:
+def _cors_and_signing_notes(spec: ImportRequest, config: ServerConfig) -> Iterator[str]:
     """Yield notes on the CORS origins and signing regions that MinIO accepts and rs3gw refuses."""
     origins = (config.get("api", "cors_allow_origin") or "*").replace(" ", "")
     allowed_here = set(settings.RS3GW_CORS_ORIGINS)
@@ -202,18 +211,19 @@ def _client_notes(spec: ImportRequest, config: ServerConfig) -> Iterator[str]:
             "upload or fetch objects, give their buckets CORS rules here, or set "
             f"RS3GW_CORS_ORIGINS='{origins}' on all nodes."
         )
+    # Clients put a region name into their signatures. rs3gw accepts only RS3GW_REGION and
+    # us-east-1, unless it is set to accept any name.
     if settings.RS3GW_ACCEPT_ANY_REGION:
         return
     advice = (
         f"change their region to {settings.RS3GW_REGION}, unless you set "
         "RS3GW_ACCEPT_ANY_REGION=true on all nodes."
     )
-    # `config.region` is empty if MinIO has no region set, and then accepts any. rs3gw accepts
-    # signatures for its own region and for us-east-1.
-    region_of_clients = config.region or spec.signing_region
-    if region_of_clients not in ("us-east-1", settings.RS3GW_REGION):
+    signing_region = config.region or spec.signing_region
+    if signing_region not in ("us-east-1", settings.RS3GW_REGION):
         yield f"Clients must {advice}"
     elif not config.region:
+        # A MinIO without a configured region accepts any name, such as "auto".
         yield f"MinIO accepts any region. Clients that sign for one like auto must {advice}"
 
 
@@ -228,20 +238,21 @@ def _permission_notes(config: ServerConfig | None) -> list[str]:
     return notes
 
 
-def _check_account(spec: ImportRequest, live_buckets: set[str]) -> None:
+def _check_account(spec: ImportRequest, buckets_at_minio: set[str]) -> None:
     """Raise `ControlError` unless `spec.name` is safe to use as the account of the import.
 
     MinIO's policies for the resource `*` would cover all buckets of the account. So the account may
-    own only empty buckets whose names MinIO has too (`live_buckets`). Also, `spec.name` must not be
-    the name of a user within another account.
+    own only empty buckets whose names MinIO has too. Also, `spec.name` must not be the name
+    of a user within another account.
     """
     user = users.find_user(spec.name)
-    # `minio_connections` names the S3 regions from which a whole MinIO has been imported. In a
-    # repeated import, the account's buckets may come from the earlier run, and are not examined.
-    is_repeated = spec.name in minio_connections()
-    owned = [] if is_repeated else selectors.list_buckets(spec.name)
+    # `minio_connections` returns the `spec.name` of each earlier import. In a repeated import, the
+    # account's buckets may come from the first run, and are not examined.
+    is_repeated_import = spec.name in minio_connections()
+    buckets_to_check = [] if is_repeated_import else selectors.list_buckets(spec.name)
     are_buckets_harmless = all(
-        bucket.name in live_buckets and selectors.is_bucket_empty(bucket) for bucket in owned
+        bucket.name in buckets_at_minio and selectors.is_bucket_empty(bucket)
+        for bucket in buckets_to_check
     )
     is_user_of_other_account = user is not None and not user.is_account()
     if is_user_of_other_account or not are_buckets_harmless:
