@@ -1,4 +1,4 @@
-"""Keeps the lock files of a running node on exactly those disks that the node uses.
+"""Keeps the lock files of a running node on exactly the disks that the node uses.
 
 The node's main process holds a lock on each disk, so that no second node can start there (see
 `folder_locks`). But a file system with an open lock file cannot be unmounted. So a disk is unlocked
@@ -24,7 +24,7 @@ class OwnedDisks:
         self._ids: dict[str, str] = {}
 
     def follow_list(self) -> None:
-        """Have the main process lock the disks that came into use, and unlock those that left.
+        """Have the main process lock the disks now in use, and unlock the disks no longer in use.
 
         A web process of the node calls this periodically. If another disk has appeared at the
         same path, the old lock is released and a new lock is taken.

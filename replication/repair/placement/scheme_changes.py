@@ -2,22 +2,25 @@
 
 The *scheme* is the erasure code, or the whole copies, in which large objects are kept. A new node,
 a new disk or a new setting can call for another scheme or for more copies. Such a change must not
-begin unless it fits on the disks. Two settings matter here:
+begin unless it fits on the disks. So the placement map, which all nodes follow, records what has
+been found to fit:
 
-- The replication *factor* is the number of nodes that get a whole copy.
-- The protection *goal*, if set, says how many disks and nodes may fail. It overrules the factor.
+- The scheme.
+- The *admitted* nodes. A new node that would add copies *waits*, without data, until admitted.
+- The replication factor *in force*. A higher configured factor applies only once it is recorded.
 
-The stored placement *map* says which nodes store which objects. It also records what the region has
-found room for: the scheme, the *admitted* nodes and the factor. All nodes keep to that record. So a
-new node that would add copies *waits* without getting data, and the recorded factor stays *in
-force* although a higher factor is configured.
+`map_versions` calls `decide` before it stores the next map. For example, two new nodes call for
+another scheme. `decide` first tries the *full change*, which admits both. If that does not fit, it
+tries smaller *options*, such as admitting only the larger node. If no option fits, the record stays
+as it is. The other public functions give previews. Nothing here stores anything.
 
-`map_versions` calls `decide` before it stores the next map. `decide` tries *options*, from the full
-change down to smaller steps, and returns the first option that fits. Nothing here stores anything.
+The present state and each option are a `PlanInputs`, with these members:
 
-The present state and each option are a `PlanInputs`: the nodes, the goal, the configured factor,
-and the map with that record (`stored_pieces`). An option differs from the present state in its
-record. `piece_plan()` computes the resulting *plan*: the scheme, and the failures to survive.
+- `nodes`, `factor`: The region's nodes, and the configured replication factor.
+- `goal`: How many disks and nodes may fail, if a person has set that. It overrules the factor.
+- `stored_pieces`: The map with the record above, which is all that an option changes. `admitted`,
+  `waiting_nodes` and `factor_in_force` are read from that record.
+- `piece_plan()`: Computes the resulting *plan*: the scheme, and the failures that it survives.
 """
 
 from collections.abc import Iterator, Sequence
@@ -44,15 +47,16 @@ CHECKED_BYTES_MIN = 16 * 2**20
 def decide(present: PlanInputs) -> PlanInputs:
     """Return the inputs for the next map: the best change that fits, or else the present state."""
     if present.admitted is None:
+        # The map has no record of admitted nodes yet.
         return _first_decision(present)
-    best = wanted(present)
-    if not is_change(present, best):
+    full_change = wanted(present)
+    if not is_change(present, full_change):
         # The protection and the scheme stay the same, so new nodes are admitted without a check.
-        return best
+        return full_change
     # While some files are not counted, nothing can be judged, and the change waits as if it did not
     # fit. The next call of `decide` tries again.
-    fitting = first_that_fits(present) if _knows_all_files(present) else None
-    return fitting or _as_it_is(present)
+    fitting = first_that_fits(present) if _has_counted_all_files(present) else None
+    return fitting or _unchanged(present)
 
 
 def is_about_to_begin() -> bool:
@@ -71,16 +75,16 @@ def for_goal(goal: Goal) -> PlanInputs:
     if present.admitted is None:
         # The region has made no first decision yet, so no node waits and no factor is held back.
         return present
-    best = wanted(present)
-    if plan_room.nodes_too_full_to_begin(best):
-        # A node is too full to hold an object in the old and in the new scheme at once. Go back to
-        # a smaller plan first, in which the full node can give its copies to the others.
+    full_change = wanted(present)
+    if plan_room.nodes_too_full_to_begin(full_change):
+        # Rewriting an object needs room for its old and its new files at once, which a node lacks.
+        # With fewer nodes or a lower factor, the full node can give its copies to the others first.
         # The nodes that this leaves out then wait, until a later `decide` finds room for them.
-        smaller_plan = next(_ways_back(best), None)
-        if smaller_plan is not None:
-            return smaller_plan
+        smaller_option = next(_smaller_options_that_fit(full_change), None)
+        if smaller_option is not None:
+            return smaller_option
     fitting = (option for option in _options(present) if _fits_with_spare_room(option, present))
-    return next(fitting, _as_it_is(present).with_best_scheme())
+    return next(fitting, _unchanged(present).with_best_scheme())
 
 
 def wanted(present: PlanInputs) -> PlanInputs:
@@ -132,23 +136,23 @@ def _options(present: PlanInputs) -> Iterator[PlanInputs]:
     """
     waiting = present.waiting_nodes
     # `storing` lists the nodes that offer to store data, the largest first.
-    by_size = [name for name in admissions.storing(present.nodes) if name in waiting]
+    waiting_largest_first = [name for name in admissions.storing(present.nodes) if name in waiting]
     # `dict.fromkeys` drops the second factor if both are equal.
     for factor in dict.fromkeys((present.factor, present.factor_in_force)):
-        for admitted_count in range(len(by_size), -1, -1):
-            option = _admit(present, without=by_size[admitted_count:], factor=factor)
+        for admitted_count in range(len(waiting_largest_first), -1, -1):
+            option = _admit(present, without=waiting_largest_first[admitted_count:], factor=factor)
             # `_admit` leaves the recorded scheme alone, so `option` still has the present scheme.
             yield option.with_best_scheme()
             yield option
 
 
-def _as_it_is(present: PlanInputs) -> PlanInputs:
+def _unchanged(present: PlanInputs) -> PlanInputs:
     """Return the inputs that change nothing: waiting nodes still wait, and the factor stays."""
     return _admit(present, present.waiting_nodes, present.factor_in_force)
 
 
 def _admit(present: PlanInputs, without: Sequence[str], factor: int) -> PlanInputs:
-    """Return the inputs with this factor and all storing nodes admitted, except those `without`.
+    """Return the inputs with this factor, admitting all storing nodes that are not in `without`.
 
     A node that was admitted before stays admitted while it is a member, even while it is leaving or
     joining again, unless its weight is 0, which means that it takes no new data.
@@ -163,41 +167,44 @@ def _admit(present: PlanInputs, without: Sequence[str], factor: int) -> PlanInpu
     return replace(present, stored_pieces=replace(present.stored_pieces, admitted=admitted))
 
 
+# The first decision, which a region makes once
+
+
 def _first_decision(present: PlanInputs) -> PlanInputs:
     """Return the inputs for a region whose map does not record any admitted nodes yet.
 
-    That is a new region, or a region just upgraded from a release before 0.6.0, which did not check
-    for room. Normally all its nodes are admitted. But if that release has begun a change that
-    cannot be completed for lack of room, the region goes back to a plan that fits.
+    That is a new region, or a region just upgraded from release 0.5.0 or before, which did not
+    check for room. Normally all its nodes are admitted. But if that release has begun a change that
+    cannot be completed for lack of room, the region goes back to a smaller option that fits.
 
     Returning `present` puts the decision off until a later map. Meanwhile no node waits.
     """
     if copy_counts.total().size_bytes < CHECKED_BYTES_MIN:
         return present
-    best = wanted(present)
-    scheme_in_use, best_scheme = present.stored_pieces.scheme, best.stored_pieces.scheme
+    full_change = wanted(present)
+    scheme_in_use, best_scheme = present.stored_pieces.scheme, full_change.stored_pieces.scheme
     if scheme_in_use is not None and scheme_in_use != best_scheme:
         # The upgrade itself calls for another scheme, as when it finds that two of a node's disks
         # are on one physical device. Admit the present state, and check the change like any other.
-        # `_as_it_is` records the admitted nodes, so `decide` does not come here again.
-        return decide(_as_it_is(present))
-    if not _knows_all_files(present):
+        # `_unchanged` records the admitted nodes, so `decide` does not come here again.
+        return decide(_unchanged(present))
+    if not _has_counted_all_files(present):
         return present
-    return _admit_all_or_go_back(present, best)
+    return _full_change_or_smaller_option(present, full_change)
 
 
-def _admit_all_or_go_back(present: PlanInputs, best: PlanInputs) -> PlanInputs:
-    """Make the first decision: `best` if it fits, or else a smaller plan if there is one.
+def _full_change_or_smaller_option(present: PlanInputs, full_change: PlanInputs) -> PlanInputs:
+    """Return the full change if it fits, or else a smaller option.
 
-    Return `present`, and so put the decision off, if a failure may be why `best` does not fit.
-    If there is no smaller plan to go back to, return `best` although it does not fit.
+    If a failed node or disk may be why the full change does not fit, return `present`, and so put
+    the decision off. If no smaller option fits either, return the full change after all.
     """
     # Without a goal there is no erasure coding, so no rewriting into pieces can be stuck.
-    if present.goal is None or _fits_without_spare_room(best):
-        return best
-    if _may_lack_room_by_failure(best.piece_plan()):
+    if present.goal is None or _fits_without_spare_room(full_change):
+        return full_change
+    if _may_lack_room_by_failure(full_change.piece_plan()):
         return present
-    return next(_ways_back(best), best)
+    return next(_smaller_options_that_fit(full_change), full_change)
 
 
 def _may_lack_room_by_failure(plan: PiecePlan) -> bool:
@@ -209,20 +216,24 @@ def _may_lack_room_by_failure(plan: PiecePlan) -> bool:
     return len(plan.machines) > 1 and bool(cluster.absent_peers() or has_failed_disk)
 
 
-def _ways_back(stuck: PlanInputs) -> Iterator[PlanInputs]:
+# Going back from a change that does not fit, for the first decision and for `for_goal`
+
+
+def _smaller_options_that_fit(stuck: PlanInputs) -> Iterator[PlanInputs]:
     """Yield the smaller options to go back to from `stuck`, a change that does not fit.
 
-    Each option leaves out the smallest nodes or has a lower factor. Only those options are yielded
-    that have room for all data, and give up no protection that the objects have had.
-
-    If a person has set in the goal how many nodes may fail, no option lowers that number, because
-    `piece_plan()` then uses the number whatever the factor and the nodes are.
+    Unlike `_options`, this can take back what is recorded already. For example, with three nodes
+    and a factor of 3, it tries the two largest nodes, the largest node alone, and then all nodes
+    with the factors 2 and 1. An option is yielded only if it has room for all data, and gives up no
+    protection that the objects have had. If the goal sets how many nodes may fail, every option
+    keeps that number.
     """
     stuck_plan, stored_bodies = stuck.piece_plan(), plan_room.stored()
     largest_first = admissions.storing(stuck.nodes)
     # Each candidate is a pair of the nodes to leave out and a factor.
     fewer_nodes = [
-        (largest_first[kept:], stuck.factor) for kept in range(len(largest_first) - 1, 0, -1)
+        (largest_first[kept_count:], stuck.factor)
+        for kept_count in range(len(largest_first) - 1, 0, -1)
     ]
     # `node_copies` is the factor that the plan amounts to: one more than the nodes that may fail.
     lower_factors = [((), factor) for factor in range(stuck_plan.node_copies - 1, 0, -1)]
@@ -250,7 +261,7 @@ def _loses_no_protection(stuck: PiecePlan, smaller: PiecePlan, stored_bodies: St
     )
 
 
-def _knows_all_files(present: PlanInputs) -> bool:
+def _has_counted_all_files(present: PlanInputs) -> bool:
     """Return whether this node has counted the stored files of all running nodes that do not wait.
 
     Only then can this node tell whether a change fits. Its own files must be counted in any case.

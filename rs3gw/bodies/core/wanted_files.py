@@ -1,25 +1,25 @@
-"""Decides which files an object's bytes should be stored in now, and on which nodes.
+"""Decides in which files, and on which nodes, a *body* (an object's bytes) should be stored now.
 
 The background repair (`body_steps`) compares this plan with the files that exist, and makes or
-drops the difference. So one mechanism serves for erasure coding, for repair, and for moves to new
-nodes. This module does no I/O. Start reading at `WantedFiles.files`, which makes the main decision.
+drops the difference. Start reading at `WantedFiles.files`. This module does no I/O.
 
-A *body* is the stored bytes of an object. Its files are whole copies, or pieces of an erasure code
-of which any `k` restore the body. A `Piece` names one file of either kind, and `WHOLE` names a
-node's first whole copy. Very small bodies are *inline*: they are in the database, and not in files.
+Normally the plan repeats the placement map, which gives each body to some nodes of the region (the
+cluster). Either these nodes get whole copies, and are called the body's *holders*. Or they get the
+pieces of an erasure code, of which any `k` restore the body. A `Piece` names a file of either kind,
+and `WHOLE` names a node's first whole copy. So a plan (`Files`) looks like one of these:
 
-The *placement map* assigns each body to nodes of the region (the cluster). It names the *holders*,
-which get whole copies, or else one node for each piece, in a list of *slots*. The plan follows the
-map, with two exceptions. Other nodes *stand in* for nodes that are full. And if the pieces cannot
-all be made for now, whole copies are wanted instead.
+    {"a": [WHOLE], "b": [WHOLE]}      two whole copies
+    {"a": [p0, p1], "b": [p2, p3]}    four pieces, each on a separate disk
 
-Protection is measured in copies. A set of files is *worth* as many copies as disks must fail before
-the body is lost. For example, six pieces of which four are needed are worth three copies.
+The plan departs from the map in these main cases:
 
-Two kinds of mappings occur throughout. `Files` is a plan: by node name, the files that the node
-should have. `held` is the present state: by node name, the files that the node has, grouped by
-disk. For example, `{"a": ((p0, p1), (p2,))}` says that node "a" has two pieces on one disk and a
-third on another.
+- A node is full. Another node, a *stand-in*, gets its files.
+- The pieces cannot all be made for now. The body keeps whole copies instead.
+- The body has too few copies, and other nodes are late with their files. Extra whole copies protect
+  the body meanwhile, as a *stopgap*.
+
+A set of files is *worth* as many copies as disks must fail before the body is lost. For example,
+six pieces with `k` = 4 are worth three copies.
 """
 
 from collections.abc import Sequence
@@ -40,36 +40,40 @@ class WantedFiles:
     Args:
         body: What this node knows about the body.
             - `order`: The holders, followed by the nodes that may stand in.
-            - `slots`: The node for each piece; empty unless the body is to be erasure-coded.
-            - `nodes`: The nodes that have a `WHOLE`.
+            - `slots`: The map's node for each piece; empty unless the body is to be erasure-coded.
             - `files`: The files that this node has.
-            - `is_small`: Whether the body belongs in the database of every node.
         region: The region's nodes and settings.
             - `members`: The state of each node by name. `up` names the nodes that are up.
             - `own`: This node's name.
             - `copies`: How many copies a body must be worth; 0 if no protection is set.
             - `factor`: How many holders a body has; 0 for all nodes.
-            - `node_copies`: One more than the number of nodes that may fail.
             - `k`: The `k` of the wanted erasure code.
         present: The files that exist.
+            - `held`: Each node's files, grouped by disk. `{"a": ((p0, p1), (p2,))}` says that node
+              "a" has two pieces on one disk and a third on another.
             - `codes`: The set of the `k` values of these files, where 1 stands for whole copies.
             - `live_copies`: How many copies the files on the nodes that are up are worth.
         room: Tells how many files fit on a node. `room.keeps(node, files)` is how many of these
             files the node has already or has room for.
 
     Attributes:
-        is_plain: Whether no node has, or is to get, anything but one whole copy. Such a file is
-            sent from node to node as it is, and needs no particular disk.
+        is_plain: Whether this is ordinary replication: no node has, or is to get, anything but one
+            whole copy. The rules for a plain body count nodes (`factor`). The rules for any other
+            body, which involves pieces or several copies on one node, count disks (`copies`).
     """
 
     def __init__(
         self, body: BodyState, region: RegionState, present: PresentFiles, room: FileRoom
     ) -> None:
         self._body, self._region, self._present, self._room = body, region, present, room
-        self.is_plain = body.is_inline or (body.has_only_first_copies and not self._needs_more)
+        # An inline body is in the database instead of a file, usually because the body `is_small`.
+        # `has_only_first_copies` says that no node has a piece, or a second whole copy.
+        self.is_plain = body.is_inline or (
+            body.has_only_first_copies and not self._needs_pieces_or_extra_copies
+        )
 
     @property
-    def _needs_more(self) -> bool:
+    def _needs_pieces_or_extra_copies(self) -> bool:
         """Whether the body needs more than one whole copy on each of its nodes.
 
         That is so if the body is to be erasure-coded, or if fewer nodes have room than the body
@@ -86,11 +90,10 @@ class WantedFiles:
 
         The result is the first of these four plans that applies:
 
-        1. No change, if the body `stays_as_it_is`. This plan names only this node.
-        2. The `pieces`, if the body can be coded. But a body with too few whole copies gets copies
-           first, for as long as its pieces wait for another node.
-        3. The usual whole copies, unless this node can make copies that other nodes still owe.
-        4. The usual whole copies, and those owed copies on this node's other disks.
+        1. The body `stays_as_it_is`: no change. This plan names only this node.
+        2. The body should have pieces, and needs no whole copies as a stopgap: the `pieces`.
+        3. This node need not make up for other nodes' late copies: the usual whole copies.
+        4. Otherwise: the usual whole copies, and the late copies on this node's other disks.
         """
         this_node = self._region.own
         if self.stays_as_it_is:
@@ -100,17 +103,17 @@ class WantedFiles:
             if self.is_plain and needs_whole_copy:
                 return {this_node: [WHOLE]}
             return {this_node: sorted(self._body.files)}
-        if self._can_be_coded and not self._awaits_coders:
+        if self._should_have_pieces and not self._needs_copies_while_pieces_are_late:
             return self.pieces
-        if not self._awaited_copies:
-            return self._copies
-        # As a stopgap, this node also takes the copies that other nodes have not made yet.
-        planned_beyond_first = len(self._copies[this_node]) - 1
+        if not self._late_copy_count:
+            return self._copy_plan
+        # `whole_copies` plans a node's first copy and `further` extra copies. If this node is to
+        # have two copies and another node is late with one, `further` is 1 + 1.
+        own_extra_count = len(self._copy_plan[this_node]) - 1
         own_copies = file_sets.whole_copies(
-            self._present.held[this_node], further=planned_beyond_first + self._awaited_copies
+            self._present.held[this_node], further=own_extra_count + self._late_copy_count
         )
-        # `own_copies` replaces this node's entry in the plan.
-        return {**self._copies, this_node: own_copies}
+        return {**self._copy_plan, this_node: own_copies}
 
     @property
     def own(self) -> Sequence[Piece]:
@@ -154,11 +157,15 @@ class WantedFiles:
         """
         if self.stays_as_it_is:
             return False
-        # For a body that can be coded, the stopgap is whole copies in place of the pieces. For any
-        # other body, it is this node's copies in place of those that other nodes have yet to make.
-        return self._awaits_coders if self._can_be_coded else bool(self._awaited_copies)
+        # The stopgap is whole copies in place of late pieces, or this node's copies in place of
+        # other nodes' late copies.
+        return (
+            self._needs_copies_while_pieces_are_late
+            if self._should_have_pieces
+            else bool(self._late_copy_count)
+        )
 
-    # Protection
+    # Protection: whether the present files, or the files of a plan, are sufficient
 
     @property
     def copy_count(self) -> int:
@@ -203,12 +210,12 @@ class WantedFiles:
         holders = holders_of(self._body, self._region)
         if self.is_plain:
             return self._present.held.keys() == set(holders)
-        # `_mapped_pieces` is empty for a body that is to be kept as whole copies.
-        return self._has_exactly(self._mapped_pieces or self._copies_on(holders))
+        # The plan for pieces is empty for a body that is to be stored as whole copies.
+        return self._has_exactly(self._pieces_without_stand_ins or self._plan_copies_on(holders))
 
     @property
     def is_final_with_stand_ins(self) -> bool:
-        """Whether the body has exactly the files of `is_final`, but perhaps on stand-ins.
+        """Whether the body has exactly the files that the map asks for, perhaps on stand-ins.
 
         A plain body must be on as many nodes as it has holders. Any other body must have exactly
         its `pieces`, and gives False if it is not to be erasure-coded.
@@ -221,7 +228,7 @@ class WantedFiles:
         """Return whether the body has these files and no others, and the files are enough."""
         return self._present.held == file_sets.as_held(files) and self.are_enough(files)
 
-    # Whole copies
+    # The plan for whole copies
 
     @cached_property
     def _copy_targets(self) -> list[str]:
@@ -229,11 +236,11 @@ class WantedFiles:
         return targets(self._body, self._region)
 
     @cached_property
-    def _copies(self) -> Files:
-        """The wanted files if the body is kept as whole copies."""
-        return self._copies_on(self._copy_targets)
+    def _copy_plan(self) -> Files:
+        """The wanted files if the body is stored as whole copies."""
+        return self._plan_copies_on(self._copy_targets)
 
-    def _copies_on(self, nodes: Sequence[str]) -> Files:
+    def _plan_copies_on(self, nodes: Sequence[str]) -> Files:
         """Plan whole copies on these nodes, with several on a node if the nodes are too few."""
         members = self._region.members
         # `copies` is the total to reach. With 0, each of the nodes gets exactly one copy.
@@ -243,7 +250,7 @@ class WantedFiles:
         )
 
     @cached_property
-    def _awaited_copies(self) -> int:
+    def _late_copy_count(self) -> int:
         """How many additional copies of an unprotected body the other nodes have yet to make.
 
         This node can make those copies in their place, as a stopgap. The result is 0 until this
@@ -253,22 +260,22 @@ class WantedFiles:
             return 0
         # Copies are awaited only if there are fewer nodes than copies, so that some nodes are to
         # keep several copies on different disks.
-        has_node_for_each_copy = len(self._copies) >= self._region.copies
+        has_node_for_each_copy = len(self._copy_plan) >= self._region.copies
         if has_node_for_each_copy or self.is_protected:
             return 0
-        # For each node that is up and has its first copy: how many of its copies it still lacks.
-        lacking = {
+        # Only nodes that are up and already have their first copy (`body.nodes`) are counted.
+        missing_count_by_node = {
             node: len(wanted) - holdings.disks_with(self._present.held.get(node, ()), wanted)
-            for node, wanted in self._copies.items()
+            for node, wanted in self._copy_plan.items()
             if node in self._body.nodes & self._region.up
         }
-        has_all_own_copies = lacking.get(self._region.own) == 0
-        return sum(lacking.values()) if has_all_own_copies else 0
+        has_all_own_copies = missing_count_by_node.get(self._region.own) == 0
+        return sum(missing_count_by_node.values()) if has_all_own_copies else 0
 
-    # Pieces
+    # The plan for pieces, and whether to use it now
 
     @cached_property
-    def _mapped_pieces(self) -> Files:
+    def _pieces_without_stand_ins(self) -> Files:
         """The pieces of each node according to the placement map, without stand-ins."""
         slots = () if self.is_plain else self._body.slots
         return file_sets.pieces_on(slots, self._region.k, self._present.held)
@@ -278,30 +285,32 @@ class WantedFiles:
         """The pieces that each node should have, with stand-ins for the nodes that lack room.
 
         This plan exists even while `files` chooses whole copies. It is empty for a body that is not
-        to be erasure-coded. The node name "" stands for slots that have no node.
+        to be erasure-coded. Pieces for which the map has no node are listed under the name "".
+
+        For example, the map gives p2 to node "c", which is full. If node "d" has p2 already, p2 is
+        planned there (steps 1 and 2). Otherwise p2 goes to another node with room (step 3).
         """
-        region, mapped, held = self._region, self._mapped_pieces, self._present.held
+        region, mapped, held = self._region, self._pieces_without_stand_ins, self._present.held
         # No stand-ins are looked for if a slot has no node, or if all pieces are in place already.
         has_slot_without_member = not mapped.keys() <= region.members.keys()
         if has_slot_without_member or file_sets.are_held(mapped, held):
             return mapped
 
-        # Step 1: find the nodes whose pieces may stay on a stand-in that already has them. These
-        # are first of all the nodes that lack room.
-        replaceable = {
+        # Step 1: find the nodes that lack room for their pieces.
+        nodes_to_relieve = {
             node for node, wanted in mapped.items() if self._room.keeps(node, wanted) < len(wanted)
         }
         if self._present.codes != {region.k}:
-            # The body still has files of another form, which can be deleted only once the pieces
-            # are complete. So do not wait for any other node: it may be full, although its last
-            # report showed room.
-            replaceable |= mapped.keys() - {region.own}
+            # Whole copies or pieces of another code can be deleted only once the new pieces are
+            # complete. So add all other nodes: they may be full, although they last reported room.
+            nodes_to_relieve |= mapped.keys() - {region.own}
 
-        # Step 2: assign such pieces to the stand-ins that have them. A zone is a group of nodes
-        # that can fail together; `StandIns` never lets a move weaken the protection.
+        # Step 2: if one of those nodes lacks a piece that a stand-in has, leave the piece there.
+        # `StandIns` never lets that weaken the protection. For this it needs the zones (groups of
+        # nodes that can fail together), and `node_copies`: one more than the nodes that may fail.
         zones = {name: state.zone for name, state in region.members.items()}
         stand_ins = StandIns(self._body.order, zones, region.node_copies)
-        plan = stand_ins.present(mapped, held, only=replaceable)
+        plan = stand_ins.present(mapped, held, only=nodes_to_relieve)
 
         def files_max(node: str) -> int:
             """Return how many pieces a node can keep.
@@ -322,8 +331,8 @@ class WantedFiles:
     def late_coders(self) -> list[str]:
         """The nodes that still have to make some of their `pieces`, sorted by name.
 
-        Each node makes its own pieces, and is called a *coder* in that role. A piece counts as made
-        only if it does not share a disk with another of the node's wanted pieces.
+        Each node computes its own pieces. A piece counts as made only if it does not share a disk
+        with another of the node's wanted pieces.
         """
         held = self._present.held
         return [
@@ -368,26 +377,27 @@ class WantedFiles:
         return worth_in_copies > self._present.live_copies
 
     @cached_property
-    def _can_be_coded(self) -> bool:
+    def _should_have_pieces(self) -> bool:
         """Whether the body should have pieces now, and not whole copies."""
         if not self.pieces or self._present.is_lost:
             return False
-        # A tangled node (see `_is_tangled`) is freed by a detour through whole copies. That detour
-        # is not taken while a slot has no node (""): the pieces could not become complete, so the
-        # copies would stay beside them and fill the disks.
+        # If obsolete pieces block a node, whole copies protect the body for a while, so that those
+        # pieces can be dropped. That is not done while a slot has no node (""): the pieces could
+        # not become complete, so the copies would stay beside them and fill the disks.
         has_node_for_each_slot = "" not in self.pieces
-        needs_detour = has_node_for_each_slot and any(map(self._is_tangled, self.late_coders))
-        if needs_detour and self.can_complete(self._copies):
+        is_any_node_blocked = has_node_for_each_slot and any(
+            map(self._is_blocked_by_obsolete_pieces, self.late_coders)
+        )
+        if is_any_node_blocked and self.can_complete(self._copy_plan):
             return False
         # A body that has a whole copy changes to pieces only if all the pieces can be made.
         return not self._present.has_whole_copy or self.can_complete(self.pieces)
 
-    def _is_tangled(self, node: str) -> bool:
-        """Return whether a node cannot spread its pieces out, because spare pieces are in the way.
+    def _is_blocked_by_obsolete_pieces(self, node: str) -> bool:
+        """Return whether obsolete pieces keep a node from spreading its pieces over its disks.
 
         Two of the node's wanted pieces share a disk, and pieces that are no longer wanted occupy
-        its other disks. That happens when the placement map changes twice during one move. Whole
-        copies then protect the body for a while, so that the spare pieces can be dropped.
+        its other disks. That happens when the placement map changes twice during one move.
         """
         region = self._region
         files_by_disk = self._present.held.get(node, ())
@@ -397,14 +407,14 @@ class WantedFiles:
             for disk_files in files_by_disk
             if any(piece.k == region.k for piece in disk_files)
         ]
-        has_disk_with_only_spares = 0 in wanted_per_disk
+        has_disk_with_only_obsolete = 0 in wanted_per_disk
         has_shared_disk = any(count > 1 for count in wanted_per_disk)
-        is_crowded = has_disk_with_only_spares and has_shared_disk
+        is_crowded = has_disk_with_only_obsolete and has_shared_disk
         # A node that still has a disk without pieces can move a piece there.
         return is_crowded and len(wanted_per_disk) >= region.members[node].working_disks
 
     @property
-    def _awaits_coders(self) -> bool:
+    def _needs_copies_while_pieces_are_late(self) -> bool:
         """Whether the body has too few whole copies, and waits for another node to make pieces.
 
         This is False for a body without any whole copy, whose lost pieces are repaired as pieces.

@@ -1,4 +1,4 @@
-"""Detects that MinIO is running on its drives, or has run there since an earlier check.
+"""Detects that MinIO is running on its drives, or has run there since a previous check.
 
 A node can take over a MinIO by reading MinIO's drives directly, but only while MinIO is stopped.
 MinIO holds no lock that would show that it runs. However, it writes to the folder `.minio.sys/tmp`

@@ -1,23 +1,20 @@
 """Finds and repairs the copies that S3 clients have made of wrongly imported objects.
 
-Release 0.5.0 could store wrong bytes when it imported the objects on a stopped MinIO's drives. A
-background job (`recheck`) first repairs the imported versions, and stores the result for each as a
-`TakenVersion` record. But meanwhile a client may have copied or moved a wrong object, or changed
-its metadata. That makes a new version with the same wrong bytes, here called a *copy*. The job
-therefore calls `check_all` next.
+Release 0.5.0 could store wrong bytes when it imported the objects on a stopped MinIO's drives. The
+background job `recheck` repairs the imported versions, and records each result as a `TakenVersion`.
+But suppose that "a.jpg" was imported wrongly, and a client has since copied it to "b.jpg". This
+*copy* has the same wrong bytes. A move or a change of metadata makes such a copy too. So the job
+next calls `check_all`, which goes through all versions in this store:
 
-A copy keeps the entity tag (ETag) of its source, so the search reads every version with a *suspect*
-entity tag. That is the tag of an imported version that was wrong, or that a client overwrote or
-deleted before the job could check it. A wrong copy is repaired from an *original*, which is a
-version with the same entity tag on MinIO's drives. If that fails, the copy is marked `WRONG_BYTES`
-and is no longer served. While MinIO's files are there, each start of the node retries the repair.
+1. Find: A copy keeps the entity tag (ETag) of its source. So "b.jpg" is found by its *suspect* tag,
+   the tag of an imported version that was wrong or could not be checked.
+2. Verify: The copy's bytes are read and checked.
+3. Repair: A wrong copy gets the bytes of an *original*, a version with the same tag on MinIO's
+   drives. If that fails, the copy is marked `WRONG_BYTES` and is no longer served. While MinIO's
+   files are there, each start of the node retries the repair.
 
-Once MinIO's files are gone, the entity tags of the overwritten and deleted versions are unknown.
-The search then reads every unencrypted version that clients have written, and compares its MD5 with
-its entity tag. That is possible only if all entity tags in this store should be MD5s.
-
-An `Entry` is the metadata of one version. Its `headers.imported` is a dictionary of the marks that
-an import has left, such as `WRONG_BYTES`. A `StoredCopy` is an entry with its bucket and originals.
+Once MinIO's files are gone, not all suspect tags can be known. Step 1 then takes every unencrypted
+version that clients have written, provided that its tag must be the MD5 of its bytes.
 """
 
 from collections.abc import Container, Sequence
@@ -42,9 +39,9 @@ ROWS_PER_STEP = 500
 # How many of MinIO's versions are tried as the source of one repair. All versions with the same
 # entity tag have the same bytes, so a second or third is needed only if the first is damaged.
 ORIGINALS_MAX = 3
-# The records whose entity tags are suspect. `REPLACED` means overwritten or deleted by a client.
-# This is a lazy query, which each use runs anew.
-_suspects = TakenVersion.objects.filter(
+# The records whose entity tags are suspect. `REPLACED` means that a client overwrote or deleted the
+# version before the job could check it. This is a lazy query, which each use runs anew.
+_suspect_records = TakenVersion.objects.filter(
     state__in=(TakenState.REPAIRED, TakenState.WRONG, TakenState.REPLACED), size_bytes__gt=0
 )
 
@@ -63,40 +60,37 @@ def check_all(turn: Turn[HealingJob], threads: JobThreads, *, has_files: bool) -
     Returns:
         True if the search has ended, and False if it needs another turn.
     """
-    # Whether to read all clients' unencrypted versions, and not only those with suspect tags.
-    reads_all = not has_files and _are_all_etags_digests()
+    checks_all_unencrypted = not has_files and _must_all_etags_be_md5()
     if not TakenBucket.objects.exclude(earlier_import={}).exists():
-        # A `TakenBucket` is a bucket that came from MinIO. If its import has left no `TakenVersion`
-        # records, as in release 0.5.0, `earlier_import` has the outcome of that import, such as the
-        # keys that failed. Here the field is {} in all buckets: every import has verified what it
-        # stored, so there is nothing to search for.
+        # No bucket from MinIO (`TakenBucket`) had an unverified import, so nothing can be wrong.
+        # `earlier_import` is filled only for an import without records, as in release 0.5.0.
         return True
-    while (reads_all or _suspects.exists()) and turn.should_continue():
+    while (checks_all_unencrypted or _suspect_records.exists()) and turn.should_continue():
         remaining = ObjectVersion.objects.filter(pk__gt=int(turn.job.cursor or 0)).order_by("pk")
         page = list(remaining.values_list("pk", "etag", "state")[:ROWS_PER_STEP])
         if not page:
             return True
-        suspects_of_page = _suspects.filter(etag__in={etag for _, etag, _ in page})
+        suspects_of_page = _suspect_records.filter(etag__in={etag for _, etag, _ in page})
         suspect_etags = set(suspects_of_page.values_list("etag", flat=True).distinct())
         row_ids = [
             pk
             for pk, etag, state in page
-            if state == ObjectState.LIVE and (reads_all or etag in suspect_etags)
+            if state == ObjectState.LIVE and (checks_all_unencrypted or etag in suspect_etags)
         ]
         entries = rows.read_entries(row_ids) if row_ids else []
-        _check_copies(_copies_among(entries, suspect_etags), threads)
+        _check_copies(_possible_copies_among(entries, suspect_etags), threads)
         last_pk, _, _ = page[-1]
         turn.job.cursor = str(last_pk)
     # Either the turn is over, or there is nothing to search for.
-    has_more_to_search = reads_all or _suspects.exists()
+    has_more_to_search = checks_all_unencrypted or _suspect_records.exists()
     return not has_more_to_search
 
 
 def _check_copies(copies: list[StoredCopy], threads: JobThreads) -> None:
-    """Read these copies in parallel, and pass those that are not proven right to `_repair`.
+    """Read these copies in parallel, and pass each copy that is not proven right to `_repair`.
 
-    `is_verified` changes nothing, and is False both for a wrong copy and for one that cannot be
-    judged. A right copy that still has the mark `WRONG_BYTES` goes to `_repair` too, to clear it.
+    A right copy that is still marked `WRONG_BYTES` goes to `_repair` too, which clears the mark.
+    Such marks are keys of the dictionary `headers.imported`.
     """
     verify = partial(stored_copies.is_verified, transfer=threads.transfer)
     # The lambda gives each copy's size, from which `run` decides how many to read at once.
@@ -108,7 +102,7 @@ def _check_copies(copies: list[StoredCopy], threads: JobThreads) -> None:
             _repair(copy, threads)
 
 
-def _are_all_etags_digests() -> bool:
+def _must_all_etags_be_md5() -> bool:
     """Return whether every unencrypted version here should have an MD5 as its entity tag.
 
     Only then does a mismatch prove that the takeover stored wrong bytes. An import over S3 keeps
@@ -122,12 +116,16 @@ def _are_all_etags_digests() -> bool:
     return stored_copies.can_prove_wrong() and not over_s3.exists()
 
 
-def _copies_among(entries: Sequence[Entry], suspect_etags: Container[str]) -> list[StoredCopy]:
+def _possible_copies_among(
+    entries: Sequence[Entry], suspect_etags: Container[str]
+) -> list[StoredCopy]:
     """Select the versions that a client may have made by copying a wrongly imported object.
 
-    Only versions that were written in this region (this cluster) qualify. A version with one of the
-    `suspect_etags` is returned with the originals that can repair it. Any other version has no
-    originals, and can be checked only against its entity tag. It is returned if it is unencrypted.
+    Each entry is the metadata of one version. Of the versions that clients have written in this
+    region (this cluster), two kinds are returned:
+
+    - A version with a suspect entity tag, together with the originals that can repair it.
+    - Any other unencrypted version, without originals. Only its MD5 can be checked.
     """
     # `writes_held_for` is set while another region takes a bucket's writes. Such a bucket cannot
     # take a repair here.
@@ -136,16 +134,14 @@ def _copies_among(entries: Sequence[Entry], suspect_etags: Container[str]) -> li
     copies = []
     for entry in entries:
         marks, bucket = entry.headers.imported, buckets.get(entry.bucket_id)
-        # `is_original` does not mean a version on MinIO's drives, but the version that the import
-        # itself has stored here, which the job has checked already. Such a version has the import's
-        # marks, and these name its own version ID. A client's S3 copy begins without any marks.
-        is_original = is_imported(entry) and marks.get("version") == entry.version_id
-        # A repair gives a version the bytes of the original with the same entity tag. Another
-        # region could replicate a version with any entity tag, and so obtain the bytes of an object
-        # that it may not read. So replicated versions are skipped.
+        # The job has already checked the versions that the import itself has stored. The import
+        # marks each of them with its version ID, whereas a client's S3 copy begins without marks.
+        is_stored_by_import = is_imported(entry) and marks.get("version") == entry.version_id
+        # Versions from other regions are skipped for security: a region could send a version with
+        # the entity tag of an object that it may not read, and the repair would fill in the bytes.
         # `headers.source` marks a version whose bytes were changed on the way from another region.
-        is_local = entry.origin_region == settings.RS3GW_REGION and not entry.headers.source
-        if bucket is None or is_original or not is_local:
+        is_written_here = entry.origin_region == settings.RS3GW_REGION and not entry.headers.source
+        if bucket is None or is_stored_by_import or not is_written_here:
             continue
         if entry.etag in suspect_etags:
             copies.append(StoredCopy(bucket, entry, _originals_of(entry)))
@@ -159,11 +155,15 @@ def _originals_of(entry: Entry) -> list[tuple[str, ListedVersion]]:
 
     These are the suspect versions with the entry's entity tag and size, at most `ORIGINALS_MAX`.
     """
-    records = _suspects.filter(etag=entry.etag, size_bytes=entry.size_bytes)
-    # `_repair` adds records of clients' copies, which may be in buckets that MinIO never had.
-    # `TakenBucket` lists the buckets that came from MinIO.
-    of_minio = records.filter(bucket__in=TakenBucket.objects.values("name")).order_by("pk")
-    return [(record.bucket, _as_listed(record)) for record in of_minio[:ORIGINALS_MAX]]
+    records = _suspect_records.filter(etag=entry.etag, size_bytes=entry.size_bytes)
+    # `_repair` stores records for clients' copies too. Skip the records in buckets that MinIO never
+    # had, because those cannot be on its drives.
+    records_in_minio_buckets = records.filter(
+        bucket__in=TakenBucket.objects.values("name")
+    ).order_by("pk")
+    return [
+        (record.bucket, _as_listed(record)) for record in records_in_minio_buckets[:ORIGINALS_MAX]
+    ]
 
 
 def _as_listed(record: TakenVersion) -> ListedVersion:
@@ -183,13 +183,12 @@ def _repair(copy: StoredCopy, threads: JobThreads) -> None:
     - `VERIFIED`: The bytes were right already. The copy is served.
     - `UNVERIFIED`: Nothing proves the bytes right or wrong. The copy is served too.
 
-    In the last two states no record is stored, unless the copy had the mark before. A marked copy
-    that cannot be read at all keeps its mark, and stays `WRONG`.
+    A marked copy that cannot be read at all keeps its mark, and stays `WRONG`.
     """
     repair = partial(stored_copies.check_and_repair, transfer=threads.transfer)
     [state] = threads.parallel.run(repair, [copy])
-    was_wrong = WRONG_BYTES in copy.entry.headers.imported
-    if was_wrong and state is not TakenState.WRONG:
+    was_marked_wrong = WRONG_BYTES in copy.entry.headers.imported
+    if was_marked_wrong and state is not TakenState.WRONG:
         # The copy was not served before and is served now, which counts as a repair.
         state = TakenState.REPAIRED
     if state in (TakenState.REPAIRED, TakenState.WRONG):
@@ -197,7 +196,7 @@ def _repair(copy: StoredCopy, threads: JobThreads) -> None:
             copy.bucket.name, copy_audit.as_listed(copy.entry), state
         )
         taken_versions.save([record])
-        # Marking a copy as wrong gives the copy a new row, which the search finds again. The copy
-        # must not be counted a second time.
-        is_counted_already = was_wrong and state is TakenState.WRONG
+        # Marking a copy as wrong gives the copy a new row, which the search finds again. The job's
+        # progress must not count that copy a second time.
+        is_counted_already = was_marked_wrong and state is TakenState.WRONG
         threads.count_checked([] if is_counted_already else [record])
