@@ -30,8 +30,8 @@ _NODE_OWNED = re.compile(
 # every node. These requests are exceptions from `_NODE_OWNED`.
 _CHANGE_OF_TARGET = re.compile(r"/api/notification-targets/[^/]+(/test)?/?$")
 # The commands that need `--node`, as alternatives of a regular expression. The lookaheads exclude
-# the subcommands that do not, such as `unknown-files export`. A job belongs to a single node if its
-# name has the form `KIND:ID`, as in `jobs pause scrub:3`.
+# the subcommands that do not, such as `unknown-files export` and `takeover keep-keys`. A job
+# belongs to a single node if its name has the form `KIND:ID`, as in `jobs pause scrub:3`.
 _COMMANDS = (
     r"disks (?:add|drain|replace|remove)|unknown-files(?! paths| export)|takeover(?! \S*keys)"
     r"|jobs \w+ \w+:\d+|targets skip|scrub|confirm|leave|compare|rebalance"

@@ -196,6 +196,7 @@ def _show_region(operation: Operation, fields: dict[str, Any]) -> None:
     answers = node_answers.all_pages(path, fields)
     response = node_answers.merged(answers, operation.rows)
     with_node_column = replace(operation, columns=f"{operation.columns} node")
+    # A script gets the merged table as it is: `show` might replace it with a single node's format.
     if _is_read_by_person():
         invocation.show(response, terminal_views.of(with_node_column))
     else:
@@ -222,10 +223,10 @@ def _send_new_disk(operation: Operation, fields: dict[str, Any], *, is_confirmed
     `--yes` was given (`is_confirmed`). The request is then repeated with `allow_shared`.
     """
     can_ask = sys.stdin.isatty() and _is_read_by_person()
-    # The node refuses a folder that shares its file system with the system or another disk.
-    # `allow_shared: False` asks for the strict form of that check; without the field, the node lets
-    # more folders pass. False is sent only to the local node, because a node at another address may
-    # run a release that rejects the field.
+    # The node refuses a folder on the file system of the operating system or of another disk.
+    # Without `allow_shared`, it makes exceptions, such as for its first disk; False asks for the
+    # whole check. False is sent only to the local node, because a node at another address may run
+    # a release that rejects the field.
     first_try_fields = dict(fields)
     if can_ask and invocation.is_local():
         first_try_fields["allow_shared"] = False
@@ -248,7 +249,8 @@ def _send(operation: Operation, fields: dict[str, Any]) -> Any:
     """Send an operation's request to one node, and return the response; for a list, all its rows.
 
     A disk may be given by its path, which is first translated into its ID. If the named resource
-    does not exist, the error names the command that lists such resources.
+    does not exist, the error names the command that lists such resources. The values of the path's
+    placeholders are removed from `fields`.
     """
     api = invocation.api(seconds=operation.seconds)
     if operation.path.startswith("/api/disks/{id}") and "/" in fields["id"]:
@@ -327,6 +329,7 @@ def _request_fields(operation: Operation, given: Mapping[str, Any]) -> dict[str,
             fields[name.removesuffix("_file")] = invocation.read_file(file).strip()
         else:
             fields[name] = base64.b64encode(file.read()).decode()
+    # The token `-` stands for standard input.
     if "token" in operation.needs.split() and fields["token"] == "-":  # noqa: S105
         fields["token"] = invocation.read_file(sys.stdin.buffer).strip()
     if "policy" in fields:

@@ -186,10 +186,10 @@ def _may_be_correction(old: Entry, new: Entry) -> bool:
         # Refuse that if the bytes may be right without matching the entity tag: for an encrypted
         # version, and for an `UNVERIFIED` one, whose source had recorded nothing to verify it by.
         return UNVERIFIED not in old.headers.imported and not old.headers.encryption
-    # The event brings new bytes. If the version is encrypted here, its entity tag may not be made
+    # The event brings new bytes. If the version is encrypted here, its entity tag might not come
     # from the MD5s of its content. So such a version qualifies only if it still has the entity tag
     # that it had at the import's source. This test can be milder than the one above, because
-    # `_compare` also requires the new bytes to match the entity tag. A mere mark has no such proof.
+    # `_compare` also requires the new bytes to match the entity tag.
     return not old.headers.encryption or old.headers.imported.get("etag") == old.etag
 
 

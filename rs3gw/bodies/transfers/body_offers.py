@@ -1,13 +1,26 @@
 """Sends bodies to another region (cluster), after asking which of them that region needs.
 
 A *body* is the stored bytes of an object; the type `Body` is a pair of its SHA-256 and its size.
-Replication calls `send_bodies` for the bodies of the changed objects that it is about to send.
+Before replication sends a batch of *events* (changes of objects), it calls `send_bodies` for their
+bodies. That function talks to the *peer*, one node of the other region:
 
-An *offer* is a request that lists bodies. It goes to the *peer*, one node of the other region. The
-peer answers which bodies it wants, and which byte ranges it still lacks after an interrupted
-transfer. It may also name other nodes of its region as the *receivers* of some bodies. A `Push`
-then sends the bytes to one node. Bodies that were just written are pushed without an offer, which
-saves a round trip.
+1. It sends an *offer*, a request that lists bodies. The peer answers which bodies it wants, and
+   which byte ranges it still lacks after an interrupted transfer. It may also name other nodes of
+   its region as the *receivers* of some bodies.
+2. For bytes that the other region stores already, the peer may ask for a *proof* that this region
+   has them too. A digest is then sent in place of the body.
+3. A `Push` sends the remaining bodies to each receiver.
+
+Bodies that were just written are pushed without an offer, which saves a round trip.
+
+Two precautions accompany these steps:
+
+- A thread *claims* bodies in `bodies_under_way` before it sends them, so that two threads of a
+  process do not send the same body to the same peer at once.
+- Until the events arrive, no object at the peer refers to the bodies, so garbage collection could
+  delete them. Each offer restarts their grace period, and so a long transfer repeats its offer.
+
+The second entry point, `offer`, does only step 1, for transfers between the nodes of one region.
 """
 
 import contextlib
@@ -38,8 +51,8 @@ from rs3gw.storage.disks.body_locations import Body
 OFFERED_MAX = 1000
 # The timeout of an offer.
 OFFER_SECONDS = 30.0
-# A long transfer repeats its offer at this interval, because a nearly full node deletes a file that
-# nothing refers to after a minute.
+# A long transfer repeats its offer at this interval. It must be shorter than the grace period of
+# garbage collection, which is only a minute on a nearly full node.
 RENEW_SECONDS = 20.0
 # Creates the transfer of some bodies to a peer, given the peer's answer to their offer.
 NewPush = Callable[[PeerClient, Sequence[Body], WantedBodies], Push]
@@ -56,8 +69,8 @@ def send_bodies(
 ) -> SentBytes:
     """Send the bodies that a peer wants, many at once, and return how many bytes were sent.
 
-    A body that this region no longer has is left out without an error. The peer reports the lack
-    later, when it is sent an event (a change of an object) that refers to that body.
+    A single body that this region no longer has, or that the peer fails to store, causes no error
+    here. The peer reports the lack later, when it is sent an event that refers to that body.
 
     Args:
         client: The connection to the peer.
@@ -70,29 +83,29 @@ def send_bodies(
             the peer applies the batch, the results are stored in `carried`.
 
     Raises:
-        PeerError: The peer does not answer, or refuses the bodies.
+        PeerError: The peer does not answer, or refuses a whole request.
         TransferInterrupted: The transfer had to end. The peer keeps what it has got.
     """
     # In this module, `files` are the bodies that are stored as files and not in the database.
     files, sent = _distinct_files(offered), SentBytes()
     # A single body needs no repeated offer, because it does not wait at the peer for later bodies.
-    pacing = _renewing(client, files, pacing) if len(files) > 1 else pacing
+    pacing = _with_repeated_offers(client, files, pacing) if len(files) > 1 else pacing
     new_push = partial(Push, coding=coding, carried=carried)
     if are_new:
-        # `claimed` has the bodies that no other thread of this process is sending to this peer. The
-        # others stay in `files`, and are offered below. Other processes do not see these claims.
-        with bodies_under_way.claim(_peer_key(client, pacing), files) as claimed:
+        # `claimed` has the bodies that no other thread is sending to this peer.
+        with bodies_under_way.claim(_claim_key(client, pacing), files) as claimed:
             # There was no offer, so there is no answer to pass.
             push = new_push(client, claimed, None)
-            sent = _run([push], pacing)
+            sent = _run_pushes([push], pacing)
+        # The bodies that were not claimed, or that the peer has not stored, are offered below.
         stored = set(push.take_stored())
         files = [body for body in files if body not in stored]
-    for group, other_bytes in _offers(files):
-        sent = sent.plus(_offer_and_push(client, group, pacing, new_push, other_bytes))
+    for group, bytes_before_and_after in _split_into_offers(files):
+        sent = sent.plus(_offer_and_push(client, group, pacing, new_push, bytes_before_and_after))
     return sent
 
 
-def _peer_key(client: PeerClient, pacing: Pacing) -> tuple[str, bool]:
+def _claim_key(client: PeerClient, pacing: Pacing) -> tuple[str, bool]:
     """Return the key under which `bodies_under_way` keeps two transfers from sending one body.
 
     Transfers with and without a bandwidth limit have different keys, so that a transfer without a
@@ -102,7 +115,7 @@ def _peer_key(client: PeerClient, pacing: Pacing) -> tuple[str, bool]:
     return client.address, has_limit
 
 
-def _renewing(client: PeerClient, files: Sequence[Body], pacing: Pacing) -> Pacing:
+def _with_repeated_offers(client: PeerClient, files: Sequence[Body], pacing: Pacing) -> Pacing:
     """Return a pacing that also repeats the offer of these bodies every `RENEW_SECONDS`.
 
     The repeated offer makes the peer keep the first bodies until the last body has arrived. It is
@@ -112,9 +125,9 @@ def _renewing(client: PeerClient, files: Sequence[Body], pacing: Pacing) -> Paci
 
     def renew() -> None:
         nonlocal due_at
-        for group, other_bytes in _offers(files):
+        for group, bytes_before_and_after in _split_into_offers(files):
             with contextlib.suppress(PeerError):
-                _offer_group(client, group, other_bytes)
+                _ask_for_wanted(client, group, bytes_before_and_after)
         due_at = clock.monotonic() + RENEW_SECONDS
 
     def must_end() -> bool:
@@ -122,7 +135,7 @@ def _renewing(client: PeerClient, files: Sequence[Body], pacing: Pacing) -> Paci
         if clock.monotonic() >= due_at:
             # Start no further renewal until `renew` has finished and set the next time.
             due_at = math.inf
-            # Renew in the background. The key selects the threads that do the work.
+            # Renew in the background. The key is only the name of a pool of threads.
             thread_key = (client.address, "POST", "renew")
             peer_threads.start(thread_key, renew)
         return pacing.must_end()
@@ -130,25 +143,26 @@ def _renewing(client: PeerClient, files: Sequence[Body], pacing: Pacing) -> Paci
     return replace(pacing, must_end=must_end)
 
 
-def _offers(files: Sequence[Body]) -> list[tuple[Sequence[Body], tuple[int, int]]]:
+def _split_into_offers(files: Sequence[Body]) -> list[tuple[Sequence[Body], tuple[int, int]]]:
     """Split bodies into groups that fit into one offer each.
 
-    Each group comes with its `other_bytes`: the total size of the groups before it, and that of the
-    groups after it. The peer needs both to choose receivers that have room for the whole transfer.
+    Each group comes with the total size of the groups before it, and that of the groups after it.
+    Groups of 5, 7 and 2 bytes get (0, 9), (5, 2) and (12, 0). The peer needs these sizes to choose
+    receivers that have room for the whole transfer.
     """
     groups = _groups(files, OFFERED_MAX)
     totals = [sum(size_bytes for _, size_bytes in group) for group in groups]
     return [(group, (sum(totals[:i]), sum(totals[i + 1 :]))) for i, group in enumerate(groups)]
 
 
-def _offer_group(
-    client: PeerClient, group: Sequence[Body], other_bytes: tuple[int, int]
+def _ask_for_wanted(
+    client: PeerClient, group: Sequence[Body], bytes_before_and_after: tuple[int, int]
 ) -> WantedBodies:
-    """Send one offer, and return the peer's answer. `other_bytes` comes from `_offers`."""
-    # `take` would list the bodies that the peer must store itself; see `offer`.
+    """Send the offer for one group from `_split_into_offers`, and return the peer's answer."""
+    # With an empty `take`, the peer is free to name other receivers for all bodies.
     question = OfferedBodies(bodies=list(group), take=[])
-    if any(other_bytes):
-        question["other_bytes"] = other_bytes
+    if any(bytes_before_and_after):
+        question["other_bytes"] = bytes_before_and_after
     # The timeout is long, because on a slow line the offer may queue behind bodies being sent.
     return call(client, WANTED_BODIES, question, timeout_seconds=OFFER_SECONDS)
 
@@ -158,7 +172,7 @@ def _offer_and_push(
     offered: Sequence[Body],
     pacing: Pacing,
     new_push: NewPush,
-    other_bytes: tuple[int, int],
+    bytes_before_and_after: tuple[int, int],
 ) -> SentBytes:
     """Offer one group of bodies, and send those that the peer wants.
 
@@ -166,15 +180,17 @@ def _offer_and_push(
     that transfer has ended. The loop exists only for these bodies, and retries no failed body.
     While only such bodies remain, `claim` waits a moment, so the loop does not spin.
     """
-    peer_key, sent = _peer_key(client, pacing), SentBytes()
+    claim_key, sent = _claim_key(client, pacing), SentBytes()
     while offered:
         # The next steps may wait for long, so give the database connection back to the pool.
         peer_threads.release_database()
-        with bodies_under_way.claim(peer_key, offered) as claimed:
+        with bodies_under_way.claim(claim_key, offered) as claimed:
             if claimed:
-                answer = _offer_group(client, claimed, other_bytes)
-                answer = _without_proven(client, claimed, answer, pacing)
-                sent = sent.plus(_run(_pushes(client, claimed, answer, new_push), pacing))
+                answer = _ask_for_wanted(client, claimed, bytes_before_and_after)
+                answer = _send_proofs(client, claimed, answer, pacing)
+                sent = sent.plus(
+                    _run_pushes(_plan_pushes(client, claimed, answer, new_push), pacing)
+                )
             elif pacing.must_end():
                 raise TransferInterrupted
         done = set(claimed)
@@ -182,15 +198,13 @@ def _offer_and_push(
     return sent
 
 
-def _without_proven(
+def _send_proofs(
     client: PeerClient, offered: Sequence[Body], answer: WantedBodies, pacing: Pacing
 ) -> WantedBodies:
-    """Return the peer's answer without the bodies for which the peer accepts a proof.
+    """Send the proofs that the peer asks for, and return its answer without the proven bodies.
 
-    The peer marks a wanted body as `provable` if its region stores those bytes already, and only
-    needs evidence that this region has them too. This function sends that *proof*, a digest of the
-    bytes, in place of the body. No proof is tried for a body that is partly transferred, because
-    another process may have begun that transfer after a proof had failed.
+    A proof is sent for each body that the answer lists as `provable`. A partly transferred body is
+    skipped, because another process may have begun that transfer after a proof had failed.
     """
     # The answer lists the missing ranges of each begun body: in `missing` for the peer itself, and
     # in `missing_at` for the other nodes of its region.
@@ -202,11 +216,10 @@ def _without_proven(
     return {**answer, "wanted": [sha256 for sha256 in answer["wanted"] if sha256 not in proven]}
 
 
-def _run(pushes: Sequence[Push], pacing: Pacing) -> SentBytes:
+def _run_pushes(pushes: Sequence[Push], pacing: Pacing) -> SentBytes:
     """Carry out transfers side by side, and return the bytes sent; raise the first error.
 
-    Only an error that has ended a whole transfer is raised. A single body that the peer has failed
-    to store is listed in `push.failed`, which this module does not look at.
+    Only an error that has ended a whole transfer is raised, and not the failure of a single body.
     """
     transfer_runs.run(pushes, pacing)
     sent = SentBytes()
@@ -217,7 +230,7 @@ def _run(pushes: Sequence[Push], pacing: Pacing) -> SentBytes:
     return sent
 
 
-def _pushes(
+def _plan_pushes(
     client: PeerClient, offered: Sequence[Body], answer: WantedBodies, new_push: NewPush
 ) -> list[Push]:
     """Return a transfer to the peer, and one to each other node that its answer names."""
@@ -227,6 +240,7 @@ def _pushes(
     for sha256, size_bytes in offered:
         if sha256 in wanted:
             bodies_by_receiver[receivers.get(sha256, "")].append((sha256, size_bytes))
+    # If the peer itself is to get no bodies, this first transfer sends no request.
     pushes = [new_push(client, bodies_by_receiver.pop("", []), answer)]
     for node_id, bodies in bodies_by_receiver.items():
         # A `Push` needs the answer only for the missing ranges, so `wanted` can stay empty.

@@ -2,7 +2,8 @@
 
 Disks and repair jobs belong to a single node of a region (a cluster), but a command's address may
 lead to another node, or to a load balancer. So a command such as `rs3gw disks drain ID` first calls
-`choose_for_disk`, which finds out which node has the disk.
+`choose_for_disk`, which finds out which node has the disk. The commands for jobs do their own
+search, and use only `possible_owners`.
 
 To *choose* a node is to make all further requests of the command go to that node. The module
 `node_choice` has two ways to do so:

@@ -44,10 +44,10 @@ def highest() -> dict[int, int]:
 
 
 def record() -> None:
-    """Raise each writer's register to its newest version in the database, if that has come back.
+    """Save the sequence number of each writer's newest version, if that version has come back.
 
-    This does nothing in a region that has never lost its data. Writers of other regions are
-    skipped.
+    A saved number is never lowered. Nothing is saved in a region that has never lost its data, or
+    for the writers of other regions.
     """
     this_region = region_identity.load_own()
     # `lost_before_hlc` is the time (of a hybrid logical clock) before which changes were lost. It

@@ -60,7 +60,7 @@ def request_counts(drive: Drive) -> tuple[str, ...]:
     awake and can be asked for its SMART data.
     """
     counters = _read(SYSFS / "class/block" / Path(drive.device).name / "stat").split()
-    # The first number counts reads, and the fifth writes. Slices also work for an unreadable file.
+    # The first number counts reads, and the fifth writes. An unreadable file gives no numbers.
     reads, writes = counters[:1], counters[4:5]
     return (*reads, *writes)
 
