@@ -62,6 +62,7 @@ def change(report: Report) -> Iterator[str]:
     if capacity_bytes := new_setting["capacity_bytes"]:
         yield f"          Empty disks hold about {format_bytes(capacity_bytes)} of large objects."
     if report["written_bytes"]:
+        # This is an estimate of how much the change will have to write.
         yield (
             f"Time:     about {format_duration(report['estimated_seconds'])} to write "
             f"{format_bytes(report['written_bytes'])}, while the region runs."
@@ -73,7 +74,7 @@ def change(report: Report) -> Iterator[str]:
 
 
 def progress(report: Report) -> str:
-    """Return one line that says how much data is not in its final form yet."""
+    """Return the line for `protection set --wait`: how much data is not in its final form yet."""
     if not report["is_counted"]:
         return "Counting what is stored."
     return (

@@ -3,7 +3,7 @@
 When a node takes over the drives of a MinIO server, it imports MinIO's access keys and public
 buckets. MinIO may have locked some of them out by means that rs3gw lacks, such as an authorization
 plugin. Nobody may get more rights than MinIO gave, so an administrator has to decide about these
-items. An undecided item is in one of two states:
+items, and the node shows a warning until then. An undecided item is in one of two states:
 
 - "held": An access key that was imported turned off.
 - "to review": An access key or a public bucket that works on this node.
@@ -35,6 +35,6 @@ def lines(review: Mapping[str, Any]) -> Iterator[str]:
         yield "To turn off the items that are to review, run: rs3gw takeover turn-off-keys"
     if review["held"]:
         yield "To turn on the keys that are held, run: rs3gw takeover turn-on-keys"
-    is_unknown = review["unknown"] and not review["unknown_accepted_by"]
-    if review["to_review"] or review["held"] or is_unknown:
+    has_unaccepted_doubt = review["unknown"] and not review["unknown_accepted_by"]
+    if review["to_review"] or review["held"] or has_unaccepted_doubt:
         yield "To leave all as they are and end the warning, run: rs3gw takeover keep-keys"

@@ -9,11 +9,18 @@ rows that have changed since. A change reaches the journal in two steps:
 2. The module `writing` turns notes into *records*, and appends those to the journal's files
    (*segments*) on each *holder*. A holder is a disk that currently gets the journal.
 
-The node's processes share a `JournalState` with the position, the holders and a phase. After a
-start the phase is UNKNOWN, until `writing` calls `resume`; then it is ON or OFF. The backup task
-calls `begin_if_off` before it makes a backup. The journal is turned off when the backups end, when
-the database's schema changes, and when the node is *unconfirmed*. An unconfirmed node may be a
-restored or copied one, and deletes and sends nothing until it is confirmed.
+The node's processes share a `JournalState`. It has the holders, the position up to which the
+journal is written, and a phase, which this module sets:
+
+- UNKNOWN: The node has just started. `writing` calls `resume`, which compares the disks with the
+  database, and then sets ON or OFF.
+- ON: Changes are appended to the journal. The backup task ensures this with `begin_if_off` before
+  it makes a backup.
+- OFF: No journal is written. `end` and `give_up_backups` set this phase when the backups stop, when
+  the database's schema changes, and when the node is unconfirmed.
+
+An *unconfirmed* node may be a restored or copied one. It deletes and sends nothing until it is
+confirmed.
 """
 
 import logging
@@ -37,8 +44,8 @@ from rs3gw.storage.disks import disk_list
 from rs3gw.storage.disks.body_folders import disk_folder
 
 logger = logging.getLogger(__name__)
-# The gap that keeps the positions of a new journal above all earlier ones. A node makes fewer
-# changes than this in a second, and a database is never this many changes ahead of its journal.
+# More changes than a node can make in a second. `position_after` also uses this number as a safety
+# gap, because a database is never this many changes ahead of its journal.
 POSITIONS_PER_SECOND = 2**24
 
 
@@ -62,6 +69,7 @@ def begin_if_off() -> None:
     """
     if journal_state.shared().phase == Phase.ON or not node_confirmation.is_confirmed():
         return
+    # The phase may still be UNKNOWN. OFF keeps `writing` from resuming the old journal meanwhile.
     _set_phase(Phase.OFF)
     try:
         # `is_serving` says that requests may be writing, so each table is locked for its trigger.
@@ -77,7 +85,10 @@ def begin_if_off() -> None:
 
 
 def end() -> None:
-    """Turn the journal off, and remove its triggers. The database keeps its last position."""
+    """Turn the journal off and remove its triggers, unless the database has no such trigger.
+
+    Changes then leave no more notes, so the database stays at its last position.
+    """
     if notes.has_any_trigger():
         _set_phase(Phase.OFF)
         notes.remove_triggers()
@@ -87,7 +98,7 @@ def give_up_backups() -> None:
     """Forget the backups on the disks, and turn the journal off. No file on the disks is deleted.
 
     Call this if the database may not be the one that those backups and their journal belong to,
-    or if the backups will not be kept current. Unlike `end`, this leaves the triggers in place.
+    or if the backups will not be kept current. The triggers stay; call `end` to remove them.
     """
     # `index_copies` is the node's record of its backups. `copies` has them by the ID of their disk.
     backup_state = index_copies.load()
@@ -111,31 +122,38 @@ def _set_phase(phase: Phase, position: int = 0) -> None:
 def resume(state: JournalState) -> None:
     """Find out from the disks where the journal ends, and set the shared state to continue there.
 
-    A disk becomes a holder if it has, or can be given, all records since its backup. Any other disk
-    keeps its files, but gets no records until its next backup. So the journal can be on without a
-    single holder.
+    For example, the disks A and B have backups at position 100. After a crash, A has the records up
+    to 150, B has those up to 140, and the database has notes up to 160. The journal continues at
+    150. B gets the records that it lacks from A, and both become holders. The next write of the
+    journal then appends the changes from 151 to 160.
 
-    The journal stays off if there are no backups, if a trigger is missing, or if the disks are
-    ahead of the database. In the last case the node also becomes unconfirmed. The caller must hold
-    the lock of `state`.
+    A disk that cannot be given all records since its backup keeps its files, but gets no records
+    until its next backup. So the journal can be on without a single holder.
+
+    The caller must hold the lock of `state`.
     """
     # The backups by disk ID. A backup's `position` is the position from which the journal goes on.
     backups = index_copies.load().copies
     if not backups or not notes.has_triggers():
+        # There is no backup to continue, or a missing trigger has let changes pass without a note.
         state.reset(Phase.OFF)
         return
+
+    # Step 1: Find the position at which the journal continues.
     journals = _read_journals(disk for disk in disk_list.all_disks() if disk.id in backups)
     backup_positions = [backup.position for backup in backups.values()]
     end_on_disks = max([*backup_positions, *map(OnDisk.last_position, journals.values())])
     if end_on_disks > notes.last_position():
+        # The disks have changes beyond the database's newest note.
         stop_at_older_database(state)
         return
-    # Continue at the newest note that the disks have reached. Old notes are deleted once they are
-    # journaled, so there may be no such note if the disks with the newest records are missing. The
-    # first call then returns 0, and the journal continues at the database's newest note. No disk
-    # has the records up to that note, so none becomes a holder below.
+    # Normally, continue at the newest note up to `end_on_disks`. If the disks with the newest
+    # records are missing, all those notes may have been deleted as already journaled. Then continue
+    # at the database's newest note, which no disk has reached, so no disk becomes a holder.
     position = notes.last_position(highest=end_on_disks) or notes.last_position()
-    records = [record for journal in journals.values() for record in journal.records]
+
+    # Step 2: Make a holder of each disk that has, or can be given, all records up to `position`.
+    records_of_all_disks = [record for journal in journals.values() for record in journal.records]
     holders = {}
     for disk, journal in journals.items():
         if journal.may_lack_end:
@@ -143,18 +161,19 @@ def resume(state: JournalState) -> None:
             # the disk may lack the newest records, and does not become a holder.
             continue
         backup_position = backups[disk.id].position
-        chains = Chains(backup_position, records)
-        is_complete = _fill_gaps(disk, journal, chains, position)
+        # Link the records into gapless sequences that start at this disk's backup.
+        chains = Chains(backup_position, records_of_all_disks)
+        is_complete = _copy_missing_records(disk, journal, chains, position)
         if is_complete:
-            # `cut` is an arbitrary token. When it changes, each process begins a new segment on
-            # this disk, and does not append to the segment that it has used so far.
+            # A new value of `cut`, whatever its text, makes each process begin a new segment on
+            # this disk.
             holders[disk.id] = Holder(since=backup_position, cut=f"start {clock.now_ms()}")
     # A position of 0 means that the database has no note at all, so there is nothing to continue.
     state.reset(Phase.ON if position else Phase.OFF, position)
     state.set_holders(holders)
 
 
-def _fill_gaps(disk: Disk, journal: OnDisk, chains: Chains, position: int) -> bool:
+def _copy_missing_records(disk: Disk, journal: OnDisk, chains: Chains, position: int) -> bool:
     """Copy to a disk the records that only other disks have, as after a crash between two appends.
 
     If more than one segment's worth of records is missing, nothing is copied.
@@ -179,13 +198,15 @@ def _fill_gaps(disk: Disk, journal: OnDisk, chains: Chains, position: int) -> bo
         # `run` calls the function, and raises `OSError` if the disk is slow or hangs. `size_bytes`
         # tells it how much may be written.
         try:
-            disk_folder(disk).run(partial(_copy, missing, disk), size_bytes=SEGMENT_BYTES)
+            disk_folder(disk).run(
+                partial(_append_to_new_segment, missing, disk), size_bytes=SEGMENT_BYTES
+            )
         except OSError:
             return False
     return True
 
 
-def _copy(records: Iterable[Record], disk: Disk) -> None:
+def _append_to_new_segment(records: Iterable[Record], disk: Disk) -> None:
     """Read these records from their files, and append them to a new segment on `disk`."""
     segment = Segment(disk_folder(disk), journal_keys.current().id)
     segment.append(b"".join(map(segments.read_record, records)))
@@ -216,8 +237,9 @@ def stop_at_older_database(state: JournalState) -> None:
         "database back, or run `rs3gw setup --recover`."
     )
     if not node_confirmation.has_unconfirmed_mark():
-        # A database labels its changes with a writer ID (`actor`). This old database has the
-        # same ID as the newer one that wrote the journal, so the node is marked as a copied node.
+        # Each database labels its changes with a writer ID, `actor`. This outdated database shares
+        # its ID with the newer one that wrote the journal, just as the copy of a node would. So the
+        # cause is `COPIED`.
         writer_id = identity.load().actor
         node_confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=writer_id)
     logger.error("this node deletes and sends nothing until it is confirmed. %s", reason)

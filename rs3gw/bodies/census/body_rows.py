@@ -1,21 +1,17 @@
 """Reads what the database knows about many bodies at once, as input for the census.
 
-A *body* is the stored bytes of an object, named by their SHA-256. It is stored as files: whole
-copies, or pieces of an erasure code. Only a small body is stored *inline*, which means in the
-database. The *census* is the background task that finds out which members (the nodes of this
-cluster, or region) have each body's files, and queues repairs. Its stored result for one body is
-called a *count*, although it is a row of several facts and not a number.
+A *body* is the stored bytes of an object, named by their SHA-256. The nodes of a region (a cluster)
+store a body as files, which are whole copies or pieces of an erasure code. A small body is stored
+*inline* instead, in the database of every node.
 
-The census calls `read` with a list of hashes, and learns for each body:
+The *census* is the background task that counts each body's files and queues repairs. It calls
+`read` with a list of hashes, and gets a `Body` for each hash. `read` works in three steps:
 
-- whether an object or an upload still uses the body (`Use`),
-- which files of the body this node has,
-- the body's previous count (`Count`),
-- the body's entry in the repair queue (`Item`).
-
-A body is *needed* if an object or an upload wants its files on the nodes. It is only *kept* if
-something refers to it but wants no such files. An example is a body that has moved to a *storage
-class*, which is an external S3 endpoint.
+1. One query, `_BODY_QUERY`, finds out whether an object or an upload uses the body, and where this
+   node has its first whole copy. The query also reads what the census stored last time: the body's
+   previous `Count`, and its `Item` in the repair queue.
+2. If this node has pieces or further copies of the body, a second query lists all its files.
+3. If the body is in use and its size is still unknown, its object or upload supplies the size.
 """
 
 from collections.abc import Mapping, Sequence
@@ -34,8 +30,8 @@ from rs3gw.storage.core.pieces import WHOLE, Piece
 from rs3gw.storage.disks import body_locations
 from rs3gw.storage.disks.blobs import EMPTY_SHA256
 
-# The files that members have newly reported to this node. `reported[sha256][member]` describes all
-# files that this member now has of this body.
+# The files that other nodes have newly reported to this node. `reported[sha256][node]` describes
+# all files that the reporting node now has of this body.
 Reported = Mapping[str, Mapping[str, holdings.Report]]
 # For how many milliseconds a body with too few copies counts as a new write whose copies are still
 # on their way. After these ten minutes a missing copy counts as lost, even if this node never saw
@@ -47,10 +43,11 @@ class Count(NamedTuple):
     """The result of counting a body: its row of `RegionBody`, without its hash, size and time.
 
     Attributes:
-        nodes: Which nodes have files that protect the body, as text with one word for each file. A
-            node's first whole copy is just the node's name, so two copies may be "a b". Any other
-            file is `NAME/k/n`: "a/4/2" is node a's second piece of a code that needs 4 pieces.
-        holdings: The exact files of each node, as text; "" if `nodes` already says everything.
+        nodes: One word for each file that adds to the body's redundancy, so a duplicate of a piece
+            is left out. "a b" means that the nodes a and b have one whole copy each. Any further
+            file is `NODE/k/n`: "a/4/2" is node a's second piece of a code that needs 4 pieces.
+        holdings: All files of each node, grouped by disk, as text. It is "" if no node has anything
+            but one whole copy, because `nodes` then lists all files.
         is_needed: Whether an object or an upload needs the body on the region's disks.
         is_settled: Whether the body needs no repair and no move.
         has_right_count: Whether the body has the right number of files, even if some of them are
@@ -80,8 +77,8 @@ class Item(NamedTuple):
     Attributes:
         kind: The step to carry out, such as "fetch" or "drop".
         is_requested: Whether an error or a job asked for the step, and not the census itself.
-        disk: Selects the worker thread that carries out the step. It names a disk, or the source
-            of a fetch.
+        disk: The disk that the step works on, or the source of a fetch. This value selects the
+            worker thread that carries out the step.
         job: The ID of the `HealingJob` that the step belongs to; 0 for none.
         live_copies: How many copies the body has left. Items with fewer copies run first.
         damaged_files: The names of this node's files that a check has found damaged, separated by
@@ -104,19 +101,18 @@ class Facts(NamedTuple):
     such bodies.
 
     Attributes:
-        use: Whether the body is needed on the disks, only kept, or unused.
+        use: Whether anything refers to the body and needs its files; see `_use_of`.
         has_object: Whether a version of an object refers to the body now. `Count.had_object`
             remembers this after the version is deleted.
-        is_small: Whether the body is so small that it belongs in the database of every node. It is
-            set only if no file, report or count gives the body's size, and this node's database
-            lacks the body (see `_fill_in_sizes`). So False does not mean that the body is large.
+        is_small: Whether the body is a small one that this node has yet to fetch into its database.
+            It is False for a small body that is already in the database, or is stored as files.
         is_in_database: Whether this node has the body in its database.
         is_marked: Whether a file of the body on this node is marked as about to be deleted.
         was_protected: As in `last_count`, but also True if the body has since become too old to be
             a new write. It is False without a previous count.
         disks: This node's files of the body, each with the ID of its disk.
-        reported: The members that have newly reported on the body, each with its files. For the
-            other members, `last_count.held` still applies.
+        reported: The nodes that have newly reported on the body, each with its files. For the
+            other nodes, `last_count.held` still applies.
         last_count: The previous count; None if the census has stored none for the body.
         item: The body's entry in the repair queue; None if it has no entry.
     """
@@ -151,7 +147,7 @@ class Body(NamedTuple):
 
 
 class _BodyColumns(NamedTuple):
-    """The first columns of the query `_ROWS`, in its order. SQLite gives 0 or 1 for a bool.
+    """The first columns of `_BODY_QUERY`, in their order. SQLite gives 0 or 1 for a bool.
 
     Attributes:
         object_bytes: The size of an object with this body; 0 if the body is only one part of a
@@ -159,13 +155,14 @@ class _BodyColumns(NamedTuple):
         has_upload: Whether the body is a part of an unfinished multipart upload.
         is_kept: Whether the table `KeptBody` lists the body, as for an object in quarantine.
         is_marked: Whether a file of the body on this node is marked as about to be deleted.
-        has_classes: Whether the region has any storage class, to which bodies can move.
+        has_classes: Whether the region has any *storage class*, which is an external S3 endpoint
+            to which bodies can move.
         inline_bytes: The body's size if it is stored in this node's database.
         disk: The disk of this node's first whole copy, if it has one.
         file_bytes: The size of that copy.
         has_further_files: Whether this node has files of the body besides that copy.
         counted_bytes: The size that the previous count recorded; None without a previous count.
-        since_ms: As in `Body`, but None without a previous count.
+        since_ms: As in `Body`. Despite its annotation, it is None without a previous count.
     """
 
     sha256: str
@@ -183,19 +180,19 @@ class _BodyColumns(NamedTuple):
 
 
 class _Row(NamedTuple):
-    """A row of the query `_ROWS`, split into the columns of the body, its count and its item."""
+    """A row of `_BODY_QUERY`, split into the columns of the body, its count and its item."""
 
     body: _BodyColumns
     last_count: Count | None
     item: Item | None
 
 
-# Selects one row for each of the hashes that replace `{keys}`; `column1` is the hash. The columns
-# are the fields of `_BodyColumns`, of `Count` and of `Item`. SQLite uses the partial index on
-# sha256 only if a query repeats the index's condition word for word, hence `NOT (sha256 = '')`.
-_ROWS = (
+# Selects one row for each hash. `{keys}` is replaced by a table of the hashes, whose only column is
+# `column1`. The result has the fields of `_BodyColumns`, then of `Count`, and then of `Item`.
+_BODY_QUERY = (
     "SELECT column1, "  # noqa: S608  (our own text)
-    # object_bytes
+    # object_bytes. SQLite uses the partial index on sha256 only if a query repeats the index's
+    # condition word for word, hence `NOT (sha256 = '')`.
     "COALESCE((SELECT CAST(size_bytes AS bigint) FROM storage_objectversion "
     "WHERE sha256 = column1 AND NOT (sha256 = '') LIMIT 1), "
     "(SELECT 0 FROM storage_partreference WHERE sha256 = column1 LIMIT 1)), "
@@ -206,8 +203,9 @@ _ROWS = (
     "EXISTS (SELECT 1 FROM replication_storageclass), "
     # inline_bytes, disk and file_bytes
     "(SELECT length(data) FROM storage_inlinebody WHERE sha256 = column1), l.disk, l.size_bytes, "
-    # has_further_files: the name of each further file is the hash plus a suffix, so this tests
-    # whether the next name in the table of files still begins with the hash
+    # has_further_files. In `storage_bodylocation`, the column `sha256` is a file name: the hash for
+    # the first whole copy, and the hash plus a suffix for any further file. So this tests whether
+    # the next name in the table still begins with the hash.
     "(SELECT MIN(sha256) FROM storage_bodylocation WHERE sha256 > column1) "
     f"< {pieces.sql_after_files_of('column1')}, "
     # counted_bytes and since_ms, and then the fields of `Count` and of `Item`
@@ -215,6 +213,7 @@ _ROWS = (
     f"{', '.join(f'r.{name}' for name in Count._fields)}, "
     f"{', '.join(f'i.{name}' for name in Item._fields)} "
     "FROM {keys} wanted "
+    # `l` is this node's first whole copy, `r` is the previous count, and `i` is the queue's item.
     "LEFT JOIN storage_bodylocation l ON l.sha256 = column1 "
     "LEFT JOIN replication_regionbody r ON r.sha256 = column1 "
     "LEFT JOIN replication_healingitem i ON i.sha256 = column1"
@@ -224,8 +223,8 @@ _COUNT_START = len(_BodyColumns._fields)
 _ITEM_START = _COUNT_START + len(Count._fields)
 
 
-def _split(values: Sequence[Any]) -> _Row:
-    """Name the columns of a row of `_ROWS`. A count or an item that is all NULL becomes None."""
+def _split_row(values: Sequence[Any]) -> _Row:
+    """Split a row of `_BODY_QUERY` into named tuples. A missing count or item becomes None."""
     body = _BodyColumns._make(values[:_COUNT_START])
     item_id = values[_ITEM_START]
     has_count = body.counted_bytes is not None
@@ -244,17 +243,18 @@ def read(names: Sequence[str], reported: Reported | None = None) -> list[Body]:
     that no table knows still gives a `Body`: an unused one, without files, count or item.
 
     Args:
-        reported: New reports of members, which the database does not contain yet.
+        names: The hashes of the bodies.
+        reported: New reports of other nodes, which the database does not contain yet.
     """
     # The names come from the database, where a damaged row may contain any text.
     hashes = [name for name in names if is_hash(name) and name != EMPTY_SHA256]
     rows: dict[str, _Row] = {}
     for batch in body_queue.batches(hashes):
-        for values in database.fetch_for_each(_ROWS, batch, ()):
-            row = _split(values)
+        for values in database.fetch_for_each(_BODY_QUERY, batch, ()):
+            row = _split_row(values)
             rows[row.body.sha256] = row
 
-    # The query gives only this node's first whole copy. Look up any further files separately.
+    # `_BODY_QUERY` gives only this node's first whole copy. Look up any further files separately.
     with_further_files = [sha256 for sha256, row in rows.items() if row.body.has_further_files]
     disks_by_hash: dict[str, dict[Piece, str]] = {}
     for batch in body_queue.batches(with_further_files):
@@ -263,61 +263,68 @@ def read(names: Sequence[str], reported: Reported | None = None) -> list[Body]:
     reported = reported or {}
     old_before_ms = clock.now_ms() - NEW_BODY_MS_MAX
     bodies = {
-        sha256: _body_of(row, reported.get(sha256, {}), disks_by_hash.get(sha256), old_before_ms)
+        sha256: _build_body(row, reported.get(sha256, {}), disks_by_hash.get(sha256), old_before_ms)
         for sha256, row in rows.items()
     }
-    _fill_in_sizes(bodies)
+    _look_up_missing_sizes(bodies)
     return list(bodies.values())
 
 
-def _fill_in_sizes(bodies: dict[str, Body]) -> None:
-    """Give the used bodies that have no size yet the size that their objects record.
+def _look_up_missing_sizes(bodies: dict[str, Body]) -> None:
+    """Give each used body of unknown size the size that its object or upload records.
 
-    `bodies` is changed in place. `is_small` is set here too, and stays False for all other bodies.
+    A body's size is unknown if this node does not store the body, and no report or count gives a
+    size. If such a body is small, this node's database lacks it, so the body gets `is_small`.
+    `bodies` is changed in place.
     """
-    unsized = [
+    hashes_without_size = [
         sha256
         for sha256, body in bodies.items()
         if not body.size_bytes and body.facts.use is not Use.UNUSED
     ]
-    for sha256, size_bytes in indexed_sizes.read(unsized).items():
+    for sha256, size_bytes in indexed_sizes.read(hashes_without_size).items():
         is_small = 0 < size_bytes <= settings.RS3GW_INLINE_BODY_MAX_BYTES
         facts = bodies[sha256].facts._replace(is_small=is_small)
         bodies[sha256] = bodies[sha256]._replace(size_bytes=size_bytes, facts=facts)
 
 
-def _use_of(body: _BodyColumns) -> Use:
+def _use_of(columns: _BodyColumns) -> Use:
     """Return whether a body is needed on the region's disks, only kept, or unused.
 
-    A body that its objects need only in a storage class counts as kept.
+    - `NEEDED`: An object or an upload wants the body's files on the nodes.
+    - `KEPT`: Something refers to the body but wants no such files. Either the body has moved to a
+      storage class, or only `KeptBody` lists it.
+    - `UNUSED`: Nothing refers to the body.
     """
-    if body.object_bytes is not None or body.has_upload:
-        is_only_in_class = body.has_classes and not tiered_bodies.is_needed_on_disk(body.sha256)
+    if columns.object_bytes is not None or columns.has_upload:
+        is_only_in_class = columns.has_classes and not tiered_bodies.is_needed_on_disk(
+            columns.sha256
+        )
         return Use.KEPT if is_only_in_class else Use.NEEDED
-    return Use.KEPT if body.is_kept else Use.UNUSED
+    return Use.KEPT if columns.is_kept else Use.UNUSED
 
 
-def _body_of(
+def _build_body(
     row: _Row,
     reports: Mapping[str, holdings.Report],
-    all_disks: Mapping[Piece, str] | None,
+    disk_by_file: Mapping[Piece, str] | None,
     old_before_ms: int,
 ) -> Body:
-    """Build a `Body` from a row of the query `_ROWS` and from the members' new reports.
+    """Build a `Body` from a row of `_BODY_QUERY` and from other nodes' new reports.
 
     Args:
-        reports: By the member's name, the files that the member has newly reported for this body.
-        all_disks: The disk of each file of the body on this node. It is None if this node has at
-            most one whole copy, whose disk the row itself names.
+        reports: By the node's name, the files that the node has newly reported for this body.
+        disk_by_file: The disk of each file of the body on this node. It is None if this node has
+            at most one whole copy, whose disk the row itself names.
         old_before_ms: A needed body whose `since_ms` is before this time is no longer a new write.
             It gets `was_protected`, so that its missing copies count as lost.
     """
-    body, count = row.body, row.last_count
+    columns, count = row.body, row.last_count
     was_protected = count is not None and bool(
-        count.was_protected or (count.is_needed and body.since_ms < old_before_ms)
+        count.was_protected or (count.is_needed and columns.since_ms < old_before_ms)
     )
-    has_object = body.object_bytes is not None
-    use = _use_of(body)
+    has_object = columns.object_bytes is not None
+    use = _use_of(columns)
     reported, reported_bytes = [], 0
     for node, report in reports.items():
         bytes_in_report, holding = holdings.from_report(report)
@@ -325,28 +332,32 @@ def _body_of(
         reported_bytes = max(reported_bytes, bytes_in_report)
 
     # Take the size from the first source that knows it.
-    size_bytes = body.file_bytes or body.inline_bytes or reported_bytes or body.counted_bytes or 0
-    if all_disks is not None:
-        disks = tuple(all_disks.items())
+    size_bytes = (
+        columns.file_bytes or columns.inline_bytes or reported_bytes or columns.counted_bytes or 0
+    )
+    if disk_by_file is not None:
+        disks = tuple(disk_by_file.items())
     else:
-        disks = () if body.disk is None else ((WHOLE, body.disk),)
-        object_bytes = body.object_bytes or 0
+        disks = () if columns.disk is None else ((WHOLE, columns.disk),)
+        object_bytes = columns.object_bytes or 0
         if not size_bytes and object_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES:
-            # The object's size is near enough until a member reports the body's size, because
-            # encryption adds little. A small body stays without a size here, so that
-            # `_fill_in_sizes` looks up its exact size and sets `is_small`.
+            # No source knows the size of this large body. The object's size is near enough until a
+            # node reports the body, because encryption adds little. Any other body of unknown size
+            # is left to `_look_up_missing_sizes`.
             size_bytes = object_bytes
 
     facts = Facts(
         use=use,
         has_object=has_object,
         is_small=False,
-        is_in_database=body.inline_bytes is not None,
-        is_marked=bool(body.is_marked),
+        is_in_database=columns.inline_bytes is not None,
+        is_marked=bool(columns.is_marked),
         was_protected=was_protected,
         disks=disks,
         reported=tuple(reported),
         last_count=count,
         item=row.item,
     )
-    return Body(body.sha256, size_bytes, body.counted_bytes or 0, body.since_ms or 0, facts)
+    return Body(
+        columns.sha256, size_bytes, columns.counted_bytes or 0, columns.since_ms or 0, facts
+    )

@@ -1,16 +1,17 @@
 """Builds a cache key that is equal for bodies that get the same repair `Decision`.
 
 A *body* is the stored bytes of an object, and a `Decision` says what repair a body needs. Deciding
-anew for each written body would be slow, so `census.verdicts` caches the decisions. Its cache key
-consists of the facts about a body, such as where its files are, and of the result of `Likeness.of`.
+anew for each written body would be slow, so `census.verdicts` caches the decisions. But two inputs
+of a decision differ for almost every body, and would make the cache useless:
 
-`Likeness.of` covers the two inputs that differ for almost every body: its size, and its ranking of
-the nodes. The first nodes of that ranking are the body's *holders*, which should store it. The
-later nodes are *stand-ins*, which store it in place of a holder that is full.
+- The body's size. A decision uses it only to test for free space.
+- The order in which the body prefers the nodes, which follows from its hash. The first nodes are
+  the body's *holders*, which should store it. The later nodes stand in for a holder that is full.
 
-A decision uses the size only to test for free space, and the stand-ins only if a holder lacks
-space. So if a body is kept as whole copies and fits everywhere, its holders alone can be the key.
-For example, all small bodies with the holders A and B get the key `frozenset({"A", "B"})`.
+If a body fits everywhere, neither its exact size nor the later nodes matter. `Likeness.of` then
+reduces both inputs to the holders alone. For example, a body of 1 MB with the order A, B, C, D and
+a body of 5 MB with the order B, A, D, C both get `frozenset({"A", "B"})` if two copies are wanted.
+The caller adds the body's other facts, such as where its files are, to complete the key.
 """
 
 from collections.abc import Hashable, Sequence
@@ -22,36 +23,36 @@ class Likeness:
     """Builds cache keys for bodies that are kept as whole copies, in one state of the cluster.
 
     Args:
-        region: That state. Its `members` are the nodes. Its `factor` is the replication factor: how
-            many holders a body should have, or 0 for all nodes. Its `copies` is the number of
-            copies that the operator has asked for, or 0 if that is not set. `copies` can exceed
-            `factor`, because a node can keep copies on several disks.
+        region: The state of the cluster. `region.factor` is how many nodes should store a body, or
+            0 for all nodes. `region.copies` is how many disks should store it, or 0 if the operator
+            has not set that. Three copies on two nodes are `factor=2` and `copies=3`.
     """
 
     def __init__(self, region: RegionState) -> None:
         self._region = region
-        # `rebuild_bytes` is the free space that repairs may use. `certain_bytes` is that space
-        # rounded down, because nodes do not report small changes to each other.
+        # The free space of each node (member). `certain_bytes` is a lower bound, because nodes do
+        # not report small changes. It is divided because a node may need a copy on each disk.
         room_per_member_disk = [
             member.room.certain_bytes // max(1, member.working_disks)
             for member in region.members.values()
         ]
-        # `devices` are the file systems of this node.
+        # For this node, a decision also tests each file system (device) by itself. `rebuild_bytes`
+        # is the free space that repairs may use there.
         room_per_own_device = [room.rebuild_bytes for room in region.devices.values()]
-        # The least room on any member (per disk) and on any file system of this node. A body that
-        # is smaller than this passes every test of room that a decision makes.
-        self._ample_bytes = min([*room_per_member_disk, *room_per_own_device])
+        # A body that is smaller than this passes every test of free space in a decision.
+        self._least_room_bytes = min([*room_per_member_disk, *room_per_own_device])
 
     def of(self, size_bytes: int, holders: Sequence[str]) -> Hashable | None:
-        """Return the part of the cache key that stands for a body's size and ranking of nodes.
+        """Return the part of the cache key that stands for a body's size and order of nodes.
 
-        Return None if the exact size or the stand-ins may matter, so that the body needs a decision
-        of its own.
+        Return None if the body needs a decision of its own. That is so if the body may not fit
+        somewhere, or has fewer holders than wanted. Its exact size or the nodes beyond its holders
+        may then matter.
 
         Args:
-            holders: The IDs of the body's holders, in the order of its ranking.
+            holders: The IDs of the body's holders, with the most preferred node first.
         """
-        may_lack_room = size_bytes >= self._ample_bytes
+        may_lack_room = size_bytes >= self._least_room_bytes
         has_too_few_holders = len(holders) < self._region.factor
         if may_lack_room or has_too_few_holders:
             return None

@@ -10,8 +10,8 @@ The command talks only to one node, the *answering node*, which forwards request
 nodes. Each node's result arrives as an `Answer`. Its `answer` is the node's response. If the node
 gave none, its `unknown` is a sentence that says why, and otherwise `unknown` is "".
 
-Nodes of release 0.5.0, here called *older* nodes, may still run during a rolling upgrade. They
-cannot forward requests.
+Nodes of release 0.5.0 may still run during a rolling upgrade. They cannot forward requests, and no
+request can be forwarded to them. `region.older` has their names.
 """
 
 from collections import defaultdict
@@ -44,13 +44,12 @@ def read() -> Any:
     one node, or if no node that the command can reach is able to forward requests.
     """
     region = node_choice.region()
-    is_one_node = node_choice.given_node() not in ("", node_choice.ALL)
-    # `has_relay` says that the answering node can forward requests. If that node is an older node,
-    # the command may still reach a newer node through a load balancer (`is_balanced`).
-    # `region.older` has the names of the older nodes.
-    has_newer_node = len(region.older) < len(region.nodes)
-    can_forward = region.has_relay or (has_newer_node and region.is_balanced)
-    if is_one_node:
+    is_node_named = node_choice.given_node() not in ("", node_choice.ALL)
+    # `has_relay` says that the answering node can forward requests. If that node runs 0.5.0, the
+    # command may still reach an upgraded node through a load balancer (`is_balanced`).
+    has_upgraded_node = len(region.older) < len(region.nodes)
+    can_forward = region.has_relay or (has_upgraded_node and region.is_balanced)
+    if is_node_named:
         # Direct the following request to the node that `--node` names.
         node_choice.choose_answering()
         return invocation.api().send("GET", PATH)
@@ -72,17 +71,17 @@ def _is_in_sync_link_to(node: str, link: Link) -> bool:
     return bool(link["kind"] == "member" and link["destination"] == node and link["is_in_sync"])
 
 
-def _ask_again(reply: Answer, older: Sequence[str]) -> Answer:
+def _ask_again(reply: Answer, nodes_of_0_5_0: Sequence[str]) -> Answer:
     """Repeat the request for a node that gave no answer, with a longer timeout.
 
     Before a node answers, it waits some seconds for its newest changes to reach their destinations.
     That wait can exceed the timeout of the request for all nodes.
 
     `reply` is returned unchanged if the node has answered, or if the retry fails too. There is no
-    retry if the region has `older` nodes: they ignore `?node=`, and would answer for themselves.
+    retry if any node runs 0.5.0, because such a node ignores `?node=` and answers for itself.
     """
     has_answered = not reply.unknown
-    if has_answered or older:
+    if has_answered or nodes_of_0_5_0:
         return reply
     try:
         api = invocation.api(seconds=SLOW_NODE_SECONDS)
@@ -96,8 +95,8 @@ def judge(answers: Sequence[Answer], *, first: str) -> list[Link]:
     """Merge the links of all nodes into one link for each destination.
 
     A destination is in sync only if every node says so. A node that gave no answer is itself listed
-    as a destination that is not in sync. The exception is an older node, whose links are taken from
-    its last report to the other nodes.
+    as a destination that is not in sync. The exception is a node of release 0.5.0, whose links are
+    taken from its last report to the other nodes.
 
     Args:
         answers: Each node's response to `GET /api/cluster/sync`.
@@ -105,7 +104,7 @@ def judge(answers: Sequence[Answer], *, first: str) -> list[Link]:
     """
     # For each kind and destination, the links to that destination by the node that reports them.
     by_destination: dict[tuple[str, str], dict[str, Link]] = defaultdict(dict)
-    last_reports = _links_of_older_nodes(answers)
+    last_reports = _links_of_0_5_0_nodes(answers)
     # The answer of `first` is sorted to the front, and the others keep their order.
     for reply in sorted(answers, key=lambda reply: reply.node != first):
         why_no_answer = reply.unknown
@@ -119,13 +118,16 @@ def judge(answers: Sequence[Answer], *, first: str) -> list[Link]:
             links = [_placeholder_link(reply.node, reasons=[reason])]
         for link in links:
             by_destination[link["kind"], link["destination"]][reply.node] = link
-    return [_joined(by_node) for _, by_node in sorted(by_destination.items())]
+    return [_merge_links(by_node) for _, by_node in sorted(by_destination.items())]
 
 
 # The decorator changes nothing. It marks code that is needed only beside nodes of release 0.5.0.
 @fallback_for(Level.V0_5_0)
-def _links_of_older_nodes(answers: Sequence[Answer]) -> dict[str, Sequence[Link]]:
-    """Return each older node's links by that node's name, as the newer nodes have reported them."""
+def _links_of_0_5_0_nodes(answers: Sequence[Answer]) -> dict[str, Sequence[Link]]:
+    """Return the links of each node of release 0.5.0, by that node's name.
+
+    The upgraded nodes pass on the last reports of these nodes in the field `older_nodes`.
+    """
     responses = (reply.answer for reply in answers if not reply.unknown)
     return {old["node"]: old["links"] for response in responses for old in response["older_nodes"]}
 
@@ -141,7 +143,7 @@ def _placeholder_link(node: str, *, reasons: Sequence[str] = (), notes: Sequence
     return {**link, "reasons": reasons, "notes": notes, "conditions": (), "evidence": None}
 
 
-def _joined(by_node: Mapping[str, Link]) -> Link:
+def _merge_links(by_node: Mapping[str, Link]) -> Link:
     """Merge several nodes' links to the same destination into one link.
 
     `by_node` has each link under the name of the node that reports it. The fields that are not
@@ -152,15 +154,15 @@ def _joined(by_node: Mapping[str, Link]) -> Link:
     return {
         **preferred_link,
         "is_in_sync": all(link["is_in_sync"] for link in links),
-        "reasons": list(_texts(by_node, "reasons")),
-        "notes": list(_texts(by_node, "notes")),
+        "reasons": list(_attributed_sentences(by_node, "reasons")),
+        "notes": list(_attributed_sentences(by_node, "notes")),
         "conditions": list(
             dict.fromkeys(condition for link in links for condition in link["conditions"])
         ),
     }
 
 
-def _texts(by_node: Mapping[str, Link], field: str) -> Iterator[str]:
+def _attributed_sentences(by_node: Mapping[str, Link], field: str) -> Iterator[str]:
     """Yield each distinct sentence in the links' `field` once, with the nodes that reported it.
 
     These nodes are named in a prefix, as in "From node-1, node-2: ...". The prefix is left out if

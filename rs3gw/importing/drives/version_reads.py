@@ -4,10 +4,13 @@ When a node takes over a stopped MinIO, `drive_source` uses a `VersionReader` to
 version straight from MinIO's files, for the import or for a client.
 
 An object consists of one or more parts. MinIO cuts each part into blocks, and encodes each block
-into shards, one for each drive; any `k` of the shards give the block. On a drive, the file `part.N`
-has a checksum of 32 bytes and that drive's shard for each block in turn. A small object has the
-same bytes "inline", in its metadata file `xl.meta`. An encrypted part is a sequence of packets,
-which MinIO encrypted before it cut the blocks.
+into shards, one for each drive; any `k` of the shards give the block. Each drive has its shards of
+part N in the file `part.N`, each shard after its checksum of 32 bytes:
+
+    checksum | shard of block 0 | checksum | shard of block 1 | ...
+
+A small object has the same bytes "inline", in its metadata file `xl.meta`. An encrypted part is a
+sequence of packets, which MinIO encrypted before it cut the blocks.
 
 Damage to an unencrypted object is found in three ways:
 
@@ -46,10 +49,10 @@ from rs3gw.importing.drives.volume import Found
 from rs3gw.importing.objects.import_source import Pace
 
 # The checksum of a shard in a file that contains only zeros.
-_ZEROED = bytes(DIGEST_BYTES)
+_ZEROED_CHECKSUM = bytes(DIGEST_BYTES)
 
 
-class _Holder(NamedTuple):
+class _ShardDrive(NamedTuple):
     """One drive that has shards of the object.
 
     Attributes:
@@ -204,7 +207,7 @@ class VersionReader:
         blocks = self._read_stored(
             part, stored_bytes, first_packet * PACKET_BYTES, stored_end, is_strict=False
         )
-        for number, packet in enumerate(_in_pieces(blocks, PACKET_BYTES), start=first_packet):
+        for number, packet in enumerate(_rechunk(blocks, PACKET_BYTES), start=first_packet):
             packet_offset = number * PAYLOAD_BYTES
             yield sealed_data.open_packet(key, packet, number)[
                 max(0, start - packet_offset) : end - packet_offset
@@ -215,54 +218,58 @@ class VersionReader:
     ) -> Iterator[bytes]:
         """Yield the stored bytes from `start` to `end` of a part, rebuilding each block."""
         k, block_bytes = self.opened.stored.data_shards, self.opened.stored.block_bytes
-        # The bytes that one full block takes in a drive's file.
-        stride = DIGEST_BYTES + math.ceil(block_bytes / k)
+        file_bytes_per_block = DIGEST_BYTES + math.ceil(block_bytes / k)
         for block_offset in range(start - start % block_bytes, end, block_bytes):
             shard_bytes = math.ceil(min(block_bytes, stored_bytes - block_offset) / k)
-            shards = self._shards(part, block_offset // block_bytes * stride, shard_bytes)
+            shards = self._shards(
+                part, block_offset // block_bytes * file_bytes_per_block, shard_bytes
+            )
             block = shard_decoding.decode(shards, k, is_strict=is_strict)
             yield block[max(0, start - block_offset) : min(block_bytes, end - block_offset)]
 
     def _shards(self, part: int, start: int, shard_bytes: int) -> Iterator[Shard]:
         """Read one block's shard at the file offset `start` from each drive in turn, lazily."""
-        for holder in self._holders:
-            data = holder.read(part, start, DIGEST_BYTES + shard_bytes)
+        for shard_drive in self._shard_drives:
+            data = shard_drive.read(part, start, DIGEST_BYTES + shard_bytes)
             # Skip a short read. Also skip a file that a crash has filled with zeros, because such
             # shards agree with each other, and would pass as a valid block of zeros.
-            if len(data) == DIGEST_BYTES + shard_bytes and not data.startswith(_ZEROED):
-                yield Shard(holder.number, data[:DIGEST_BYTES], data[DIGEST_BYTES:])
+            if len(data) == DIGEST_BYTES + shard_bytes and not data.startswith(_ZEROED_CHECKSUM):
+                yield Shard(shard_drive.number, data[:DIGEST_BYTES], data[DIGEST_BYTES:])
 
     @cached_property
-    def _holders(self) -> list[_Holder]:
+    def _shard_drives(self) -> list[_ShardDrive]:
         """The drives that have shards of this version, in the order of their shard numbers.
 
         The data shards thus come first, and need no decoding.
         """
-        layout, by_number = self.opened.stored, {}
+        layout, drives_by_shard = self.opened.stored, {}
         # The name of the version's data folder: the subfolder that has its files `part.N`.
         data_dir = xl_meta.id_text(layout.data_dir)
-        # `found.held.records` maps each drive that has the version to the version's undecoded entry
-        # in that drive's `xl.meta`. A `place` is the drive's index in the lists of `found`. A drive
-        # whose entry cannot be decoded is skipped, as if the drive were missing.
+        # The version's undecoded entry in each drive's `xl.meta`. The key, `place`, is the drive's
+        # index in the lists of `found`.
         entries_by_place = self.found.held.records
         for place, entry in entries_by_place.items():
+            # A drive whose entry cannot be decoded is skipped, as if the drive were missing.
             with suppress(xl_meta.BadFormat):
                 drive_layout = xl_meta.parse_version(entry).stored
                 # A drive whose entry names another data folder has the shards of another write.
                 if not drive_layout or drive_layout.data_dir != layout.data_dir:
                     continue
+                # `shard_numbers` says which shard each drive has, counted from 1. A drive beyond
+                # the end of that list has no shard.
                 if place < len(drive_layout.shard_numbers):
                     # Inline shards are filed under the version's ID, or else under its data folder.
                     shards = xl_meta.inline_shards(self.found.files[place])
                     inline = shards.get(self.opened.version.version_id, shards.get(data_dir))
                     folder = f"{self.found.folders[place]}/{data_dir}"
-                    # `shard_numbers` says which shard each drive has, counted from 1.
                     number = drive_layout.shard_numbers[place] - 1
-                    by_number[number] = _Holder(number, self.found.drives[place], folder, inline)
-        return [by_number[number] for number in sorted(by_number)]
+                    drives_by_shard[number] = _ShardDrive(
+                        number, self.found.drives[place], folder, inline
+                    )
+        return [drives_by_shard[number] for number in sorted(drives_by_shard)]
 
 
-def _in_pieces(chunks: Iterable[bytes], size: int) -> Iterator[bytes]:
+def _rechunk(chunks: Iterable[bytes], size: int) -> Iterator[bytes]:
     """Regroup a stream of chunks into pieces of `size` bytes; the last piece may be shorter."""
     rest = b""
     for chunk in chunks:

@@ -53,9 +53,9 @@ class Expected:
     Attributes:
         written: The last generation that is known to have reached the disk.
         issued: The last generation that the node has begun to write to the disk.
-        noticed: The highest generation that this index did not issue, but that the node has found
-            on a disk and already dealt with, for example after the restore of a backup. Stamps up
-            to it no longer count as newer. It is 0 if there is none.
+        noticed: The highest generation that this index did not issue, but has accepted; 0 for none.
+            For example, after the restore of a backup the node finds newer stamps and deals with
+            them. From then on, stamps up to this generation no longer count as newer.
         contents: A fingerprint of the disk's files at the time of the stamp. The disk needs a new
             stamp when its fingerprint differs.
     """
