@@ -1,24 +1,29 @@
 """Defines the requests with which one node stores the files of an object on another node.
 
-A *body* is the stored bytes of an object. Its files are whole copies, or pieces of an erasure code.
-Despite its name, a `Piece` identifies one file of either kind. Its `k` is the number of files that
-are needed to restore the body, so whole copies have `k` = 1.
+The bytes of an object (its *body*) are stored as several files: whole copies, or the pieces of an
+erasure code. A `Piece` identifies one file of either kind. Its `k` is the number of files that are
+needed to restore the body, so whole copies have `k` = 1.
 
-There are three endpoints, which `member_files` calls and `own_files` serves:
+The sender (`member_files`) passes a body to the receiver (`own_files`) through `WRITE_FILES`, in
+*segments* of about 2 MiB. A segment has the next bytes for each of the receiver's files:
 
-- `WRITE_FILES` writes the files. Most of this module encodes and decodes its request.
-- `DISCARD_FILES` deletes the temporary files of a write that is given up.
-- `KEEP_FILES` asks which files a node has already, and keeps them for a new object.
+1. With the first segment, the receiver creates the temporary files, each on a different disk, and
+   answers with their names.
+2. Each later segment names those files, and the receiver appends its bytes to them.
+3. The last segment also has an `Ending` with the body's hash. The receiver syncs the files, names
+   them after the hash, and records them in its database.
 
-Files are sent in *segments* of about 2 MiB. A segment has the next bytes of each of the receiver's
-files, as a list of buffers (`Block`). The first segment creates temporary files. The last segment
-has an `Ending` with the body's hash, and makes the receiver move the files into place.
+A small body has only one segment, which is both the first and the last. A sender that gives up
+midway calls `DISCARD_FILES` to delete the temporary files.
 
-A request to `WRITE_FILES` has one or more segments, each of a different body and laid out like so:
+`KEEP_FILES` serves deduplication. It takes the hashes of bodies, and answers which files of them
+the receiver has already. The receiver restarts the grace period that protects those files from
+garbage collection, so that a new object with the same bytes can use them.
 
-1. The length of the head, in four bytes.
-2. The head, in JSON. `_encode_one` explains its fields.
-3. The data of each file, one file after the other. The data of whole copies is sent only once.
+Most of this module encodes and decodes the request to `WRITE_FILES`. One request has one or more
+segments, each of a different body and laid out like so:
+
+    length of the head (4 bytes) | head (JSON, see `_encode_segment`) | bytes of each file in turn
 """
 
 import json
@@ -82,8 +87,8 @@ class WriteAnswer(TypedDict):
             and the value is the file's disk and name. The sender passes them back with the next
             segment. Empty after the last segment, when the files have been moved into place.
         full_disks: How many disks had no room.
-        holding: After the last segment, the node's new files of the body and its reliable older
-            files, in the compact form that `holdings.from_report` parses.
+        holding: After the last segment, all usable files that the node has of the body, including
+            those that it had before. `holdings.from_report` parses this compact form.
     """
 
     files: dict[str, tuple[str, str]]
@@ -98,10 +103,10 @@ def _are_whole_copies(segment_pieces: Sequence[Piece]) -> bool:
 
 def _encode(writes: Sequence[SegmentWrite]) -> bytes:
     """Encode the segments of one request, one after the other."""
-    return b"".join([part for write in writes for part in _encode_one(write)])
+    return b"".join([part for write in writes for part in _encode_segment(write)])
 
 
-def _encode_one(write: SegmentWrite) -> list[Block]:
+def _encode_segment(write: SegmentWrite) -> list[Block]:
     """Encode one segment: the length of its JSON head, the head, and the bytes of each file."""
     segment, terms, ending = write.segment, write.terms, write.segment.ending
     sent_pieces = write.sent_pieces
@@ -110,15 +115,15 @@ def _encode_one(write: SegmentWrite) -> list[Block]:
         # Each file gets `size` bytes at `offset`. `sums` has one CRC-64 for each file that is sent.
         "offset": segment.offset,
         "size": segment.size_bytes,
-        "sums": [_sum_of(segment.data[piece]) for piece in sent_pieces],
+        "sums": [_crc_of(segment.data[piece]) for piece in sent_pieces],
         "files": {str(piece): file for piece, file in write.files.items()} if write.files else None,
-        # A text that equal bodies share, such as their hash, so that they get the same disks.
+        # Seeds the choice of disks: the body's hash, or a substitute while that is not known.
         "name": terms.name,
         # The final size of each file; 0 if it is not known.
         "file_size": terms.file_bytes,
         # Whether the files are for a client's write, for a repair, or only buffer an upload.
         "purpose": terms.purpose.value,
-        # Files that the receiver has already, and whose disks must get no new file.
+        # Files of this body that the receiver has already. Their disks must get no new file.
         "apart_from": list(map(str, terms.apart_from)),
         # The fraction of each disk that must stay free for the writes of clients.
         "kept_share": terms.kept_share,
@@ -133,21 +138,19 @@ def _encode_one(write: SegmentWrite) -> list[Block]:
 
 
 def _encode_ending(ending: Ending) -> dict[str, object]:
-    """Return the JSON form of the ending that comes with a body's last segment.
-
-    A coded piece may have been written with a provisional header, which its entry in `headers`
-    overwrites. The head's `sums` check the transfer, but these `sums` are the block checksums to
-    store with a whole copy. They are "" for coded pieces, which contain their own.
-    """
+    """Return the JSON form of the ending that comes with a body's last segment."""
     return {
         "sha256": ending.sha256,
+        # Only for erasure-coded pieces: new headers that overwrite the start of the files. A header
+        # depends on the body's hash and size, which may not have been known at the first segment.
         "headers": {str(piece): header.hex() for piece, header in ending.headers.items()},
+        # Only for whole copies: the checksums to store for the whole file. Pieces contain theirs.
         "sums": ending.sums.pack().hex() if ending.sums else "",
     }
 
 
-def _sum_of(blocks: Any) -> int:
-    """Return the CRC-64 of some blocks of bytes, taken together."""
+def _crc_of(blocks: Any) -> int:
+    """Return the CRC-64 of a sequence of byte buffers (`Block`), as if they were joined."""
     running_crc = 0
     for block in blocks:
         running_crc = block_sums.crc(block, running_crc)
@@ -170,14 +173,14 @@ def _decode(request: bytes) -> Sequence[SegmentWrite]:
         head = json.loads(bytes(rest[_HEAD_LENGTH.size : data_start]))
         # `sums` has one entry for each file whose bytes were sent, so its length counts them.
         data_end = data_start + int(head["size"]) * len(head["sums"])
-        writes.append(_decode_one(head, rest[data_start:data_end]))
+        writes.append(_decode_segment(head, rest[data_start:data_end]))
         rest = rest[data_end:]
     return writes
 
 
-def _decode_one(head: Mapping[str, Any], payload: memoryview) -> SegmentWrite:
+def _decode_segment(head: Mapping[str, Any], payload: memoryview) -> SegmentWrite:
     """Decode one segment from its JSON head and its data bytes, and verify its checksums."""
-    offset, size_bytes, files = int(head["offset"]), int(head["size"]), head["files"]
+    offset, size_bytes, files_json = int(head["offset"]), int(head["size"]), head["files"]
     sent_count = len(head["sums"])
     # One block for each file whose bytes were sent.
     blocks: list[Block] = [payload[n * size_bytes :][:size_bytes] for n in range(sent_count)]
@@ -199,10 +202,10 @@ def _decode_one(head: Mapping[str, Any], payload: memoryview) -> SegmentWrite:
     )
     ending = _decode_ending(head["end"], offset + size_bytes) if head["end"] else None
     data = {piece: [block] for piece, block in zip(segment_pieces, blocks, strict=True)}
-    # In a body's first segment `files` is None, because no temporary files exist yet.
-    temporary_files = files
-    if files:
-        temporary_files = {piece: parse_file(files[str(piece)]) for piece in segment_pieces}
+    # This stays None for a body's first segment, because no temporary files exist yet.
+    temporary_files = files_json
+    if files_json:
+        temporary_files = {piece: parse_file(files_json[str(piece)]) for piece in segment_pieces}
     segment = Segment(offset, size_bytes, data, ending)
     return SegmentWrite(segment, temporary_files, terms, is_background=head["background"])
 
@@ -235,6 +238,8 @@ def parse_file(fields: tuple[str, str]) -> TemporaryFile:
         raise ValueError("no temporary file has such a name")
     return TemporaryFile(str(disk), name)
 
+
+# The `#:` comments below are the source text of docs/internals/wire-protocol.md.
 
 #: Writes the next segment of this node's files of a body, each on another disk: a JSON head with
 #: its length, and then the bytes of each file. The head has their CRC-64. The first segment creates

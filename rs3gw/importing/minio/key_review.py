@@ -1,18 +1,21 @@
 """Finds the access keys and public buckets to which rs3gw 0.5.0 may have given too many rights.
 
-A "takeover" imports the users, access keys and objects on the drives of a stopped MinIO. MinIO can
-lock clients out through settings that rs3gw cannot reproduce; each such case is a `Restriction`.
-Today's takeover imports the affected keys turned off, but release 0.5.0 imported them turned on. It
-also ignored that Silo, a fork of MinIO, allows less than MinIO for the same policy.
+A *takeover* imports the users, access keys and buckets from the drives of a stopped MinIO. MinIO
+can lock clients out by means that rs3gw lacks, such as an authorization plugin. A takeover must
+import the affected keys turned off, but release 0.5.0 imported them turned on.
 
 So each start of a node on MinIO's drives calls `run`, the *review*. It reads MinIO's settings
-again, applies today's rules (`access_rules`), and stores a `Record` for each doubtful key or public
-bucket. It turns nothing off, because clients may depend on the keys by now. `key_decisions` does
-that when a person asks.
+again, and looks for three kinds of `Restriction`, that is, of reasons to doubt a client's rights:
 
-Three imported names recur. `AUTHOR` is stored as the author of everything that a takeover creates.
-`Iam` holds MinIO's users, groups, policies and keys. `ROOT` is the root account of rs3gw, whereas
-`root_user` is the name of MinIO's root user. "Here" means in rs3gw, as opposed to in MinIO.
+- A setting of MinIO may have locked clients out (`access_rules.find_restrictions`).
+- MinIO did not accept the root key that was imported (`_overridden_root_key_restriction`).
+- The server was Silo, a fork of MinIO, and granted fewer rights (`_rights_that_silo_withheld`).
+
+The review stores a `Record` for each key or public bucket that a restriction affects. It turns
+nothing off, because clients may depend on the keys by now. An operator later decides whether to
+turn them off or keep them (`key_decisions`).
+
+"Here" means in rs3gw, as opposed to in MinIO.
 """
 
 import os
@@ -42,8 +45,8 @@ from rs3gw.storage import selectors
 # made from the name and password of MinIO's root user.
 FIRST_KEY = "first"
 _ROOT_USER_VARIABLE, _ROOT_PASSWORD_VARIABLE = minio_drives.ROOT_KEY_VARIABLES
-# The message for a node that has only those of MinIO's environment variables that `rs3gw setup`
-# has copied. "That release" is 0.5.0.
+# A node that was made by `rs3gw setup` has only those of MinIO's environment variables that the
+# setup has copied, so the review may miss a restriction. "That release" is 0.5.0.
 _ONLY_SOME_VARIABLES = (
     "The setup of that release kept only some of MinIO's variables. Look in MinIO's file of "
     "variables, usually /etc/default/minio, for MINIO_API_ROOT_ACCESS, MINIO_POLICY_PLUGIN_URL and "
@@ -55,7 +58,7 @@ def has_taken_over() -> bool:
     """Return whether this node has imported anything from MinIO's drives before."""
     # Any of three signs is enough: a job that imports a bucket, a report, or an imported key. The
     # catalog (the result of a scan of the drives) gets its `report` once MinIO's buckets and users
-    # are imported.
+    # are imported. `AUTHOR` is stored as the author of everything that a takeover creates.
     catalog = minio_catalog.state()
     if takeover_status.jobs() or (catalog and catalog.report):
         return True
@@ -65,26 +68,30 @@ def has_taken_over() -> bool:
 def run(say: Callable[[str], None]) -> None:
     """Record and log the imported keys and public buckets that MinIO may have restricted.
 
-    The review is skipped if nothing was taken over yet, if the takeover has applied the current
-    rules itself, or if an earlier review was complete. A review that could not read all of MinIO's
-    settings is repeated at the next call.
+    Besides the records of keys and buckets, one status record (`WHOLE_REVIEW`) describes the review
+    itself. Its `reason` lists the *gaps*, the parts of MinIO's settings that could not be read. The
+    status decides whether the review runs:
+
+    - No status is stored: the review runs if this node has taken over MinIO's drives.
+    - The status has gaps: the review runs again, because the settings may be readable now.
+    - The status has no gaps: nothing is left to do. A complete review stores such a status, and so
+      does a takeover that has applied the restrictions itself.
 
     Args:
         say: Receives each line for the log.
     """
     stored_records = key_records.read_all()
-    # The record `WHOLE_REVIEW` stands for the review itself. Its `reason` lists the *gaps*: the
-    # parts of MinIO's settings that could not be read. The reason is "" after a complete review,
-    # and after a takeover that has applied today's rules itself.
-    last_review = stored_records.get(WHOLE_REVIEW)
-    is_due = has_taken_over() if last_review is None else bool(last_review.reason)
+    previous_status = stored_records.get(WHOLE_REVIEW)
+    is_due = has_taken_over() if previous_status is None else bool(previous_status.reason)
     if not is_due:
         return
-    config, contents, gaps = _read_minio()
+    config, contents, gaps = _read_minio_settings()
     # Despite gaps, the keys are judged by the settings that could be read. A repeated review only
-    # adds records, so a stored record, which may have a person's decision, is never overwritten.
+    # adds records, so a stored record, which may have an operator's decision, is never replaced.
     new_records = {
-        name: record for name, record in _find(config, contents) if name not in stored_records
+        name: record
+        for name, record in _find_doubtful_keys_and_buckets(config, contents)
+        if name not in stored_records
     }
     # A record's `Name` is a pair: the subject (key or bucket), and the key's ID or bucket's name.
     for (subject, name), record in new_records.items():
@@ -92,24 +99,25 @@ def run(say: Callable[[str], None]) -> None:
             f"{subject} {name} (open to clients): {record.reason} To turn it off, run "
             "`rs3gw takeover turn-off-keys`."
         )
-    review = replace(last_review or Record(), reason=" ".join(gaps))
-    # Stop warning about the gaps once a person has made a decision about them.
-    if gaps and not review.decided_by:
-        say(f"It is unknown whether MinIO had locked out keys that work here. {review.reason}")
-    # `save` keeps the order. `WHOLE_REVIEW` comes last, so that an interrupted review is repeated.
-    if review != last_review:
-        new_records[WHOLE_REVIEW] = review
+    status = replace(previous_status or Record(), reason=" ".join(gaps))
+    # `decided_by` is set once an operator has accepted the risk of the gaps. That ends the warning.
+    if gaps and not status.decided_by:
+        say(f"It is unknown whether MinIO had locked out keys that work here. {status.reason}")
+    # `save` keeps the order. The status comes last, so that an interrupted review is repeated.
+    if status != previous_status:
+        new_records[WHOLE_REVIEW] = status
     key_records.save(new_records, author=AUTHOR)
 
 
-def _read_minio() -> tuple[ServerConfig, Contents, list[str]]:
+def _read_minio_settings() -> tuple[ServerConfig, Contents, list[str]]:
     """Read as much of MinIO's settings as possible.
 
     Returns:
         The server configuration, the users and bucket settings, and a sentence for each gap (a part
         that could not be read).
     """
-    # If the drives cannot be read, these defaults remain, with only the environment's variables.
+    # If the drives cannot be read, only the environment's variables are known, and the `Iam`
+    # (MinIO's users, groups, policies and keys) stays empty.
     config = ServerConfig(variables=minio_variables.current(), sections={})
     iam, buckets, gaps = Iam(), {}, []
     try:
@@ -123,27 +131,33 @@ def _read_minio() -> tuple[ServerConfig, Contents, list[str]]:
             gaps.append("MinIO's settings are no longer on its drives, or the drives are missing.")
     except Rs3gwError as error:
         gaps.append(error.message)
-    # This variable is set if the process has all of MinIO's variables, and not only a copied few.
+    # `rs3gw server`, which runs in place of MinIO and with all its variables, sets `ARE_COMPLETE`.
     if minio_variables.ARE_COMPLETE not in os.environ:
         gaps.append(_ONLY_SOME_VARIABLES)
     return config, Contents(buckets=buckets, sizes={}, iam=iam), gaps
 
 
-def _find(config: ServerConfig, contents: Contents) -> Iterator[tuple[Name, Record]]:
+def _find_doubtful_keys_and_buckets(
+    config: ServerConfig, contents: Contents
+) -> Iterator[tuple[Name, Record]]:
     """Yield a record for each enabled key and public bucket that MinIO may have restricted."""
     restrictions = access_rules.find_restrictions(config, contents)
     if services.is_silo(config, contents):
         restrictions += _rights_that_silo_withheld(contents.iam)
     root_user = minio_drives.variable(_ROOT_USER_VARIABLE)
-    # A key is reported with the first restriction that concerns it. The restriction for a replaced
-    # root key is certain, so it goes first.
-    restrictions = [*_replaced_root_key(root_user), *restrictions]
+    # A key is reported with the first restriction that affects it. The overridden root key goes
+    # first, because MinIO is known to have refused it (`is_certain`).
+    restrictions = [*_overridden_root_key_restriction(root_user), *restrictions]
     keys = _imported_keys(root_user, contents.iam)
-    restricted = access_rules.restricted_keys(restrictions, keys, contents.iam, root_user)
-    for key_id, cause in restricted.items():
+    # This leaves out the keys that are turned off already.
+    restriction_by_key_id = access_rules.restricted_keys(
+        restrictions, keys, contents.iam, root_user
+    )
+    for key_id, cause in restriction_by_key_id.items():
         yield (Subject.KEY, key_id), Record(reason=cause.reason, is_certain=cause.is_certain)
     for bucket in selectors.list_buckets(ROOT):
-        # A bucket counts only if its present policy is still the one that the takeover has set.
+        # A bucket is public through its policy. Report the bucket only if that policy is still the
+        # one that the takeover has set, and a restriction affects anonymous requests to the bucket.
         policy_write = registers.settings_of(bucket).last_write("policy")
         has_imported_policy = (
             policy_write and not policy_write.is_deleted and policy_write.author == AUTHOR
@@ -156,11 +170,11 @@ def _find(config: ServerConfig, contents: Contents) -> Iterator[tuple[Name, Reco
 def _imported_keys(root_user: str, iam: Iam) -> dict[str, Key]:
     """Return the access keys that were imported from MinIO, by their IDs and without secrets.
 
-    Restrictions name users as MinIO did. So a key that belongs to `ROOT` here is returned with
-    `root_user` as its user.
+    Restrictions name users as MinIO did. So a key of rs3gw's root account (`ROOT`) is returned with
+    the name of MinIO's root user (`root_user`).
     """
-    # The ID of a root key is the root user's name. There can be two such names: the one that MinIO
-    # used, and one from the environment that MinIO ignored (see `_replaced_root_key`).
+    # The ID of a root key is the root user's name. The key may also have been made from a name that
+    # MinIO ignored (see `_overridden_root_key_restriction`).
     root_key_ids = {root_user, os.environ.get(minio_variables.REPLACED_ROOT_USER)}
     imported = {}
     for key_id, key in access_keys.KEYS.read_all().items():
@@ -174,26 +188,31 @@ def _imported_keys(root_user: str, iam: Iam) -> dict[str, Key]:
     return imported
 
 
-def _replaced_root_key(root_user: str) -> Iterator[Restriction]:
+def _overridden_root_key_restriction(root_user: str) -> Iterator[Restriction]:
     """Yield a restriction for a root key that exists here although MinIO did not accept it.
 
-    MinIO lets the file in `MINIO_CONFIG_ENV_FILE` override the environment's root user and
-    password. A root key that was imported from the environment may thus be one that MinIO refused.
-    If there was such an override, `REPLACED_ROOT_USER` has the environment's original root user.
+    The file that `MINIO_CONFIG_ENV_FILE` names overrides MinIO's environment. Suppose that the
+    environment has the root user "minioadmin", and the file has "alice". MinIO accepted only
+    "alice", so a key "minioadmin" that was imported from the environment must not work here.
+
+    Args:
+        root_user: The root user that MinIO accepted: "alice" in the example.
     """
-    replaced_user = os.environ.get(minio_variables.REPLACED_ROOT_USER, "")
-    key = access_keys.find_key(replaced_user)
+    # When the node applies the file at its start, it saves the environment's root user (in the
+    # example, "minioadmin") in this variable.
+    overridden_user = os.environ.get(minio_variables.REPLACED_ROOT_USER, "")
+    key = access_keys.find_key(overridden_user)
     if key is None:
-        # There was no override, or no key here has the name of the replaced user.
+        # There was no override, or no key here has the name of the overridden user.
         return
     root_password = minio_drives.variable(_ROOT_PASSWORD_VARIABLE)
-    # `root_user` and `root_password` are the values after the override, which MinIO accepted.
-    if (replaced_user, access_keys.decrypt_secret(key)) != (root_user, root_password):
+    # The key is harmless if its name and secret are the ones that MinIO accepted.
+    if (overridden_user, access_keys.decrypt_secret(key)) != (root_user, root_password):
         reason = (
             f"MinIO refused this key, because {minio_variables.CONFIG_FILE} named another root "
             "user or password. If that root key is missing here, create it under Access keys."
         )
-        yield Restriction(Scope.KEY, replaced_user, reason, is_certain=True)
+        yield Restriction(Scope.KEY, overridden_user, reason, is_certain=True)
 
 
 def _rights_that_silo_withheld(iam: Iam) -> Iterator[Restriction]:
@@ -204,6 +223,8 @@ def _rights_that_silo_withheld(iam: Iam) -> Iterator[Restriction]:
     for name, key in iam.keys.items():
         if key.policy is not None and _allows_less_in_silo(key.policy):
             yield Restriction(Scope.KEY, name, f"The policy of {name} allowed less in Silo.")
+    # If a name was deleted and used again, Silo ignores the memberships and policies from before
+    # the deletion. `iam` leaves those out, but the user here may have been imported with them.
     for name, user in iam.users.items():
         user_here = users.USERS.read(name)
         if user_here is None:

@@ -70,7 +70,7 @@ class Refused(Rs3gwError):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Survey:
-    """The result of `look`: all that the drives have except the objects, which the catalog lists.
+    """The result of `look`: MinIO's settings and users. The objects are listed in the catalog.
 
     Attributes:
         state: The catalog's facts about the scan, with MinIO's parity filled in.
@@ -117,7 +117,7 @@ def look(say: Say) -> Survey:
     # A bucket whose name is invalid in rs3gw is left out if it is empty. If it has objects, it is
     # kept, so that `obstacles` refuses the takeover.
     kept_names = [name for name in state.buckets if _has_objects(name) or _is_valid_name(name)]
-    left_out_names = sorted(set(state.buckets) - set(kept_names))
+    left_out_buckets = sorted(set(state.buckets) - set(kept_names))
     settings_files = {name: stored.bucket_files(name) for name in kept_names}
     # A size of 0 tells the import not to check the room for a bucket; `parity_that_fits` does that.
     sizes = dict.fromkeys(settings_files, 0)
@@ -125,7 +125,7 @@ def look(say: Say) -> Survey:
         state=replace(state, parity=parity),
         contents=Contents(buckets=settings_files, sizes=sizes, iam=iam),
         config=config,
-        notes=list(_notes(volume, stored, config, left_out_names)),
+        notes=list(_notes(volume, stored, config, left_out_buckets)),
     )
 
 
@@ -176,12 +176,9 @@ def _require_enough_drives(volume: Volume, parity: int) -> None:
 
 
 def _notes(
-    volume: Volume, stored: StoredSettings, config: ServerConfig, empty_folders: list[str]
+    volume: Volume, stored: StoredSettings, config: ServerConfig, left_out_buckets: list[str]
 ) -> Iterator[str]:
-    """Yield a sentence for each thing that the takeover leaves out or changes, but accepts.
-
-    `empty_folders` names the empty buckets that are left out because their names are invalid.
-    """
+    """Yield a sentence for each thing that the takeover leaves out or changes, but accepts."""
     for folder, why in volume.absent.items():
         yield f"MinIO's objects are read without {folder}, because {why}."
     if volume.healing:
@@ -202,8 +199,8 @@ def _notes(
     files = minio_catalog.with_remark(minio_catalog.OTHER_FILE)
     if files.count:
         yield f"These files are no objects of MinIO, and are left out: {files}."
-    if empty_folders:
-        yield f"These have no objects, and cannot be buckets here: {', '.join(empty_folders)}."
+    if left_out_buckets:
+        yield f"These have no objects, and cannot be buckets here: {', '.join(left_out_buckets)}."
     if count := stored.open_uploads():
         yield f"Multipart uploads that were not completed must begin again: {count:,}."
     # Mention CORS if MinIO allowed only certain origins, while this node allows all of them.
@@ -340,6 +337,7 @@ def _measure_drives() -> drive_room.Drives:
 def _usable_bytes(free_bytes: int, total_bytes: int) -> int:
     """Return a drive's free room, less its reserve and the share kept for clients' new writes."""
     reserve_bytes = int(disk_reserve.reserve_bytes(total_bytes))
+    # `rebuild_bytes` is the room that background copying may fill: it excludes the clients' share.
     return Room(free_bytes - reserve_bytes, total_bytes).rebuild_bytes
 
 

@@ -1,13 +1,14 @@
-"""Sends repaired object versions again to other regions, which refused them while they ran 0.5.0.
+"""Resends repaired object versions to the regions that refused them while running release 0.5.0.
 
 Release 0.5.0 may have copied objects wrongly from MinIO's drives. A background job, the *check*
 (`recheck`), finds those versions and writes each again: with the right bytes, or marked as wrong so
 that it is not served. Such a write is a *correction*. Like any write, it is replicated to the
 paired regions, which are other rs3gw clusters.
 
-But a region that still runs 0.5.0 refuses new bytes for a version that Object Lock or the bucket's
-history protects. The check repairs this region without waiting for such regions. Its job then stays
-open until all paired regions are upgraded, and `send_again` has resent the corrections.
+But a region that still runs 0.5.0 refuses new bytes for a version that is protected by Object Lock
+or by the bucket's "history" setting, which keeps old versions for some time. The check repairs this
+region without waiting for such regions. Its job then stays open until all paired regions are
+upgraded, and `send_again` has resent the corrections.
 
 The check's job is a `HealingJob`, which a worker runs in time slices, each called a `Turn`. A
 `TakenVersion` is the check's record of one version from MinIO's drives. `@fallback_for` only labels

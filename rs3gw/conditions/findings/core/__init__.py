@@ -1,1 +1,4 @@
-"""Ranks findings and words the headline of the overview, without I/O."""
+"""Ranks the problems that health checks find, and writes the headline of the admin's first page.
+
+The problems are called *findings*, and the page is the *overview*. This package does no I/O.
+"""
