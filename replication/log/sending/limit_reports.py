@@ -1,19 +1,23 @@
 """Builds this node's report on its use of the bandwidth limits that the region's nodes share.
 
-A shared limit caps the replication traffic of all nodes of a region (a cluster) together. Each node
-owns an equal part of the limit, and lends what it does not use to the other nodes. For that, the
-nodes tell each other about once a second what they use, need and lend. `own_limits` supplies these
-figures for this node's *link report*, the gossip message with its status of replication.
-`member_limits` reads the reports of the other nodes, and `limit_lending` has the arithmetic.
+A shared limit, such as `rule/photos`, caps the replication traffic of all nodes of a region (a
+cluster) together. Each node owns an equal part of the limit, and lends what it does not use. For
+example, two nodes own 0.5 of a limit each. If one node is idle and the other needs more, the idle
+node reports a loan to the busy node, which may then send faster.
 
-For each limit, by its name such as `rule/photos`, a report (`Limits`) has a `ReportedLimit` with:
+The nodes gossip about once a second, in a message called the *link report*. The entry point,
+`own_limits`, supplies that message with one `ReportedLimit` for each limit in use, which has:
 
-- the *rate* at which the node sends, and the *peak*, the highest rate of all nodes together;
-- the node's *demand*: what it has recently `used`, and what it asks for (`need`);
-- the node's *loans*: what it leaves to each other node.
+- the *rate* at which this node sends, and the *peak*, the highest total rate of all nodes so far;
+- this node's *demand*: what it has recently `used`, and what it asks for (`need`);
+- this node's *loans* to the other nodes, which `limit_lending` computes from all nodes' demands.
 
 Rates are in bytes per second. Demands and loans are fractions of the whole limit. A `per_node`
-limit is not shared, so its demand is 0. While no node uses a limit, the report is empty.
+limit is not shared, so its demand is 0.
+
+`_measure` does the work, and `own_limits` calls it through two caches. The outer cache keeps any
+result for `MEASURE_SECONDS`. The inner cache spares an idle node the work: while no node uses a
+limit, it keeps the empty result until the next database commit or another node's next report.
 """
 
 import math
@@ -35,75 +39,75 @@ from rs3gw.common.releases import Level, fallback_for
 
 # For how many seconds a measurement is reused before the next one is taken.
 MEASURE_SECONDS = 0.5
-# The recent samples of this node's byte counter for each shared limit in use, by the limit's name.
+# Each shared limit counts the bytes that it has let pass on this node. These are the recent
+# readings of that counter, by the limit's name.
 # `resettable` returns the dictionary itself, and registers it so that it can be cleared.
 _readings: dict[str, tuple[Reading, ...]] = process_state.resettable({})
 
 
 @dataclass(frozen=True, slots=True)
-class _Measured:
+class _Measurement:
     """The result of one measurement.
 
     Attributes:
-        limits: This node's report for each limit, by name.
-        is_watching: Whether any node is using a limit. If so, the result changes with time and must
-            be measured again. Otherwise the result is "idle", and may stay cached.
+        limits: This node's `ReportedLimit` for each limit, by name.
+        is_watching: Whether any node is using a limit, so that the result changes with time.
     """
 
     limits: Limits = field(default_factory=dict)
     is_watching: bool = False
 
 
-def _measure(_reports_version: bytes) -> _Measured:
+def _measure(_reports_version: bytes) -> _Measurement:
     """Measure this node's use of every limit, update the peak rates, and compute the loans.
 
     Args:
         _reports_version: Changes when another node reports its limits. It is only a cache key.
     """
-    limits = throttling.all_limits()
-    if not limits:
-        return _Measured()
-    # An idle result must be dropped from the cache when this node begins to send. Sending commits
-    # to the "traffic tables", which `cached_while_quiet` ignores unless this call is made.
+    configured_limits = throttling.all_limits()
+    if not configured_limits:
+        return _Measurement()
+    # By default, only commits that change settings clear the inner cache. This call makes all other
+    # commits clear it too, so that the node notices when it begins to send.
     traffic_tables.record_use()
-    # This node's use is measured in two ways. `rates` has the bytes per second that its processes
-    # have lately sent, and gives the reported rate and peak. `demands` comes from each limit's own
-    # byte counter, and is what the loans are computed from.
-    rates = {name: rate for name, rate in recent_rates.rates().items() if name in limits}
+    # This node's average rates over the last few seconds, by the limit's name.
+    rates = {name: rate for name, rate in recent_rates.rates().items() if name in configured_limits}
     peer_reports = member_limits.fresh_reports()
-    demands = _own_demands(limits, rates)
+    demands = _own_demands(configured_limits, rates)
     reported_by_peers = {name for report in peer_reports.values() for name in report}
-    names_in_use = limits.keys() & {*rates, *demands, *reported_by_peers}
+    names_in_use = configured_limits.keys() & {*rates, *demands, *reported_by_peers}
     recent_rates.raise_peaks(
         {name: _highest_rate(name, rates.get(name, 0.0), peer_reports) for name in names_in_use}
     )
-    own_reports = {
-        name: _report(name, rates.get(name, 0.0), demands.get(name, Demand()), peer_reports)
+    report_by_limit = {
+        name: _report_for_limit(
+            name, rates.get(name, 0.0), demands.get(name, Demand()), peer_reports
+        )
         for name in sorted(names_in_use)
     }
-    noteworthy = [(name, report) for name, report in own_reports.items() if _is_noteworthy(report)]
-    # A link report has room for at most `LIMITS_MAX` limits, which are the first by name. Of a
-    # limit that is left out, this node lends nothing and asks for nothing.
-    return _Measured(dict(noteworthy[:LIMITS_MAX]), is_watching=bool(names_in_use or peer_reports))
+    noteworthy = [
+        (name, report) for name, report in report_by_limit.items() if _is_noteworthy(report)
+    ]
+    # A link report has room for at most `LIMITS_MAX` limits, which are the first by name. This
+    # node neither lends nor borrows under a limit that is left out.
+    return _Measurement(
+        dict(noteworthy[:LIMITS_MAX]), is_watching=bool(names_in_use or peer_reports)
+    )
 
 
-# `_measure` has two caches around it. This inner cache spares an idle node the work: it keeps an
-# idle result until the next database commit, or until another node reports its limits. The outer
-# cache, `_measured`, keeps any result for `MEASURE_SECONDS`.
-_measure_unless_idle = cached_while_quiet(
-    _measure, is_lasting=lambda result: not result.is_watching
-)
+# Calling this calls `_measure`, or returns a cached result in which no limit was in use.
+_inner_cache = cached_while_quiet(_measure, is_lasting=lambda result: not result.is_watching)
 
 
-def _measure_with_latest_reports() -> _Measured:
+def _read_inner_cache() -> _Measurement:
     """Return the inner cache's result, or measure again if another node has reported since."""
     # The bytes of this file change when another node reports its limits. The file is mapped into
     # memory, and `[:]` copies its present bytes.
     reports_version = version_files.mapped(link_reports.LIMITS_VERSION_FILE)[:]
-    return _measure_unless_idle(reports_version)
+    return _inner_cache(reports_version)
 
 
-_measured = Expiring(_measure_with_latest_reports, MEASURE_SECONDS)
+_outer_cache = Expiring(_read_inner_cache, MEASURE_SECONDS)
 
 
 def own_limits() -> Limits:
@@ -111,21 +115,22 @@ def own_limits() -> Limits:
 
     The result is empty while the region has a node of release 0.5.0, which knows no such reports.
     """
-    measured = _measured.get()
-    return measured.limits if measured.limits and not _has_older_member() else {}
+    measured = _outer_cache.get()
+    return measured.limits if measured.limits and not _has_node_of_0_5_0() else {}
 
 
 # The decorator changes nothing. It marks code that is needed only while nodes may run 0.5.0.
 @fallback_for(Level.V0_5_0)
-def _has_older_member() -> bool:
+def _has_node_of_0_5_0() -> bool:
     """Return whether a node runs release 0.5.0, which refuses a link report that has limits."""
     return bool(cluster_selectors.nodes_below(Level.V0_6_0))
 
 
 def _own_demands(limits: Mapping[str, Limit], rates: Mapping[str, float]) -> dict[str, Demand]:
-    """Sample the counters of the recently used shared limits, and return the demand for each.
+    """Return this node's demand for each shared limit that the node has used recently.
 
-    This also adds the new samples to `_readings`, and drops the limits that are no longer in use.
+    A demand is computed from the growth of the limit's byte counter. This function adds a reading
+    of each counter to `_readings`, and drops the limits that are no longer in use.
 
     Args:
         rates: This node's recent bytes per second, by the name of the limit.
@@ -133,20 +138,20 @@ def _own_demands(limits: Mapping[str, Limit], rates: Mapping[str, float]) -> dic
     now = clock.now()
     recently_used = limits.keys() & {*rates, *_readings}
     shared_limits = {name: limits[name] for name in recently_used if not limits[name].per_node}
-    # A bound has a limit's name, and the rate that the limit allows this node at the moment, loans
-    # included. A limit that its schedule turns off at present has no bound, and so gets no demand.
-    bounds = throttling.bounds_now(shared_limits)
-    # The paid bytes are all bytes that a limit has let pass on this node so far.
-    paid_bytes = throttling.meter.paid_bytes(bounds)
+    # The rate that each limit allows this node now, loans included. A limit that its schedule turns
+    # off at present is left out.
+    allowances = throttling.bounds_now(shared_limits)
+    # `paid_bytes` reads the byte counters.
+    byte_counters = throttling.meter.paid_bytes(allowances)
     previous_readings = dict(_readings)
     _readings.clear()
     demands = {}
-    for bound in bounds:
-        name = bound.name
+    for allowance in allowances:
+        name = allowance.name
         reading = Reading(
             at=clock.monotonic(),
-            paid_bytes=paid_bytes[name],
-            allowed_bytes_per_second=bound.bytes_per_second,
+            paid_bytes=byte_counters[name],
+            allowed_bytes_per_second=allowance.bytes_per_second,
         )
         readings = limit_lending.add_reading(previous_readings.get(name, ()), reading)
         # `rate_at` returns 0 for "unlimited".
@@ -160,7 +165,7 @@ def _own_demands(limits: Mapping[str, Limit], rates: Mapping[str, float]) -> dic
     return demands
 
 
-def _report(
+def _report_for_limit(
     name: str, rate: float, demand: Demand, peer_reports: Mapping[str, Limits]
 ) -> ReportedLimit:
     """Return this node's report for one limit: its rate, its demand and its loans.

@@ -89,13 +89,13 @@ def begin_sending(
 
 
 def _fit_one_request(files: Collection[Body]) -> bool:
-    """Return whether there are any files, and a single request can carry all of them."""
+    """Return whether there is at least one file, and a single request can carry all the files."""
     total_bytes = sum(size_bytes for _, size_bytes in files)
     return 0 < len(files) <= SPANS_MAX and total_bytes <= CHECKED_AT_ONCE_BYTES_MAX
 
 
 def _files_of(events: Sequence[ReplicationEvent]) -> set[Body]:
-    """Return the hash and size of the events' bodies, except those small enough to be inline."""
+    """Return the hash and size of the events' bodies, leaving out the inline bodies."""
     bodies = (body for event in events for body in entry_conversion.event_bodies(event))
     return {(sha256, size) for sha256, size in bodies if not body_reads.is_inline(size)}
 
@@ -109,7 +109,7 @@ def _is_local_write(event: ReplicationEvent) -> bool:
 
 
 def _remember(region: str, files: Collection[Body]) -> bool:
-    """Add the bodies to `begun`, and return whether none of them was there before.
+    """Add the bodies to `begun`, and return whether all of the bodies were new to `begun`.
 
     The oldest entries beyond `REMEMBERED_MAX` are forgotten.
     """

@@ -71,7 +71,8 @@ class TakeoverCheckSerializer(Serializer):
     """A decision to go with the check."""
 
     # A version is "unexplained" if MinIO's drives have it but rs3gw does not. Either the import of
-    # release 0.5.0 has missed it, or a client has deleted it since.
+    # release 0.5.0 has missed it, or a client has deleted it since. The choices are "fetch" and
+    # "drop".
     unexplained = serializers.ChoiceField(
         choices=[decision.value for decision in Decision],
         required=False,

@@ -76,20 +76,20 @@ class StoredSettings:
 
         The records are the files in `config/iam`. The rest of `config` is searched too, for files
         that rs3gw does not know. Such a file might limit access, so the result then includes a
-        restriction: a reason to import some access keys turned off.
+        restriction: a reason to import some access keys disabled.
         """
         format_path = f"{_IAM}/format.json"
         with _reading(format_path):
             stored_settings.check_iam_format(self._read_json(format_path))
         iam_files, unknown_files = {}, []
         for name in self._names_below("config"):
-            below_iam = name.removeprefix("iam/")
+            name_in_iam_folder = name.removeprefix("iam/")
             # The treatment is `UNKNOWN` for a name that is not in the table of known files.
             treatment = known_settings.look_up(known_settings.CONFIG_FILES, name)
             path = f"config/{name}"
             with _reading(path):
-                if name.startswith("iam/") and stored_settings.is_iam_file(below_iam):
-                    iam_files[below_iam] = self._read_json(path)
+                if name.startswith("iam/") and stored_settings.is_iam_file(name_in_iam_folder):
+                    iam_files[name_in_iam_folder] = self._read_json(path)
                 elif treatment is Treatment.UNKNOWN and self._is_file(path):
                     unknown_files.append(name)
         # A folder without a readable version, such as that of a deleted file, was read as b"".

@@ -1,22 +1,21 @@
 """Moves the finished temporary files of a body into place, and records them in the database.
 
-This is the last step of storing a *body*, the bytes of an object, on one node. `segment_writes` has
-written and synced the temporary files before. `NewFiles` then renames the files, and gives each
-file a *row* in the node's table of files, which says on which disk the file lies.
+This is the last step of storing a *body*, the bytes of an object, on one node. A body is named by
+its SHA-256. Its files are whole copies, or pieces of an erasure code of which any `k` restore the
+body. `Piece(k, number)` names a file of either kind. Whole copies have k = 1, and the node's first
+copy is `WHOLE`. A `Folder` is the place for such files on one disk.
 
-A body is named by its SHA-256. Its files are whole copies, or pieces of an erasure code of which
-any `k` restore the body. `Piece(k, number)` names a file of either kind. Whole copies have k = 1,
-and the node's first copy is `WHOLE`. A `Folder` is the place for such files on one disk.
+Normally the node does not have the body yet, and the caller takes two steps with a `NewFiles`:
 
-Two things can go wrong in this step:
+1. `install` renames the temporary files, which are already written and synced.
+2. `record` commits a *row* for each file, which says on which disk the file lies.
 
-- The node may already have files of the same body on other disks, or receive them at the same
-  moment. The new files then replace the older files under a lock, and all rows of the body change
-  in one transaction. So the files never end up on fewer *devices* (groups of disks that fail
-  together) than before.
-- The process may die between renaming a file and committing its row. So the file first gets a
-  *mark* (see `file_marks`): an empty file by which it is found after a crash. The mark is removed
-  once the row is committed.
+The process may die between these steps. So before a file is renamed, it gets a *mark*: an empty
+file by which it is found after a crash. The mark is removed once the row is committed.
+
+If the node already has *older files* of the body, `install` does both steps, under a lock. A new
+file replaces the older file with the same `Piece`, and all rows change in one transaction. So the
+body never ends up on fewer *devices* (groups of disks that fail together) than before.
 """
 
 from collections.abc import Collection, Iterator, Mapping
@@ -52,9 +51,8 @@ _Arrivals = Mapping[Piece, tuple[Folder, Path]]
 class NewFiles:
     """The new files of one body on this node, which all have the same size.
 
-    Call `install` to move the files into place, and then `record` to commit their rows. A caller
-    that stores the object in a transaction between the two may call `record_in_transaction` in that
-    transaction, so that `record` needs no further commit.
+    Call `install`, and then `record`. To save a commit, a caller that stores the object between the
+    two may call `record_in_transaction` in the object's transaction.
 
     Attributes:
         folders: The folder of each file that is in place. A whole copy may have got another number
@@ -76,66 +74,63 @@ class NewFiles:
         self.sha256, self._file_bytes, self._terms = sha256, file_bytes, terms
         self.folders: dict[Piece, Folder] = {}
         self.has_older_files = False
-        # Whether files are in place whose rows are not committed yet.
-        self._lacks_rows = False
+        self._has_pending_rows = False
         self.error: OSError | None = None
-        # A client's write on a lone node needs no marks. Its rows are committed together with the
-        # object, so no object can exist for files that have not got their rows.
-        self._needs_marks = not is_lone_node or terms.purpose is Purpose.REPAIR
+        # A client's write on a lone node needs marks only if there are older files. Otherwise its
+        # rows are committed together with the object, so no object can have files without rows.
+        self._always_needs_marks = not is_lone_node or terms.purpose is Purpose.REPAIR
         self._marks: dict[Piece, file_marks.Mark] = {}
 
     def install(self, files: Mapping[Piece, TemporaryFile]) -> None:
-        """Move the temporary files into place, and delete those that are not moved.
+        """Move the temporary files into place, and delete any temporary files that are left.
 
         A file that cannot be moved raises nothing. It is left out of `folders`, and sets `error`.
 
         Raises:
-            OSError: Another process is busy with this body.
+            BodyLocked: Another writer has held the body's locks for too long. It is an `OSError`.
             BodyStoreDown: The node stores bodies at an S3 endpoint, and the upload was not
                 confirmed.
         """
         try:
             self._install(self._on_working_disks(files))
         finally:
-            # In all other cases every file was renamed, so no temporary file is left.
+            # Skip the cleanup in the normal case: a new body whose files were all renamed.
             if self.has_older_files or len(self.folders) < len(files):
                 segment_writes.discard(files.values())
 
     def record_in_transaction(self) -> None:
         """Add the files' rows to the caller's transaction. Call `record` afterwards in any case."""
-        rows = self._rows() if self._lacks_rows else []
+        rows = self._new_rows() if self._has_pending_rows else []
         # `record_first` adds a row unless the file has one, and returns whether it did.
         were_added = [body_locations.record_first(disk, name, size) for name, disk, size in rows]
-        # `_lacks_rows` is cleared only when the transaction commits, so it survives a rollback.
-        # If any file had a row already, `_lacks_rows` stays set, and `record` replaces the rows.
+        # After a rollback, or if any file had a row already, the rows stay pending for `record`.
         if were_added and all(were_added):
-            database.thread_connection().on_commit(self._mark_recorded)
+            database.thread_connection().on_commit(self._on_rows_committed)
 
     def record(self) -> None:
-        """Commit the files' rows, unless a transaction of the caller has already added them."""
-        if self._lacks_rows:
-            # `commit.run` calls the function in a write transaction. If that adds all rows, the
-            # commit clears `_lacks_rows`, through `_mark_recorded`.
+        """Commit the files' rows, unless a transaction of the caller has already added them.
+
+        Raises:
+            BodyLocked: As in `install`.
+        """
+        if self._has_pending_rows:
+            # Try to add the rows in a new transaction. Success clears `_has_pending_rows`.
             commit.run(self.record_without_object)
-        if self._lacks_rows:
-            # A row existed already, because another request has stored the same body at the same
-            # time. If all files of this request are still there, their rows replace the others.
-            # If one is gone, the existing rows stay, and no error is raised. Any marks stay too, so
-            # that a background task later finds the files that have no row.
-            with self._exclusively(self.folders):
+        if self._has_pending_rows:
+            # Another request has stored the same body meanwhile, and added a row first. Replace its
+            # rows, unless a file of this request is gone. In that case its rows stay, and so do any
+            # marks, by which a background task later finds the files that have no row.
+            with self._replacing_older_files(self.folders):
                 if self._are_all_on_disk():
                     self._replace_rows()
-            self._lacks_rows = False
+            self._has_pending_rows = False
 
     def record_without_object(self) -> None:
-        """Do `record_in_transaction` in a transaction that stores no object, and save the time.
-
-        At a start, the node must know the time of its database's newest change, because files from
-        after that time may be unknown to the database. A new object records that time by itself.
-        Without an object, `note_change` records it.
-        """
-        if self._lacks_rows:
+        """Add the files' rows to the caller's transaction, when that stores no object."""
+        if self._has_pending_rows:
             self.record_in_transaction()
+            # A starting node needs the time of the database's last change, because newer files may
+            # lack rows. Storing an object records that time; here `note_change` has to record it.
             first_folder = next(iter(self.folders.values()))
             disk_totals.note_change(first_folder.id)
 
@@ -147,16 +142,16 @@ class NewFiles:
                 return False
         return True
 
-    def _mark_recorded(self) -> None:
+    def _on_rows_committed(self) -> None:
         """Note that the rows are committed, and remove the marks of the installed files.
 
         A file that could not be installed keeps its mark, because it may still appear on its disk.
         """
-        self._lacks_rows = False
+        self._has_pending_rows = False
         for piece in self.folders.keys() & self._marks.keys():
             self._marks.pop(piece).remove()
 
-    def _rows(self) -> list[tuple[str, str, int]]:
+    def _new_rows(self) -> list[tuple[str, str, int]]:
         """Return the name, the disk's ID and the size of each file that is in place."""
         files = sorted(self.folders.items())
         return [
@@ -164,7 +159,7 @@ class NewFiles:
         ]
 
     def _on_working_disks(self, files: Mapping[Piece, TemporaryFile]) -> _Arrivals:
-        """Return those of the temporary files whose disks still take files.
+        """Return the temporary files whose disks still accept new files.
 
         A disk may have been drained (emptied), or have failed, while the body arrived.
         """
@@ -180,11 +175,7 @@ class NewFiles:
         return arrivals
 
     def _install(self, arrivals: _Arrivals) -> None:
-        """Move files into place.
-
-        If the node has older files of the body, the rows are replaced at once, under the same lock.
-        Otherwise no lock is taken, and the rows are left to `record`.
-        """
+        """Move the arriving files into place; if there are older files, commit the rows too."""
         if settings.RS3GW_BODY_ENDPOINT is not None and list(arrivals) == [WHOLE]:
             # This node keeps its bodies at an S3 endpoint, where each body has a single copy.
             # `blobs.install_file` stores and records that copy, so `record` has nothing to do.
@@ -192,30 +183,34 @@ class NewFiles:
             blobs.install_file(folder, path, self.sha256)
             self.folders = {WHOLE: folder}
             return
-        older = self._recorded()
+        older = self._recorded_disks()
         self.has_older_files = bool(older)
-        arrivals = self._beside_older(arrivals, older)
+        arrivals = self._choose_files_to_install(arrivals, older)
         if not older:
             self._move(arrivals)
-            self._lacks_rows = bool(self.folders)
+            self._has_pending_rows = bool(self.folders)
             return
-        with self._exclusively({piece: folder for piece, (folder, _) in arrivals.items()}):
+        with self._replacing_older_files(
+            {piece: folder for piece, (folder, _) in arrivals.items()}
+        ):
             self._move(arrivals)
             self._replace_rows()
 
-    def _recorded(self) -> dict[Piece, str]:
+    def _recorded_disks(self) -> dict[Piece, str]:
         """Return the ID of the disk of each file that the table lists for this body."""
         return body_locations.files_of([self.sha256]).get(self.sha256, {})
 
-    def _beside_older(self, arrivals: _Arrivals, older: Mapping[Piece, str]) -> _Arrivals:
+    def _choose_files_to_install(
+        self, arrivals: _Arrivals, older: Mapping[Piece, str]
+    ) -> _Arrivals:
         """Return the files to install, given the body's older files on this node.
 
-        A new file replaces the older file with the same `Piece`. There are three cases:
+        There are three cases:
 
-        - A repair has chosen its disks with the older files in mind, so all its files are kept.
-        - Whole copies are renumbered so that they replace older copies.
-        - Coded pieces are all kept if they replace all older pieces. Otherwise a piece is left out
-          if it would replace an older piece on another disk.
+        - A repair has chosen its disks with the older files in mind, so it installs all files.
+        - Whole copies are all installed, under the numbers that `_number_copies` gives them.
+        - Coded pieces are all installed if they replace all older pieces. Otherwise a piece is left
+          out if it would replace an older piece on another disk.
 
         Args:
             older: The ID of the disk of each file that the node has already.
@@ -232,7 +227,10 @@ class NewFiles:
             # copy becomes `WHOLE`.
             if WHOLE in older and not blobs.is_on_disk(self.sha256):
                 del older[WHOLE]
-            return _number_copies(list(arrivals.values()), older, staying=self._terms.apart_from)
+            # A write that only adds missing copies lists the existing copies in `apart_from`.
+            return _number_copies(
+                list(arrivals.values()), older, copies_to_keep=self._terms.apart_from
+            )
         replaces_all_older = older.keys() <= arrivals.keys()
         if replaces_all_older:
             return arrivals
@@ -245,15 +243,13 @@ class NewFiles:
         }
 
     def _create_mark(self, piece: Piece, folder: Folder) -> None:
-        """Mark a file as possibly lacking its row, so that it is found after a crash."""
+        """Mark a file as possibly lacking its row, so that the file is found after a crash."""
         self._marks[piece] = file_marks.mark_for(folder.id, piece.file_name(self.sha256))
         self._marks[piece].create()
 
     def _move(self, arrivals: _Arrivals) -> None:
         """Rename the files on all disks in parallel, and set `folders` and `error`."""
-        # With older files, `_install` commits the rows without the object, so even a client's write
-        # on a lone node needs marks.
-        if self.has_older_files or self._needs_marks:
+        if self.has_older_files or self._always_needs_marks:
             for piece, (folder, _) in arrivals.items():
                 self._create_mark(piece, folder)
         jobs = {
@@ -268,22 +264,21 @@ class NewFiles:
                 self.folders[piece] = folder
                 continue
             self.error = result
-            # A slow disk may still rename the file after the write has gone on without it.
+            # A slow disk may still rename the file later, so make sure that the file has a mark.
             self._create_mark(piece, folder)
             if not isinstance(result, FileNotFoundError):
                 folder.report_write_error(result)
 
     @contextmanager
-    def _exclusively(self, folders: Mapping[Piece, Folder]) -> Iterator[None]:
-        """Hold the locks of the body and of these files; at the end, delete replaced files.
+    def _replacing_older_files(self, target_folders: Mapping[Piece, Folder]) -> Iterator[None]:
+        """Lock the body for a block that replaces its rows, and then delete the replaced files.
 
-        `folders` has the folder of each new file. An older file is replaced if it has the same name
-        as a new file, but lies on another disk. The older file gets a mark before the `with` block
-        runs, and is deleted after the block if the new file is in place.
+        A rename overwrites an older file on the same disk, but an older file on another disk has to
+        be deleted. Such a file gets a mark before the block, in case of a crash. It is deleted
+        after the block, if its replacement is in place.
 
-        Raises:
-            BodyLocked: Another writer has held one of the locks for too long. This is the `OSError`
-                that `install` names, and `record` can raise it too.
+        Args:
+            target_folders: The folder of each new file, whether or not it has been moved there yet.
         """
         lock = NamedLock(body_locations.LOCK_NAME, f"files {self.sha256}")
         # Do not hold a pooled database connection while waiting for the locks.
@@ -292,23 +287,23 @@ class NewFiles:
             if not lock.acquire(body_locations.LOCK_SECONDS_MAX):
                 raise body_locations.BodyLocked
             locks.callback(lock.release)
-            former_disks = self._recorded()
-            for piece, folder in folders.items():
+            older_disks = self._recorded_disks()
+            for piece, folder in target_folders.items():
                 name = piece.file_name(self.sha256)
                 locks.enter_context(body_locations.BodyLock(folder, name))
-                body_locations.mark_former_copy(name, former_disks.get(piece, ""), folder.id)
+                body_locations.mark_former_copy(name, older_disks.get(piece, ""), folder.id)
             yield
             for piece in self.folders:
-                if piece not in former_disks or former_disks[piece] == folders[piece].id:
+                if piece not in older_disks or older_disks[piece] == target_folders[piece].id:
                     continue
-                former_folder = body_locations.folder_of(former_disks[piece])
-                if former_folder:
-                    body_locations.delete_spare_copy(former_folder, piece.file_name(self.sha256))
+                older_folder = body_locations.folder_of(older_disks[piece])
+                if older_folder:
+                    body_locations.delete_spare_copy(older_folder, piece.file_name(self.sha256))
 
     def _replace_rows(self) -> None:
         """Commit the rows of the new files, in place of any older rows with the same names."""
-        body_locations.record_all(self._rows())
-        self._mark_recorded()
+        body_locations.record_all(self._new_rows())
+        self._on_rows_committed()
 
 
 def record_together(bodies: Collection[NewFiles]) -> None:
@@ -330,18 +325,18 @@ def record_together(bodies: Collection[NewFiles]) -> None:
 def _number_copies(
     arrivals: Collection[tuple[Folder, Path]],
     older: Mapping[Piece, str],
-    staying: Collection[Piece],
+    copies_to_keep: Collection[Piece],
 ) -> _Arrivals:
-    """Give each arriving whole copy its number, and so decide which older copy it replaces.
+    """Number the arriving whole copies. A new copy replaces the older copy with the same number.
 
-    A new copy replaces the older copy whose number it gets. If an older copy is on the same device,
-    the new copy gets that copy's number. Any other new copy gets the lowest number that no new copy
-    and no `staying` copy has. So it replaces an older copy on another device if that copy has this
-    number, and otherwise adds a copy.
+    - A new copy on the device of an older copy gets that copy's number.
+    - Any other new copy gets the lowest number that no new copy and none of `copies_to_keep` has.
+
+    For example, the older copy 0 is on device A, and a new copy arrives on device B. The new copy
+    becomes copy 1 if copy 0 is in `copies_to_keep`. Otherwise it replaces copy 0.
 
     Args:
-        older: The disk of each copy that the node has already.
-        staying: Older copies that must not be replaced from another device.
+        older: The ID of the disk of each copy that the node has already.
     """
     device_by_disk = disk_devices.by_disk() if older else {}
     numbered: dict[Piece, tuple[Folder, Path]] = {}
@@ -355,9 +350,8 @@ def _number_copies(
             numbered[min(on_same_device)] = folder, path
         else:
             unnumbered.append((folder, path))
-    # The whole copies number 0, 1, 2 and so on, without an end.
     all_copies = (Piece(1, number) for number in count())
-    free = (piece for piece in all_copies if piece not in numbered and piece not in staying)
+    free = (piece for piece in all_copies if piece not in numbered and piece not in copies_to_keep)
     numbered |= dict(zip(free, unnumbered, strict=False))
     if numbered and WHOLE not in older and WHOLE not in numbered:
         # Reads and other nodes ask for the first copy, so one of the copies must be `WHOLE`.

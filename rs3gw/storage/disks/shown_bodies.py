@@ -1,4 +1,4 @@
-"""Remembers that another region has proved to have an object's bytes, until the object arrives.
+"""Remembers another region's proof that it has an object's bytes, until the object arrives.
 
 A body is the stored bytes of an object, named by their SHA-256. Another region (another cluster)
 that replicates an object to this region sends the body first, and the object's metadata afterwards.
@@ -54,7 +54,7 @@ def renew(region: str, sha256: str) -> bool:
 
 
 def remove(region: str, sha256: str) -> None:
-    """Remove the mark of a body for a region, if there is one."""
+    """Remove the mark for a region and a body, if the mark exists."""
     with suppress(OSError):
         _path(region, sha256).unlink()
 

@@ -36,8 +36,10 @@ _POLICY_VARIABLE = re.compile(r"\$\{[^}]*\}")
 class AccessRules:
     """The facts about a MinIO that limit access beyond the text of its policies.
 
+    The import builds this from the results of `find_restrictions` and `is_silo`.
+
     Attributes:
-        restrictions: The reasons to import keys turned off, or public buckets as private.
+        restrictions: The reasons to import keys disabled, or public buckets as private.
         is_silo: Whether the source is Silo, a fork of MinIO that allows less for the same policy.
     """
 
@@ -49,7 +51,7 @@ def find_restrictions(config: ServerConfig | None, contents: Contents) -> list[R
     """Return the restrictions in MinIO's configuration, IAM records and bucket settings.
 
     A restriction `is_certain` if MinIO is known to have refused the keys, and not only may have.
-    These come first in the result, because `restricted_keys` reports only the first match of a key.
+    Certain restrictions come first, because `restricted_keys` reports only a key's first match.
 
     Args:
         config: The server's configuration, or None if MinIO's admin API cannot be read. With None,
@@ -131,7 +133,7 @@ def _unknown_variables(config: ServerConfig) -> Iterator[str]:
 
 
 def _unknown_bucket_files(files: Iterable[str]) -> Iterator[str]:
-    """Yield the names of those settings files of a bucket that rs3gw does not know."""
+    """Yield the names of a bucket's settings files that rs3gw does not know."""
     for name in sorted(files):
         if known_settings.look_up(known_settings.BUCKET_FIELDS, name) is Treatment.UNKNOWN:
             yield name
