@@ -1,21 +1,20 @@
 """Makes a browser's login valid on all nodes of a region (one cluster), but not in other regions.
 
-A session cookie is valid only together with a *login record* on the server.
-`rs3gw.people.login_records` calls `create`, `read`, `update` and `end` here to keep that record in
-a *register*: a small named value that is replicated to all nodes. `LOGINS`, at the end of this
-file, declares these registers and reads them.
+A session cookie is valid only together with a *login record* on the server. This module keeps each
+record in a *register*: a small named value that is replicated to all nodes of the region.
+`rs3gw.people.login_records` calls `create`, `read`, `update` and `end`. A login goes like this:
 
-Each node numbers its own registers, and reuses a register when the login in it has ended or
-expired. So the number of registers does not grow with time. Each use of a register has a higher
-number, the `turn`. There are therefore two kinds of name:
+1. Somebody logs in at the node `n1`. `create` puts the record into that node's first free register,
+   say `n1/0`, together with a `turn`, a number that grows with each use of the register. It returns
+   the record's name, `n1/0/TURN`, to which the cookie refers.
+2. Any node can now `read` the record by that name.
+3. At the logout, `end` empties the register. A node that cannot do so adds the login to a list of
+   revoked IDs instead, which `read` checks too.
+4. A later login reuses `n1/0`, so the number of registers does not grow with time. That login has a
+   higher turn, so the old cookie does not match it.
 
-- A register's name is `NODE/NUMBER`. Variables call it `register`.
-- A record's name is `NODE/NUMBER/TURN`. Parameters call it `name`. A cookie refers to this name, so
-  an old cookie never matches a later login in the same register.
-
-A logout normally removes the record from its register. If this node cannot write the register, the
-node instead adds the login to the list of revoked IDs in `rs3gw.people.sources`, which `read`
-checks at each use of a login.
+In the code, `register` is a name such as `n1/0`, and `name` is a record's name, with the turn.
+`LOGINS`, at the end of this file, declares the registers and reads them.
 """
 
 import hashlib
@@ -87,10 +86,10 @@ def create(record: LoginRecord) -> str:
         # for all changes that belong to no bucket, and is held until the transaction ends.
         lock_shard(CONTROL_SHARD)
         register = _free_register(record["username"])
-        former = LOGINS.read(register)
+        previous_value = LOGINS.read(register)
         # A node that was restored from a backup may have forgotten its latest turns. Using the time
         # keeps it from repeating one of them.
-        turn = max(former["turn"] + 1 if former else 0, now_ms)
+        turn = max(previous_value["turn"] + 1 if previous_value else 0, now_ms)
         _write(register, LoginValue(turn=turn, expires_ms=expires_ms, record=record))
         return f"{register}/{turn}"
     # The write was refused.
@@ -131,26 +130,28 @@ def read(name: str) -> LoginRecord | None:
     if value is None:
         return None
     # The turn is also the time of the login, so this refuses a login from before the last restore.
-    if value["turn"] < _restored_ms():
+    if value["turn"] < _last_restore_ms():
         return None
-    is_revoked = sources.has_ended([_source_of(name)])
+    # `sources` keeps the list of revoked IDs.
+    is_revoked = sources.has_ended([_revocation_id(name)])
     return None if is_revoked else _valid_record(value)
 
 
-def _restored_ms() -> float:
+def _last_restore_ms() -> float:
     """Return when this node or its region was last restored from a backup, in Unix milliseconds.
 
     Logins from before that time are refused, because the backup lacks the later logouts.
     The result is 0 if no restore is noted.
     """
-    # A restored node has this mark until an operator confirms that the node replaces the original.
-    # `mark.since` is a Unix time in seconds.
+    # Case 1: This node was restored, and no operator has confirmed the restore yet. Until then the
+    # node has a mark, whose `since` is a Unix time in seconds.
     mark = node_confirmation.unconfirmed_mark()
     node_restored_ms = 1000 * mark.since if mark else 0
-    # The confirmation removes that mark. Unless running members will tell the node of the later
-    # logouts, the confirmation also begins a new instance of the region, which all nodes learn of.
+    # Case 2: A restore was confirmed, which removes the mark. All nodes learn the time of that
+    # confirmation as `begun_ms`. It is not recorded if running nodes can supply the later logouts.
     confirmed_ms = region_instance.own().begun_ms
-    # If a whole region was restored as one node, that time is kept with its removed members.
+    # Case 3: The whole region was restored as a single node. Such a restore removes the other nodes
+    # from the cluster, so the time of those removals is the time of the restore.
     region_restored_ms = cluster.snapshot().removals.restored_ms
     return max(node_restored_ms, confirmed_ms, region_restored_ms)
 
@@ -177,11 +178,11 @@ def end(name: str) -> None:
         with suppress(WriteRefused):
             if value["record"]:
                 _write(register, {**value, "record": None})
-            # The register is empty now, or an earlier logout has emptied it.
+            # The register is empty, so the logout is done. A refused write skips this `return`.
             return
     # This node has not heard of the login, or the write was refused. So revoke the login's ID. The
     # other nodes hear of that as soon as this node reaches them.
-    sources.end(_source_of(name))
+    sources.end(_revocation_id(name))
 
 
 def _find(name: str) -> tuple[str, LoginValue | None]:
@@ -196,8 +197,8 @@ def _find(name: str) -> tuple[str, LoginValue | None]:
     return register, None
 
 
-def _source_of(name: str) -> str:
-    """Return the ID that stands for a login in the list of revoked IDs, which `sources` keeps."""
+def _revocation_id(name: str) -> str:
+    """Return the ID that stands for a login in the list of revoked IDs."""
     return hashlib.sha256(f"login/{name}".encode()).hexdigest()
 
 
@@ -214,7 +215,7 @@ def _write(register: str, value: LoginValue) -> None:
     transaction.on_commit(partial(write_modes.wait_for_members, event))
 
 
-def _keeps(current: LoginValue | None, other: LoginValue | None) -> bool:
+def _keeps_current_value(current: LoginValue | None, other: LoginValue | None) -> bool:
     """Return whether a register keeps its `current` value although a later write, `other`, arrives.
 
     The replication calls this to resolve a conflict, in which the later write would otherwise win.
@@ -230,6 +231,8 @@ def _keeps(current: LoginValue | None, other: LoginValue | None) -> bool:
     return is_current_logout and not is_other_logout
 
 
-# `forgets_values` keeps former values out of the registers' history, and `is_listed=False` keeps
-# the registers out of the admin's list of settings. This comes last because it needs `_keeps`.
-LOGINS = registers.Kind("login", LoginValue, keeps=_keeps, forgets_values=True, is_listed=False)
+# The registers stay within the region, because no `sharing` is given. `forgets_values` keeps former
+# values out of their history, and `is_listed=False` keeps them out of the admin's list of settings.
+LOGINS = registers.Kind(
+    "login", LoginValue, keeps=_keeps_current_value, forgets_values=True, is_listed=False
+)

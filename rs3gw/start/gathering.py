@@ -1,21 +1,19 @@
 """Examines a node's folders, settings and database when the node starts, and changes nothing.
 
-The result is an `Evidence`, whose fields `core.evidence` explains. From it, `core.verdict` decides
-whether to create, upgrade, recover or serve the node, or to refuse, and `carrying_out` does that.
+A node must not start on the wrong data, for example on an empty database while its drives (the
+folders for its objects) have data, or as a clone of a node that still runs. This module only
+collects the facts, in an `Evidence`. From those, `core.verdict` decides whether to create, upgrade,
+recover or serve the node, or to refuse the start. `core.evidence` describes every field.
 
-The evidence is read in two stages: `read_files` looks at folders and settings, and `add_database`
-opens the database. A server runs the second stage in a child process, so that its main process,
-which forks later, has not opened the database.
+The facts are read in two stages, and `gather` runs both:
 
-These terms recur:
+1. `read_files` examines the data directory and the drives. It then looks for mistakes in the
+   settings, for peers (other members of the node's cluster), and for signs of a restore or a copy.
+2. `add_database` opens the database, and finds out whose it is and whether it needs migrations. It
+   then looks for further signs of a restore or a clone, and compares the database with the drives.
 
-- A `Way` is the command that asks for the start, such as `serve` or `backup restore`.
-- A *drive* is a folder in which the node may store objects. Once the node has entered a drive in
-  its list of disks, the drive is called a *disk*. A *silent* drive has not answered in time.
-- A *folder* is a drive or the data directory. It `is_unknown` if it could not be examined. Its
-  `holder` describes the running process that has locked it, and is "" if there is none.
-- The *index* is the metadata of all objects in the database. A node without peers (other members of
-  its cluster) can keep a backup of the index on its drives.
+A server runs the second stage in a child process, so that its main process, which forks later, has
+not opened the database.
 """
 
 import os
@@ -66,7 +64,7 @@ BITNAMI_VOLUME = Path("/bitnami/minio/data")
 
 
 def gather(way: Way) -> Evidence:
-    """Return all the evidence, read in this process."""
+    """Return all the evidence for a start by the command `way`, such as `serve`."""
     return add_database(read_files(way))
 
 
@@ -78,7 +76,7 @@ def read_files(way: Way) -> Evidence:
     """
     # Read the node's name and IDs from the file again, and not from an earlier call's cache.
     identity.load.cache_clear()
-    expects_disk_at = _drive_paths()
+    expects_disk_at = _disk_expected_by_path()
     data_dir, drives = folders.look_at_node(
         settings.RS3GW_DATA_DIR, [Path(path) for path in expects_disk_at], drive_seconds_max()
     )
@@ -93,6 +91,7 @@ def read_files(way: Way) -> Evidence:
         ),
     )
     if data_dir.is_unknown:
+        # The data directory is not mounted, cannot be read or does not answer.
         return evidence
     setting_facts = _read_settings(evidence)
     # `name_problem` is a message that says why the node's stored identity cannot be used, or "".
@@ -119,7 +118,7 @@ def add_database(evidence: Evidence) -> Evidence:
             # These facts are optional, because a node must be able to start even if a page of its
             # database is damaged. After an error, the results of both calls are dropped.
             with suppress(DatabaseError):
-                evidence = _add_stamps(_add_membership(evidence))
+                evidence = _add_folder_ages(_add_restore_and_clone_signs(evidence))
     except database_checks.UnusableDatabase as error:
         return replace(evidence, database=replace(evidence.database, problem=error.message))
     except DatabaseError as error:
@@ -129,14 +128,19 @@ def add_database(evidence: Evidence) -> Evidence:
 
 
 def drive_seconds_max() -> float:
-    """Return how many seconds a start waits for a drive before the drive counts as silent."""
+    """Return how many seconds a start waits for a drive to answer; a slower drive is *silent*."""
     return float(max(settings.RS3GW_DISK_TIMEOUT_SECONDS, 2.0))
 
 
-def _drive_paths() -> dict[str, bool]:
+def _disk_expected_by_path() -> dict[str, bool]:
     """Map the path of each of the node's drives to whether a set-up disk is expected there.
 
-    The paths come from the setting RS3GW_BODY_DIRS and from the node's list of disks.
+    A *disk* is a drive that the node has entered in its `disk_list`. The cases are:
+
+    - A drive that only the setting RS3GW_BODY_DIRS names: False.
+    - A `NEW` disk, which has not been set up yet: False.
+    - An `UNUSED` disk: True if the setting still names it, and otherwise left out.
+    - Any other disk: True.
     """
     if settings.IS_REHEARSAL:
         # A rehearsal tries out the restore of a backup, which may name the drives of the real node.
@@ -146,15 +150,17 @@ def _drive_paths() -> dict[str, bool]:
     # If the list of disks cannot be read, the node reports that later, when it checks its disks.
     with suppress(OSError, DiskError):
         for disk in disk_list.all_disks():
-            # A disk that is no longer used counts only if the settings still name it. A new disk
-            # has not been set up yet, so nothing is expected at its path.
             if disk.path and (disk.path in paths or disk.use is not DiskUse.UNUSED):
                 paths[str(Path(disk.path))] = disk.use is not DiskUse.NEW
     return paths
 
 
 def _read_settings(evidence: Evidence) -> Settings:
-    """Return what the settings say, and which likely mistakes they contain."""
+    """Return what the settings say, and which likely mistakes they contain.
+
+    Three of the facts concern MinIO, because a node can replace a MinIO server and take over its
+    drives. Each text in the result is "" if there is nothing to report.
+    """
     name_problem = ""
     try:
         # Load the node's stored name and IDs only to see whether that fails. A new node has none.
@@ -164,20 +170,24 @@ def _read_settings(evidence: Evidence) -> Settings:
         name_problem = error.message
     all_folders = (evidence.data_dir, *evidence.drives)
     own_paths = [folder.path for folder in all_folders if not folder.is_unknown]
-    has_secret = cluster_conf.is_enabled() and settings.RS3GW_CLUSTER_SECRET
+    has_cluster_secret = cluster_conf.is_enabled() and settings.RS3GW_CLUSTER_SECRET
     # A node that has joined by token needs no cluster secret in its settings: it keeps the secret
     # in an encrypted file, the join grant.
     has_grant = join_grant.exists(settings.RS3GW_DATA_DIR)
     return Settings(
+        # Whether the node's secret key is set, or stored in the data directory.
         has_key=not settings.RS3GW_LACKS_KEY,
-        cluster_id=cluster_conf.cluster_id() if has_secret else "",
-        lacks_cluster_secret=cluster_conf.is_enabled() and not (has_secret or has_grant),
+        cluster_id=cluster_conf.cluster_id() if has_cluster_secret else "",
+        lacks_cluster_secret=cluster_conf.is_enabled() and not (has_cluster_secret or has_grant),
         name_problem=name_problem,
+        # Whether the node is to take over MinIO's drives.
         takes_over=bool(settings.RS3GW_MINIO_DRIVES),
-        # The message about the first folder that MinIO would show as a bucket, and could erase.
+        # A message if a folder of the node lies where MinIO would take it for a bucket, and could
+        # erase it.
         unsafe_folder=next(iter(minio_drives.why_any_is_unsafe(own_paths)), ""),
         unread_file=_unread_settings_file(),
         other_volume="" if settings.RS3GW_MINIO_DRIVES else _other_volume_of_minio(own_paths),
+        # The shell command that a refusal suggests for recovering the node from its drives.
         recovery_command=newer_index.recovery_command(),
     )
 
@@ -257,17 +267,18 @@ def _read_history() -> History:
 
 
 def _read_database(evidence: Evidence) -> Database:
-    """Open the database and return its state.
+    """Return whose the database is, whether it needs migrations, and whether it is out of date.
 
-    `contents` says whether the database is this node's own, another's, empty or damaged. `tables`
-    says whether it needs migrations. `newer_index` is set if the drives have a newer index.
+    A node without peers can back up its *index*, the metadata of all objects in the database, to
+    its drives. The database is out of date if the drives have a newer index.
     """
+    # This opens the database, unless it is an SQLite file that does not exist.
     state = newer_index.database_state()
-    # `state` is an enum whose members have the same names as those of `Contents`. The tables count
-    # as outdated until it is known that no migration is pending.
+    # `state` says whether the database is this node's own, another's, empty or damaged, with the
+    # same names as `Contents`. `Tables.OLDER` means that migrations are needed, and is the default.
     database = replace(evidence.database, contents=Contents[state.name], tables=Tables.OLDER)
     if state is newer_index.Database.DAMAGED:
-        # A damaged database cannot be asked for its migrations.
+        # A damaged database cannot be asked for its migrations, so none count as pending.
         database = replace(database, tables=Tables.CURRENT)
     elif connection.connection is not None:
         # The database is open, so it exists. Asking a missing SQLite file would create it.
@@ -284,34 +295,37 @@ def _read_database(evidence: Evidence) -> Database:
     return replace(
         database,
         newer_index=newer_index.describe_if_newer(state, paths),
+        # Whether the data directory records that the drives have a backup, even if none is found.
         expects_backups=bool(index_copies.load().copies),
     )
 
 
-def _add_membership(evidence: Evidence) -> Evidence:
-    """Add to the history whether the node was restored, and whether its original still runs.
+def _add_restore_and_clone_signs(evidence: Evidence) -> Evidence:
+    """Return the evidence with two signs that the node was restored or cloned.
 
-    The original is the node of which this one may be a clone. Both facts follow from the node's own
-    row in the table of the cluster's members. If the row has another address than the settings, a
-    request to that former address finds out whether the original still answers there.
+    The cluster's table of members has a row for this node, with its writer ID (`actor`) and its
+    address. Each sign is a difference between that row and the present:
+
+    - `was_restored`: The node has another writer ID, and has never completed a start in this data
+      directory. A restore gives a node a new ID, so this reveals a restore that left no mark.
+    - `original_at`: The node has another address, and a node of the same name still answers at the
+      former address. This node is then a clone of that original.
     """
     row, history = member_table.own_row(), evidence.history
     if row is None:
         return evidence
-    # `actor` is the ID under which a node writes; in the row, 0 means that none is recorded. A
-    # restore gives the node a new ID, and builds before commit 1901a5e7 left no other sign of a
-    # restore. So a row with another ID shows that such a build has restored the node, and that the
-    # node has not run since.
+    # In the row, an `actor` of 0 means that no writer ID is recorded.
     was_restored = not history.has_run and row.actor not in {0, identity.load().actor}
-    # A cloned machine has files that look the same as before, but it has a new address.
     has_moved = str(row.address) not in {"", settings.RS3GW_CLUSTER_ADVERTISE_ADDR}
-    # There is no need to ask if the node is already suspected of being a copy. Only a server that
-    # is really about to start asks, so not one whose folder a running process has locked.
-    is_in_doubt = history.is_marked or history.stays_unconfirmed or bool(history.copy_reason)
-    may_ask = evidence.way.serves and not evidence.data_dir.holder and not is_in_doubt
+    # The former address is asked only if the node is not suspected of being a copy already, and a
+    # server is really about to start. `holder` is set if a running process has locked the folder.
+    is_suspected_copy = history.is_marked or history.stays_unconfirmed or bool(history.copy_reason)
+    may_ask_former_address = (
+        evidence.way.serves and not evidence.data_dir.holder and not is_suspected_copy
+    )
     original_at = ""
     # The request has to be signed, so it needs a key.
-    if has_moved and may_ask and cluster_conf.initial_signing_key():
+    if has_moved and may_ask_former_address and cluster_conf.initial_signing_key():
         # Any result but `ORIGINAL` leaves `original_at` empty, so the node counts as no clone.
         is_original = readmission.identify_node_at(str(row.address)) == Occupant.ORIGINAL
         original_at = str(row.address) if is_original else ""
@@ -320,14 +334,15 @@ def _add_membership(evidence: Evidence) -> Evidence:
     )
 
 
-def _add_stamps(evidence: Evidence) -> Evidence:
-    """Add whether each folder is older or newer than the database, according to its stamp file.
+def _add_folder_ages(evidence: Evidence) -> Evidence:
+    """Return the evidence with each folder's `age`: whether it is older or newer than the database.
 
-    A stamp file has a generation number, which is compared with the number that the database
-    expects. This is skipped while a node runs on the folders, because that node keeps rewriting the
-    stamps. Silent drives are left out.
+    The data directory and each drive have a *stamp*, a file with a generation number that the
+    database records too. If somebody puts back an old copy of a folder or of the database, the
+    numbers differ. Silent drives are left out.
     """
     if evidence.data_dir.holder:
+        # A running node has locked the folders, and keeps rewriting the stamps.
         return evidence
     data_dir = replace(evidence.data_dir, age=disk_stamps.age_of_data_directory())
     # For each drive's path: its age, and whether the node that wrote its stamp had no peers.

@@ -47,10 +47,10 @@ def current() -> Sharing:
         node.node_id: own_hardware if node.is_self else _announced_hardware(node)
         for node in members
     }
-    assumed = frozenset(name for name, hardware in announced.items() if hardware is None)
-    known = {name: hardware for name, hardware in announced.items() if hardware is not None}
-    # Each guess goes into `known`, where later guesses may use it. The fixed order lets all nodes
-    # come to the same result.
+    assumed = frozenset(node_id for node_id, hardware in announced.items() if hardware is None)
+    known = {node_id: hardware for node_id, hardware in announced.items() if hardware is not None}
+    # Guess the hardware of the members that have no label or are down. Each guess goes into
+    # `known`, where later guesses may use it. The fixed order gives all nodes the same result.
     for node in sorted(members, key=lambda member: member.node_id):
         if node.node_id in assumed:
             known[node.node_id] = _hardware_of_twin(node, members, known) or _unshared_hardware(

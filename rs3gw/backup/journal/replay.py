@@ -64,6 +64,7 @@ class FoundJournal:
         disk_keys: The secrets with which the node may have encrypted its backups on these disks.
             Records that none of them opens count as missing.
         backed_up: For the path of each disk with a backup, the last position in that backup.
+            `continuation` needs at least one entry.
     """
 
     def __init__(
@@ -99,17 +100,16 @@ class FoundJournal:
         # A chain is a series of records, each of which begins where the one before it ends. There
         # may be several chains from `after`, because the records of all disks are pooled here.
         chains = Chains(after, readable)
-        # `chains.reaches` accepts the end of every record in a chain. `chains.end` is stricter: a
-        # large change may fill several records, and `end` never lies in the middle of such a
-        # change. Without a complete change, `end` equals `after`.
+        # A large change may fill several records. `end` is the end of the last complete change that
+        # a chain reaches, or `after` if there is no such change.
         end = chains.end()
         if end < until:
             # The backup has some rows as new as `until`. A replay that ends earlier would mix older
             # rows with those, so nothing is replayed.
             return Continuation(end=after, doubt=self._describe_gap(after))
-        # Look for proof of later changes: a newer backup, or a later record that lies beyond a gap
-        # or cannot be decrypted. A later record that the chain does reach is no such proof: it
-        # belongs to a large change whose last record is not there.
+        # Changes after `end` are lost if there is a newer backup, or a later record that lies
+        # beyond a gap or cannot be decrypted. A later record that a chain does reach does not
+        # count: it only begins a large change whose last record is not there.
         has_newer_backup = max(self._backed_up.values()) > end
         has_later_changes = has_newer_backup or any(
             not chains.reaches(record.span.last) or not self._can_decrypt(record)

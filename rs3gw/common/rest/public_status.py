@@ -26,7 +26,7 @@ class PublicStatus:
 
 
 def is_open(view: object, method: str | None) -> bool:
-    """Return whether a request needs no login: it reads a status URL, and the setting is on."""
+    """Return whether a request needs no login, because it reads a status URL that is public."""
     is_read = method in ("GET", "HEAD")
     return bool(settings.RS3GW_PUBLIC_STATUS and is_read and isinstance(view, PublicStatus))
 

@@ -61,8 +61,8 @@ class Source(Protocol):
     def keys_below(self, key: str) -> list[list[ListedVersion]] | None:
         """Return the keys that an object hides from the listing; None if the source cannot tell.
 
-        MinIO does not list a key such as `a/b` while an object `a` exists. So `keys_below("a")`
-        returns the versions of `a/b`, and one further list of versions for each other hidden key.
+        MinIO does not list a key such as `a/b` while an object `a` exists. The result has one list
+        of versions for each hidden key, so `keys_below("a")` includes the list for `a/b`.
         """
 
     def head(self, key: str, version_id: str = "") -> SourceObject | None:
@@ -100,7 +100,7 @@ class Source(Protocol):
         """
 
     def read_for_client(self, listed: ListedVersion, start: int, length: int) -> Iterator[bytes]:
-        """Yield a range like `read`, for a caller that sends the bytes straight to a client.
+        """Yield a range of a version, like `read`, for sending straight to a client.
 
-        That caller does not verify the bytes, so a source that is able to check them does so.
+        The caller does not verify the bytes, so a source that is able to check them does so.
         """
