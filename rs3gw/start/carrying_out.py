@@ -1,17 +1,21 @@
 """Does the work of starting a node: creates, migrates, recovers or opens its data.
 
-A start has three steps, which `starting` runs in order:
+This is the last step of a start. `starting` has collected facts about the node's folders and
+database (the `Evidence`), and has decided from them what to do (the `Verdict`). It now calls
+`carry_out`, which acts on the verdict's `Action`:
 
-1. `gathering` examines the node's folders and database, and returns the `Evidence`.
-2. `core.verdict` decides from the evidence what to do, and returns a `Verdict` with an `Action`.
-3. `carry_out`, in this module, does what the verdict says. The folders are locked by then.
+    CREATE      Make the data directory and the tables, and then open the node.
+    TAKE_OVER   The same, for a new node on the drives of a stopped MinIO server.
+    JOIN        Only make the data directory. Joining the cluster is left to the caller.
+    UPGRADE     Only migrate the tables. The caller then gets a new verdict.
+    RECOVER     Only restore the index (the database of objects) from its backup on the disks.
+    any other   Open the existing node. This is the ordinary start.
 
-The verdict may also have a `Doubt`: a reason to believe that the node's data is a copy, or was
-restored from a backup. The original node might then still be running. So the node is marked as
-*unconfirmed*, and deletes and sends nothing until an operator confirms it.
+To *open* a node is to make it ready for work; see `_open_node`.
 
-The *index* is the metadata of all objects, in the database. A node without peers can keep backups
-of the index on its object disks (also called drives), with a *journal* of the later changes.
+The verdict also has a `doubt` if the node's data may be a copy, or was restored from a backup. The
+original node might then still be running. So the node is marked as *unconfirmed*, and deletes and
+sends nothing until an operator confirms it.
 """
 
 import logging
@@ -49,7 +53,7 @@ Say = Callable[[str], None]
 
 
 class Next(Enum):
-    """What the caller must do after an action that has made the evidence out of date."""
+    """The caller's next step after an action that has made the evidence out of date."""
 
     # Gather the evidence again, and ask for a new verdict.
     ASK_AGAIN = auto()
@@ -59,7 +63,7 @@ class Next(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Started:
-    """The result of a finished start, with the credentials that it has created for the operator.
+    """The result of a finished start, with the credentials that were created for the operator.
 
     Attributes:
         admin_user: The name of the new admin; "" if no admin was created.
@@ -74,15 +78,15 @@ class Started:
 
 
 def carry_out(evidence: Evidence, verdict: Verdict, say: Say) -> Started | Next:
-    """Do what the verdict says, as far as the command that starts the node needs it.
+    """Carry out the verdict's action, as far as the running `rs3gw` command needs.
 
-    `evidence.way` is that `rs3gw` command, and decides how much is done:
+    `evidence.way` names that command, and limits how much is done:
 
-    - `backup restore` needs nothing from here.
-    - A join, `migrate` and other offline commands (`Way.COMMAND`) only get a data directory.
-    - All other commands also get migrated tables and a node that is ready for work.
-    - Commands that create what is missing (`way.initialises`), such as `serve --init`, also get the
-      first admin and the first access key.
+    - `Way.RESTORE` (`backup restore`) needs nothing from here.
+    - `Way.MIGRATE` and other offline commands (`Way.COMMAND`) only get a data directory.
+    - All other commands also get migrated tables and an open node.
+    - If `way.initialises`, as for `serve --init`, the node also gets its first admin and its first
+      S3 access key.
 
     Returns:
         `Started` if the start is finished, or else what the caller must do next.
@@ -91,21 +95,20 @@ def carry_out(evidence: Evidence, verdict: Verdict, say: Say) -> Started | Next:
     if way is Way.RESTORE:
         return Started(action=action)
     if action is Action.RECOVER:
-        # After a failure, `starting` asks for a new verdict as if the command were `serve --init`.
-        # That command never recovers by itself, so the recovery is not tried again.
+        # A failure causes no loop: `starting` sees to it that the next verdict is not `RECOVER`.
         is_recovered = _recover_index(say)
         return Next.RESTART if is_recovered else Next.ASK_AGAIN
     if settings.RS3GW_MINIO_DRIVES and way.initialises:
         # The node takes over the drives of a stopped MinIO server. Load MinIO's file of variables
         # into the environment, as MinIO does when it starts.
         minio_variables.resolve()
-    # `minio_key` is MinIO's root user and password if they become the first access key, and else
-    # two empty strings. Read them now, so that invalid values fail the start before the admin is
-    # created. After that, a failure would lose the admin's generated password, which is shown once.
-    minio_key = first_key.from_minio() if way.initialises else ("", "")
+    # MinIO's root user and password may become the first access key; if not, both are "". Read them
+    # now, so that invalid values fail the start before the admin is created. A later failure would
+    # lose the admin's generated password, which is shown only once.
+    minio_credentials = first_key.from_minio() if way.initialises else ("", "")
     # `is_new` means that the data directory has no identity file of a node yet.
-    if evidence.is_new and not _prepare_data_directory(evidence, action, say):
-        # Another process has stored a different secret key first, which this process must read.
+    if evidence.is_new and not _try_set_up_data_directory(evidence, action, say):
+        # Another process has stored a different `SECRET_KEY` first. Restart to read that key.
         return Next.RESTART
     if verdict.doubt and not evidence.is_new:
         # A new node is marked later, in `_open_node`, once it has an identity.
@@ -122,9 +125,9 @@ def carry_out(evidence: Evidence, verdict: Verdict, say: Say) -> Started | Next:
     if not way.initialises:
         return Started(action=action)
     admin_user, admin_password = first_login.ensure_admin()
-    # A command that runs the server (`way.serves`) may create the key later, after it has asked the
-    # other nodes whether the cluster has one.
-    key = first_key.ensure(minio_key, may_defer=way.serves)
+    # A command that runs the server (`way.serves`) may create the access key later, after it has
+    # asked the other nodes whether the cluster has one.
+    key = first_key.ensure(minio_credentials, may_defer=way.serves)
     return Started(action=action, admin_user=admin_user, admin_password=admin_password, key=key)
 
 
@@ -139,18 +142,17 @@ def make_data_directory() -> None:
         ) from None
 
 
-def _prepare_data_directory(evidence: Evidence, action: Action, say: Say) -> bool:
-    """Create a new node's data directory, test its file system, and store the generated secret key.
+def _try_set_up_data_directory(evidence: Evidence, action: Action, say: Say) -> bool:
+    """Create a new node's data directory, test its file system, and store the `SECRET_KEY`.
 
     Before a takeover of MinIO's drives, this also checks that the takeover is possible.
 
     Returns:
-        False if another process has stored a different key first. This process must then restart,
-        to read that key.
+        False only if another process has stored a different `SECRET_KEY` first. Failures raise.
     """
     data_dir = settings.RS3GW_DATA_DIR
-    # `migrate` on a database that RS3GW_DATABASE_URL names needs the data directory only if the
-    # database's file is in it.
+    # `is_named` means that RS3GW_DATABASE_URL is set. `migrate` then needs the data directory only
+    # if the database's file is in it.
     if evidence.way is Way.MIGRATE and evidence.database.is_named:
         if Path(connection.settings_dict["NAME"]).is_relative_to(data_dir):
             make_data_directory()
@@ -176,7 +178,7 @@ def _prepare_data_directory(evidence: Evidence, action: Action, say: Say) -> boo
 
 
 def _recover_index(say: Say) -> bool:
-    """Restore a lost or outdated index from the disks, and return whether that has succeeded.
+    """Restore a lost or outdated index from the disks, and return True on success.
 
     The index is restored only if the disks provably have every acknowledged write.
     """
@@ -193,7 +195,7 @@ def _recover_index(say: Say) -> bool:
 
 
 def _mark_unconfirmed(doubt: Doubt) -> None:
-    """Mark the node as unconfirmed, and record where its data directory is now.
+    """Mark the node as unconfirmed, and record the location of its data directory.
 
     A later start compares the recorded location with the actual one to detect a copied directory.
     """
@@ -208,10 +210,9 @@ def _mark_unconfirmed(doubt: Doubt) -> None:
 
 
 def _open_node(evidence: Evidence, verdict: Verdict) -> None:
-    """Make the node ready for work: set up its identity and clock, and check its disks.
+    """Make the node ready for work: set up its identity and clock, and allow for its downtime.
 
-    This also records that the node may have missed writes while it was down, and schedules the
-    search for files that the index does not know.
+    A node that is going to serve requests also checks its disks, and takes the `serving_steps`.
     """
     identity.ensure()
     # `FORMER` means that an earlier database of this data directory has been put back.
@@ -227,50 +228,50 @@ def _open_node(evidence: Evidence, verdict: Verdict) -> None:
         for warning in report.warnings(evidence):
             logger.warning("%s", warning)
         disk_probes.check_all()
-    # The result is not needed. The call opens the file with the journal's state, which the node's
-    # processes share. That must happen before the node serves, because only then can a process tell
-    # that the state is left over from an earlier run.
+    # Discard the last run's state of the journal, the log of changes since the index's backup. The
+    # call does that as a side effect of opening the state's file, but only while no process serves
+    # this node. An unusable file does not stop the start, since each later call tries again.
     with suppress(OperationalError):
         index_copies.may_have_journal()
-    # Record the time from the database's newest write until now. If the database is an old copy,
-    # the writes that it lacks were made in that gap. Both calls must come before any new write.
+    # The database may have been replaced by an old copy while the node was down. Before any new
+    # write, record the period whose writes it would then lack, and schedule a search of the disks
+    # for the files of those writes.
     unseen_writes.record_gap()
     unknown_report.plan_search()
     if evidence.way.serves:
-        _hold_unconfirmed_node()
+        _separate_from_original_if_unconfirmed()
         serving_steps.prepare()
 
 
-def _hold_unconfirmed_node() -> None:
+def _separate_from_original_if_unconfirmed() -> None:
     """Keep an unconfirmed node from acting as its original, and warn the operator.
 
-    This runs before the ports open, and does nothing on a confirmed node. An unconfirmed node stops
-    relying on the backups on its disks, which may belong to another database. If the node does not
-    share its database with the original, it also turns the journal off. A copy without peers then
-    takes a new writer ID too.
-
-    A rehearsal is a node that was restored only to test a backup. It just gets a warning.
+    The original is the node from which this node was copied or restored. This function runs before
+    the ports open.
     """
+    # A rehearsal is a node that was restored only to test a backup.
     if node_confirmation.is_rehearsal():
         logger.warning("this node is a rehearsal. %s", rehearsal_mark.EFFECT)
         return
-    # The mark is the stored record that the node is unconfirmed.
+    # The mark is the stored record that the node is unconfirmed. A confirmed node has none.
     mark = node_confirmation.unconfirmed_mark()
     member_row = member_table.own_row()
     if mark is None:
         return
-    # Save the address of the original node, from which this node was copied or restored. The node's
-    # row in the table of members still has that address, but is about to get the new one.
+    # Save the original's address in the mark. This node's row in the cluster's table of members
+    # still has that address, but is about to get the new one.
     address = mark.original_address or ("" if member_row is None else str(member_row.address))
     # `obstacle` is the reason why the last attempt to confirm the node failed. Clear it, so that
     # the other nodes are asked again. With `is_update`, nothing is saved if the node has been
     # confirmed meanwhile.
     node_confirmation.save(replace(mark, obstacle="", original_address=address), is_update=True)
+    # Stop relying on the backups on the disks, which may belong to another database.
     opening.give_up_backups()
-    if _has_own_database():
-        # Stop numbering changes for the journal. Otherwise an outdated database would soon reach
-        # the journal's last number on the disks, and no longer be recognised as outdated.
+    if _is_database_in_data_directory():
+        # Turn the journal off. It numbers the changes, so an outdated database would otherwise soon
+        # reach the last number on the disks, and no longer be recognised as outdated.
         opening.end()
+        # A copy takes a new writer ID here. A member of a cluster leaves that until it joins.
         confirming.renew_shared_writer_id()
     logger.warning(
         "this node is unconfirmed. %s %s %s",
@@ -280,10 +281,10 @@ def _hold_unconfirmed_node() -> None:
     )
 
 
-def _has_own_database() -> bool:
-    """Return whether the database is a file in the data directory, and so is not the original's.
+def _is_database_in_data_directory() -> bool:
+    """Return whether the database is an SQLite file in the data directory.
 
-    False means only that the original node may be using the same database, as with PostgreSQL.
+    Any other database, such as PostgreSQL, may be in use by the original node too.
     """
     name = str(connection.settings_dict["NAME"])
     return connection.vendor == "sqlite" and name.startswith(f"{settings.RS3GW_DATA_DIR}/")

@@ -42,7 +42,7 @@ SMALL_BODIES = "storage.inlinebody"
 NOTES_PER_RECORD = 900
 # The most notes that one transaction deletes, so that the write lock is held only briefly.
 NOTES_PER_DELETE = 5000
-# The label that tells the journal's triggers from other triggers on the same tables.
+# The name that tells the journal's triggers from other triggers on the same tables.
 _PURPOSE = "journal"
 # In the table of notes, `source` names the changed row's model, and `row_key` is its primary key.
 _LAST_POSITION = "SELECT MAX(id) FROM storage_journalnote WHERE id > 0 AND id <= %s"
@@ -166,7 +166,7 @@ def has_backlog(position: int) -> bool:
 
 
 def trim(position: int) -> None:
-    """Delete the notes before `position`, up to which the journal has been written.
+    """Delete the notes before `position`, the position that the journal has reached.
 
     The deleting stops once at most `NOTES_PER_RECORD` such notes are left, so that an idle node
     does not write to its disk.
@@ -241,23 +241,23 @@ def _snapshot(reader: Any) -> Iterator[None]:
 def _changes(reader: Any, notes: Sequence[database.Row]) -> Changes:
     """Read the rows that these notes name, and the small bodies that those rows refer to."""
     keys = defaultdict[str, set[Any]](set)
-    for _, table, key in notes:
-        # A placeholder from `set_positions` names no table.
-        if table:
-            keys[table].add(_query_of(table).key_type(key))
+    for _, label, key in notes:
+        # A placeholder from `set_positions` has no label.
+        if label:
+            keys[label].add(_query_of(label).key_type(key))
     # The primary key of a small body is its hash.
     body_hashes = keys.pop(SMALL_BODIES, set())
     changes = Changes()
-    for table, row_keys in keys.items():
+    for label, row_keys in keys.items():
         # A key for which no row is found stands for a deleted row.
-        rows = _rows(reader, table, row_keys)
-        changes[table] = TableChanges(keys=list(row_keys), rows=rows)
-        can_refer_to_bodies = table in body_references.TABLES
+        rows = _rows(reader, label, row_keys)
+        changes[label] = TableChanges(keys=list(row_keys), rows=rows)
+        can_refer_to_bodies = label in body_references.TABLES
         if can_refer_to_bodies:
             # Add the small body of each changed row, even if that body has no note. The journal is
             # replayed on top of a backup, and a backup omits the bodies that were unused when it
             # was made. A row may have begun to refer to such a body since.
-            hash_column = _query_of(table).columns.index("sha256")
+            hash_column = _query_of(label).columns.index("sha256")
             body_hashes.update(row[hash_column] for row in rows if row[hash_column])
     if body_hashes:
         body_rows = _rows(reader, SMALL_BODIES, body_hashes)
@@ -279,18 +279,18 @@ class _Query(NamedTuple):
 
 
 @cache
-def _query_of(table: str) -> _Query:
+def _query_of(label: str) -> _Query:
     """Return the query for the rows of the table with this model label."""
-    meta = tables.journaled_models()[table]._meta
+    meta = tables.journaled_models()[label]._meta
     columns = [str(field.column) for field in meta.concrete_fields]
     names = ", ".join(f'"{column}"' for column in columns)
     text = f'SELECT {names} FROM "{meta.db_table}" WHERE "{meta.pk.column}" IN'  # noqa: S608
     return _Query(text, columns, int if isinstance(meta.pk, models.IntegerField) else str)
 
 
-def _rows(reader: Any, table: str, keys: Collection[Any]) -> list[database.Row]:
-    """Return the rows of a table that have these primary keys."""
-    query, parameters = database.where_in(_query_of(table).text, (), list(keys))
+def _rows(reader: Any, label: str, keys: Collection[Any]) -> list[database.Row]:
+    """Return the rows with these primary keys from the table with this model label."""
+    query, parameters = database.where_in(_query_of(label).text, (), list(keys))
     return _fetch(reader, query, parameters)
 
 
@@ -303,14 +303,14 @@ def _fetch(reader: Any, query: str, parameters: Sequence[Any]) -> list[database.
     try:
         return list(raw.execute(query, parameters).fetchall())
     except sqlite3.OperationalError:
-        # Retry with lenient decoding, because a row with invalid UTF-8 must not stop the journal.
-        # The row's stored checksum still reveals the damage when the row is read later.
+        # sqlite3 raises this for invalid UTF-8, which must not stop the journal. Retry with lenient
+        # decoding. The row's stored checksum still reveals the damage when the row is read later.
         raw.text_factory = partial(bytes.decode, errors="replace")
         return list(raw.execute(query, parameters).fetchall())
 
 
 def _reader() -> BaseDatabaseWrapper:
-    """Return this process's separate connection for reading notes, and open it at first use."""
+    """Return this process's separate connection for reading notes, which opens at first use."""
     thread_connection = database.thread_connection()
     database_name = thread_connection.settings_dict["NAME"]
     reader = _readers.get(database_name)

@@ -1,4 +1,4 @@
-"""Lists the files that the admin serves as the manual, and gives each of them an address.
+"""Lists the files that the admin serves as the manual, and gives each file an address.
 
 The admin is the web interface for operators. A file's *name* is its path in the source tree, such
 as `docs/alerts.md` or `CHANGELOG.md`. Its *address* is the part of its URL after `/admin/docs/`,
@@ -59,7 +59,7 @@ def read(name: str) -> str:
 
 @cache
 def index_entries() -> Sequence[manual_index.Entry]:
-    """Return the pages that `INDEX` lists and this installation has, in the order of that list."""
+    """Return the pages that `INDEX` lists and this installation has, in the order of `INDEX`."""
     return [entry for entry in manual_index.entries(read(INDEX)) if entry.path in files()]
 
 

@@ -19,7 +19,9 @@ _review = cached_while_quiet(key_decisions.current)
 
 
 def findings() -> list[Finding]:
-    """Return up to three warnings, one for each of these fields of the review that is set.
+    """Return the warnings about the access keys and public buckets that came from MinIO.
+
+    Each of these fields of the review gives one warning if it is set:
 
     - `to_review` counts the keys and public buckets that work here, although MinIO may have refused
       them.

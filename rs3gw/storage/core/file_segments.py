@@ -61,9 +61,9 @@ class Cutter:
     """Makes the successive segments for some files of one body, which all have the same `k`.
 
     The checksums in a piece start from a *seed*, which is computed from the file's name and the
-    body's size. If the hash or the size is known only at the body's end, the cutter uses a
-    provisional seed. The checksums keep that seed for good, and no block is written again. Only the
-    header is replaced: the `Ending` has a new one, from which a reader can work out the seed.
+    body's size. But the name contains the body's hash, which may be known only at the body's end,
+    and so may the size. The cutter then uses a provisional seed for all blocks. The `Ending` has a
+    new header that records this seed, so no block must be written again.
 
     Args:
         name: The body's hash if it is known; otherwise a text that no other write uses, which takes
@@ -107,7 +107,7 @@ class Cutter:
         return Segment(offset, size_bytes, data, self._ending(sha256) if is_last else None)
 
     def _copy(self, chunks: Sequence[Block]) -> Mapping[Piece, Sequence[Block]]:
-        """Return the chunks as the data of every whole copy, and add them to its checksums."""
+        """Return the chunks as the data of every whole copy, and update the copies' checksums."""
         for chunk in chunks:
             self._copy_sums.update(chunk)
         return dict.fromkeys(self.files, chunks)
@@ -128,7 +128,7 @@ class Cutter:
 
     @property
     def _initial_header(self) -> bytes:
-        """The header with which each piece begins. It is final if hash and size were known."""
+        """The header with which each piece begins; final if hash and size were known."""
         return pieces.HEADER.pack(pieces.MAGIC, self._expected_bytes)
 
     def _ending(self, sha256: str) -> Ending:

@@ -1,4 +1,4 @@
-"""Decides whether an absent version was missed by an old import, or deleted by a client since.
+"""Decides whether an absent version was missed by an import, or deleted by a client since.
 
 An import copies the objects from the drives of a stopped MinIO into this cluster ("here"). Release
 0.5.0 did that without recording which versions had arrived. So a version may be on MinIO's drives,
@@ -29,7 +29,7 @@ class Absence(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EarlierImport:
-    """The facts that remain of an import from MinIO's drives that kept no record per version.
+    """The facts that remain of an import from MinIO's drives that has no record per version.
 
     Attributes:
         is_finished: Whether the import has run to its end. While an import is under way, the
@@ -42,8 +42,7 @@ class EarlierImport:
         failed_count: How many object keys the import could not copy.
         failed_keys: Those keys, or only the first of them if there were many.
         is_index_the_same: Whether the node still has the index (the database of objects) that the
-            import wrote to. False if the import did keep records and the node has lost them, as in
-            a restore without the index. Copied versions may then have been lost too, so their
+            import wrote to. If not, an absent version may have been lost with the index, so its
             absence does not prove a delete.
     """
 

@@ -1,4 +1,4 @@
-"""Checks that the bytes read from MinIO's drives are those that the client once uploaded.
+"""Checks that the bytes read from MinIO's drives are the bytes that the client uploaded.
 
 The import of a stopped MinIO rebuilds each object from erasure-coded shards on several drives.
 MinIO's checksums of the shards, and its parity shards, show only that each shard is intact. They do
@@ -24,7 +24,7 @@ from rs3gw.storage.core.checksums import Digests, checksum_of, gives_etag
 
 
 class Mismatch(ValueError):
-    """The bytes read from MinIO's drives differ from those that the client wrote to MinIO."""
+    """The bytes read from MinIO's drives differ from the bytes that the client uploaded."""
 
 
 class Verdict(NamedTuple):
