@@ -37,6 +37,7 @@ def buckets_by_rows(jobs: Iterable[Row], buckets: Iterable[Row]) -> list[str]:
     imports = (_progress_of(row) for row in jobs if row["kind"] == "import")
     incomplete_buckets = import_gaps.buckets_lacking_objects(imports)
     if not incomplete_buckets:
+        # Return early, because iterating over `buckets` may read rows from the backup.
         return []
     served_buckets = {row["name"] for row in buckets if row["state"] in _SERVED_STATES}
     return sorted(incomplete_buckets & served_buckets)

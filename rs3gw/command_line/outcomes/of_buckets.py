@@ -125,12 +125,11 @@ def _resolved_conflicts(result: Facts) -> Outcome:
     )
 
 
-def _backup_outcome_builder(lead: str) -> Callable[[Facts], Outcome]:
+def _backup_outcome_builder(sentence_start: str) -> Callable[[Facts], Outcome]:
     """Return a function that builds the outcome of a command that starts a backup on each node.
 
-    `lead` is the beginning of the sentence, to which the state of the new backup is appended. For
-    example, "The" gives "The new backup is not complete." Each node's problem and notes become
-    warnings.
+    The sentence consists of `sentence_start` and the state of the new backup, as in "The" + "new
+    backup is not complete". Each node's problem and notes become warnings.
     """
 
     def outcome(backups: Facts) -> Outcome:
@@ -139,14 +138,14 @@ def _backup_outcome_builder(lead: str) -> Callable[[Facts], Outcome]:
         files = [node["last_file"] for node in nodes]
         # `no_wait` is the command's option to return before the work has ended.
         if backups["no_wait"]:
-            state = "backup is made in the background"
+            sentence_end = "backup is made in the background"
         elif nodes and are_all_done:
             # `{files}` is a placeholder, which is later filled in from `more_facts`.
-            state = "new backup is written and checked: {files}"
+            sentence_end = "new backup is written and checked: {files}"
         else:
-            state = "new backup is not complete"
+            sentence_end = "new backup is not complete"
         return Outcome(
-            f"{lead} {state}.",
+            f"{sentence_start} {sentence_end}.",
             _BACKUP_STATUS,
             warnings=[
                 f"{node['node_id']}: {text}"
@@ -198,6 +197,7 @@ OUTCOMES: Outcomes = {
     ),
     "storage-classes change": _storage_class,
     "storage-classes delete": Outcome("Removed the storage class {name}.", _LIST_CLASSES),
+    # A node that was restored from a backup only reads from the endpoint until it is confirmed.
     "storage-classes confirm-restore": Outcome(
         "The restored node now writes and deletes at the endpoint of {name}.", _LIST_CLASSES
     ),
@@ -210,6 +210,7 @@ OUTCOMES: Outcomes = {
     "conflicts resolve": _resolved_conflicts,
     "backup schedule": _backup_outcome_builder("The schedule {name} is saved, and its"),
     "backup now": _backup_outcome_builder("The"),
+    # If a region runs twice, such as the original and a restored copy, each is an "instance".
     "backup take-over": _backup_outcome_builder(
         "This instance has taken over the schedule {name}, and its"
     ),

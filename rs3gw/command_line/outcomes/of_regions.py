@@ -1,33 +1,22 @@
 """Declares the messages of the commands for replication to other regions, and for fail-overs.
 
-After a change, a command of the `rs3gw` command line tells the user what is true now and what to do
-next. That message is an `Outcome`. `OUTCOMES` maps each command to its outcome, or to a function
-that builds the outcome from the *facts*. The facts are one mapping, of the command's arguments and
-the fields of the REST response from the node (the server).
+A *region* is a cluster of nodes at one site. Two regions that are paired can replicate in two ways.
+A *rule* copies one bucket. A *mirror* copies everything, on terms that one region offers and the
+other accepts. A *fail-over* makes the other region the main region, which takes the writes.
 
-`Outcome(sentence, next_step, ...)` is printed in this order:
+After a change, the `rs3gw` command line says what is true now and what to do next. That message is
+an `Outcome`, whose first two arguments are these two texts:
 
-    sentence
-    each line of `details`
-    Warning: each text of `warnings` that is not empty
-    Next: next_step
-    each line of `to_copy`
+    Deleted the rule photos-west, whose copies stay.
+    Next: see the others with `rs3gw rules`.
 
-In `sentence` and `next_step`, a placeholder such as `{bucket}` is replaced by the fact of that
-name, formatted for a person. `more_facts` adds further facts, or overrides some.
+Placeholders in both texts, such as `{name}`, are filled in later from the *facts*: one mapping with
+the command's arguments and the fields of the node's REST response. An outcome's `more_facts` add to
+the facts. Its `details` and non-empty `warnings` are printed between the two texts, and the lines
+of `to_copy` after them.
 
-The terms in the messages:
-
-- A *region* is a cluster of nodes at one site.
-- A *rule* replicates one bucket to another region. A *grant* lets an account make its own rules.
-- A *mirror* is an agreement that a second region keeps a copy of everything. One region offers its
-  terms, and the other accepts them.
-- A *fail-over* makes the other region of a mirror the main region. A *drill* is a test of that.
-- A *held change* is a risky change from the other region that waits for approval.
-- *Held deletes* are deletes from another region that can still be undone, or that wait for
-  approval.
-- An *instance* is one of several copies of a region, such as the original and a copy that was
-  restored from a backup.
+`OUTCOMES`, at the end of the file, maps each command to its outcome. If the wording depends on the
+facts, the command maps to a function that takes the facts and returns the outcome.
 """
 
 from collections.abc import Callable, Iterator
@@ -44,20 +33,18 @@ _SHOW_FAILOVER = "see the main regions with `rs3gw failover`."
 _LIST_HOLDS = "follow it with `rs3gw held-deletes`."
 _LIST_CHANGES = "see what else waits with `rs3gw held-changes`."
 _ADD_RULE = "add a rule with `rs3gw rules create NAME BUCKET {region}`."
-# Two phrases by which `_rule_warnings` recognises the node's long warning about a bucket that has
-# left its mirror. The node lists all the consequences between these phrases.
+# Saving a rule can take the rule's bucket out of a mirror. The node then sends a long warning,
+# which lists the consequences between these two phrases. `_rule_warnings` shortens that warning.
 _LEFT_MIRROR_PHRASES = ("is no longer part of the mirror with", "get no more changes or deletes.")
 
 
-def _rule(rule: Facts) -> Outcome:
-    """Return the outcome of creating, pausing or resuming a rule: what the rule does now.
-
-    A rule copies nothing if it is paused, or if the node reports its `effect` as "none". In the
-    second case, the node's warnings name the cause.
-    """
+def _rule_outcome(rule: Facts) -> Outcome:
+    """Return the outcome of creating, pausing or resuming a rule: what the rule does now."""
     next_step = _FOLLOW_RULE
     rate = rule["bandwidth_bytes_per_second"]
     prefix = rule["filter"].get("prefix")
+    # A rule has no effect if, for example, it is turned off or a mirror copies the whole bucket
+    # anyway. The node's warnings name the cause.
     if rule.get("effect") == "none":
         sentence = "The rule {name} is saved, but copies nothing itself."
         next_step = "remove the cause, and check the rule with `rs3gw rules show {name}`."
@@ -113,13 +100,15 @@ def _rule_warnings(rule: Facts) -> Iterator[str]:
     yield rule.get("refusal", "")
 
 
-def _paused_region(region: Facts) -> Outcome:
-    """Return the outcome of `regions pause`; a pause with an end time is described in a detail."""
-    has_end_time = bool(region["until"])
+def _paused_region(facts: Facts) -> Outcome:
+    """Return the outcome of `regions pause`, with the details of a pause that has an end time."""
+    # `until` is the command's option for the end time. `pause` is the stored pause, with its
+    # author, start, end and reason. `format_cell` turns a value into one printable line.
+    has_end_time = bool(facts["until"])
     return Outcome(
         "Replication to {name} is paused, and its changes wait.",
         "to send them, run `rs3gw regions resume {name}`.",
-        details=[format_cell(region["pause"])] if has_end_time else [],
+        details=[format_cell(facts["pause"])] if has_end_time else [],
     )
 
 
@@ -133,30 +122,30 @@ def _mirror_invitation(invitation: Facts) -> Outcome:
             "The region gets that machine's name. Add --region for another, such as a lost "
             "region's.",
             "Or, on a node that already runs there:",
-            invitation["command"],
+            invitation["command"],  # This is "rs3gw mirror join TOKEN".
         ],
     )
 
 
-def _mirror(sentence: str) -> Callable[[Facts], Outcome]:
+def _mirror_outcome_builder(sentence: str) -> Callable[[Facts], Outcome]:
     """Return a function that builds the outcome of a command that sets the terms of a mirror.
 
-    The outcome says `sentence` if the terms are in force, and otherwise that they still have to be
-    accepted. It warns of each bucket that the mirror does not copy.
+    The outcome says `sentence` if the terms are in force. The terms still await acceptance if the
+    mirror is not active, or if an active mirror has an open offer of new terms. The outcome warns
+    of each bucket that the mirror does not copy, and of the mirror's `problem`, if it has one.
     """
 
     def outcome(mirror: Facts) -> Outcome:
         # The node's `next_step` says how to accept an open offer, or that an offer was declined.
         # It is "" if there is no offer.
         has_next_step = bool(mirror["next_step"])
-        # An active mirror can have an open offer too, which then proposes new terms.
         has_open_offer = has_next_step and bool(mirror["offer"])
-        is_offered = mirror["state"] != "active" or has_open_offer
+        awaits_acceptance = mirror["state"] != "active" or has_open_offer
         # This maps the name of each bucket that is not copied to the reason.
         uncopied_buckets = mirror["buckets"]["reasons"]
         return Outcome(
             "The terms of the mirror with {region} are offered, and apply once they are accepted."
-            if is_offered
+            if awaits_acceptance
             else sentence,
             "{next_step}" if has_next_step else _FOLLOW_MIRROR,
             warnings=[
@@ -169,22 +158,25 @@ def _mirror(sentence: str) -> Callable[[Facts], Outcome]:
 
 
 def _with_problem(sentence: str, next_step: str) -> Callable[[Facts], Outcome]:
-    """Return a function that builds this outcome, with the response's `problem` as a warning."""
+    """Return a function that builds an outcome with the response's `problem` as a warning.
+
+    `problem` is the node's text about what has gone wrong, or "" if nothing has.
+    """
     return lambda result: Outcome(sentence, next_step, warnings=[result["problem"]])
 
 
-def _revoked_grant(revoked: Facts) -> Outcome:
+def _revoked_grant(facts: Facts) -> Outcome:
     """Return the outcome of `grants revoke`, which names the rules that were turned off with it."""
-    rules_clause = "; these rules are turned off: {turned_off}" if revoked["turned_off"] else ""
+    rules_clause = "; these rules are turned off: {turned_off}" if facts["turned_off"] else ""
     return Outcome(
         "{account} may no longer make rules to {region}" + rules_clause + ".",
         "see the other grants with `rs3gw grants`.",
     )
 
 
-def _promoted_region(plan: Facts) -> Outcome:
-    """Return the outcome of `failover promote`: only begun with `--no-wait`, otherwise done."""
-    if plan["no_wait"]:
+def _promoted_region(facts: Facts) -> Outcome:
+    """Return the outcome of `failover promote`: ordered with `--no-wait`, otherwise done."""
+    if facts["no_wait"]:
         return Outcome("The fail-over to {region} is ordered.", _FOLLOW_FAILOVER)
     return Outcome("The fail-over to {region} is done.", "point the clients at {region}.")
 
@@ -200,7 +192,9 @@ def _drill_schedule(schedule: Facts) -> Outcome:
 
 
 # The outcome of the commands that set a mirror up.
-_ACTIVE_MIRROR = _mirror("The mirror with {region} is active; {main_region} is the main region.")
+_ACTIVE_MIRROR = _mirror_outcome_builder(
+    "The mirror with {region} is active; {main_region} is the main region."
+)
 
 OUTCOMES: Outcomes = {
     "regions invite": lambda invitation: Outcome(
@@ -218,16 +212,19 @@ OUTCOMES: Outcomes = {
     "regions remove": Outcome(
         "Removed the region {name}, whose objects stay.", "see the others with `rs3gw regions`."
     ),
-    "rules create": _rule,
-    "rules pause": _rule,
-    "rules resume": _rule,
+    "rules create": _rule_outcome,
+    "rules pause": _rule_outcome,
+    "rules resume": _rule_outcome,
     "rules delete": Outcome(
         "Deleted the rule {name}, whose copies stay.", "see the others with `rs3gw rules`."
     ),
+    # A grant is an account's permission to make its own rules.
     "grants put": Outcome(
         "{account} may make its own rules to {region}.", "see all grants with `rs3gw grants`."
     ),
     "grants revoke": _revoked_grant,
+    # A region can run twice, such as the original and a copy restored from a backup. Each is an
+    # instance of the region.
     "instances choose": lambda choice: Outcome(
         "{region} goes on with the instance {instance}.",
         "{next_step}",
@@ -237,7 +234,7 @@ OUTCOMES: Outcomes = {
     "mirror join": _ACTIVE_MIRROR,
     "mirror offer": _ACTIVE_MIRROR,
     "mirror accept": _ACTIVE_MIRROR,
-    "mirror change": _mirror("The mirror with {region} has the new terms."),
+    "mirror change": _mirror_outcome_builder("The mirror with {region} has the new terms."),
     "mirror leave-out": lambda mirror: Outcome(
         "The mirror with {region} leaves {bucket} out, and the copy there stays.",
         "to copy a part of it, run `rs3gw rules create NAME {bucket} {region} --prefix PREFIX`.",
@@ -250,12 +247,16 @@ OUTCOMES: Outcomes = {
     "mirror end": _with_problem(
         "The mirror with {region} has ended, and the copies stay.", _ADD_RULE
     ),
+    # This command sends the settings that differ between the two regions of a mirror.
     "mirror send-again": Outcome(
         "Settings that were sent again: {sent}.",
         "check them with `rs3gw mirror compare {region}`.",
     ),
+    # A held change is a risky change from the other region that waits for approval.
     "held-changes approve": Outcome("The change from {region} is {state}.", _LIST_CHANGES),
     "held-changes reject": Outcome("The change from {region} is {state}.", _LIST_CHANGES),
+    # When another region sends unusually many deletes, they are held: they can still be undone,
+    # or they wait for approval. `usual` declares that number of deletes normal for the bucket.
     "held-deletes undo": _with_problem("The deletes in {bucket} are being undone.", _LIST_HOLDS),
     "held-deletes usual": _with_problem(
         "So many deletes count as usual in {bucket} now.", _LIST_HOLDS
@@ -278,9 +279,12 @@ OUTCOMES: Outcomes = {
     "failover hand-over": _with_problem(
         "{other_region} was asked to become the main region.", _FOLLOW_FAILOVER
     ),
+    # Buckets that are copied only by rules can fail over too, after which only the main region
+    # takes writes to them. This command lifts that restriction.
     "failover release": _with_problem(
         "Both regions take writes to the buckets outside a mirror.", _SHOW_FAILOVER
     ),
+    # A drill is a test of a fail-over.
     "drill stop": Outcome(
         "The drill with {other_region} was told to stop.",
         "see its report with `rs3gw drill show {name}`.",

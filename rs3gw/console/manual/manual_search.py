@@ -62,12 +62,12 @@ def find_in_manual(text: str) -> Iterator[Hit]:
     if len(text) < TEXT_CHARS_MIN:
         return
     patterns = [_pattern_of(word) for word in text.split()[:WORDS_MAX]]
-    hits_by_rank = {}
+    hits_by_sort_key = {}
     for page in _searched_pages():
         if section := _best_section(page, patterns):
-            hits_by_rank[_rank(page, section, patterns)] = _hit(page, section, patterns)
-    for rank in sorted(hits_by_rank):
-        yield hits_by_rank[rank]
+            hits_by_sort_key[_sort_key(page, section, patterns)] = _hit(page, section, patterns)
+    for sort_key in sorted(hits_by_sort_key):
+        yield hits_by_sort_key[sort_key]
 
 
 @cache
@@ -143,7 +143,9 @@ def _title_matches(page: _Page, patterns: Sequence[re.Pattern[str]]) -> bool:
     return _has_all(f"{page.sections[0].heading} {file_name}", patterns)
 
 
-def _rank(page: _Page, section: Section, patterns: Sequence[re.Pattern[str]]) -> tuple[int, ...]:
+def _sort_key(
+    page: _Page, section: Section, patterns: Sequence[re.Pattern[str]]
+) -> tuple[int, ...]:
     """Return the key by which results are sorted; the best match has the smallest key.
 
     The key's first number is the kind of match: 0 in the page's title, 1 in a heading or in the

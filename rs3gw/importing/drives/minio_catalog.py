@@ -6,16 +6,16 @@ directory, which the module `scan` writes by reading the drives. It is only a ca
 the next start scans the drives again. Its tables are:
 
 - `versions`: a row for each version. `tag` is the ETag, `is_delete` is set for a delete marker, and
-  `place` orders versions with the same date. A version that cannot be read has an empty
+  `place` numbers a key's versions from the oldest. A version that cannot be read has an empty
   `version_id`, and its reason in `obstacle`: the name of an `Obstacle`, such as `COMPRESSED`. So
   a key has at most one such row. `keys_from` returns that row too, but S3 listings leave it out.
 - `remarks`: keys and files that the operator is told about.
-- `unread_folders`: the folders that an unfinished scan has yet to read.
+- `unread_folders`: the folders that an unfinished scan has yet to read, by erasure set.
 - `state`: one `State`, as JSON.
 
-A catalog that rs3gw 0.5.0 wrote may lack versions, so `scan` reads the doubtful keys again and
-replaces the file. The old file is kept as the *earlier* catalog, because it shows which versions
-the imports of that release knew.
+A catalog that rs3gw 0.5.0 wrote may lack versions, so `scan` reads again the keys that it lists as
+unreadable or as `LEFTOVER`, and replaces the file. The old file is kept as the *earlier* catalog,
+because it shows which versions the imports of that release knew.
 """
 
 import os
@@ -54,7 +54,7 @@ CREATE TABLE state (json BLOB);
 # The three kinds of remarks.
 LEFTOVER = "leftover"  # A key with a version that is on too few drives to be read.
 OTHER_FILE = "other file"  # A file that is no part of a MinIO object.
-NOT_REMOVED = "not removed"  # A path that is left after MinIO's copied files were removed.
+NOT_REMOVED = "not removed"  # A path that the removal of MinIO's files has left on a drive.
 ADD_REMARK = "INSERT OR IGNORE INTO remarks VALUES (?, ?, ?)"
 # How many keys a message names before it only counts the rest.
 NAMED_MAX = 10
@@ -106,9 +106,9 @@ class State:
         format: The `FORMAT` with which the catalog was written; 0 for a catalog of 0.5.0.
         buckets: The names of the buckets. After the scan, these are all of MinIO's buckets. When
             `report` is set, the empty buckets whose names are invalid in rs3gw are left out.
-        outdated_buckets: The buckets whose import lacks versions, because it is based on an older
-            scan and MinIO has written to them since. A bucket is listed if its import could not be
-            restarted, for example because the bucket was deleted in rs3gw.
+        outdated_buckets: The buckets to which MinIO has written since the scan that their import
+            uses. Such an import lacks the new versions and could not be restarted, for example
+            because the bucket was deleted in rs3gw.
         report: The report on the import of the buckets' settings and the users, as JSON; "" until
             that import is complete.
         parity: How many drives MinIO could lose without losing data.
@@ -294,14 +294,14 @@ def totals() -> tuple[int, int]:
 
 
 def has_versions_after(bucket: str, time_ms: int) -> bool:
-    """Return whether MinIO has written an object into a bucket after this time."""
+    """Return whether MinIO has written an object into a bucket after `time_ms`."""
     query = "SELECT 1 FROM versions WHERE bucket = ? AND modified_ns > ? AND NOT is_delete LIMIT 1"
     with _opened() as database:
         return bool(database.execute(query, (bucket, time_ms * 10**6)).fetchone())
 
 
 def with_obstacle(obstacle: Obstacle) -> Named:
-    """Return the keys that have a version which cannot be read for this reason."""
+    """Return the keys that have a version which cannot be read because of `obstacle`."""
     return _named("SELECT DISTINCT bucket, key FROM versions WHERE obstacle = ?", obstacle.name)
 
 

@@ -28,8 +28,9 @@ def findings() -> Iterator[Finding]:
         Stage.CHECKING: (declared.MINIO_COPY_UNCHECKED, "Show the check"),
         # Some copies have wrong bytes, and could not be repaired.
         Stage.WRONG: (declared.MINIO_WRONG_BYTES, "Show the objects"),
+        # Some objects are not copied or may be missing, and the operator must act.
         Stage.INCOMPLETE: (declared.MINIO_COPY_INCOMPLETE, "Show the copy"),
-        # In the last two stages nothing is wrong, but MinIO's files are still on the drives.
+        # In the two stages below, nothing is wrong, but MinIO's files are still on the drives.
         Stage.COPYING: (declared.MINIO_FILES, "Show the copy"),
         Stage.DONE: (declared.MINIO_FILES, "Remove MinIO's files"),
     }[takeover.stage]

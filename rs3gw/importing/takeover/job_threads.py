@@ -15,7 +15,7 @@ from replication.models import HealingJob, TakenState, TakenVersion
 from replication.regions.s3_endpoints.parallel_transfers import ParallelTransfers, window_of
 from rs3gw.importing.objects.fetched_objects import Transfer
 
-# The number of object keys that either job handles before it saves its position.
+# The number of object keys that the check or the removal handles before it saves its position.
 KEYS_PER_STEP = 100
 
 

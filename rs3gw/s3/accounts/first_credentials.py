@@ -41,6 +41,7 @@ FIRST_CREDENTIALS = Endpoint(
     "GET",
     "/_cluster/first-credentials",
     request=EMPTY,
+    # The answer is a `Report`, which is sent as a JSON object.
     answer=JSON_OBJECT.converted(partial(json_codec.decode, Report), asdict),
     timeout_seconds=5.0,
 )
