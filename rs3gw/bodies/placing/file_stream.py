@@ -9,15 +9,20 @@ node its *share*: the bytes of the files planned for that node. This node's shar
 directly, and the others go over the network. Nodes write to temporary files, and move them into
 place with the last segment.
 
-A node that fails drops out of the stream. So does a node that is *overdue*, that is, far behind the
-others, if the write can do without it. The stream does not replace such a node, and raises no error
-even if all nodes drop out. The caller reads the outcome from `FileStream.shares`.
+A node that fails drops out of the stream, and so does a node that is *overdue* (too slow). The
+stream does not replace such a node, and raises no error even if all nodes drop out. The caller
+reads the outcome from `FileStream.shares`.
 
-Whether a node is overdue is decided by its *patience*, a budget of seconds for which the stream
-will wait for that node. The budget starts at `OVERDUE_SECONDS`. It grows with the bytes that the
-node has to write, and with the time that other nodes have needed. It shrinks whenever the node is
-the last one to answer. This node itself is never overdue, because the stream writes its share in
-the calling thread.
+How long the stream waits for a slow node depends on the write:
+
+- A client waits, and the write can do without the node: until the node's *patience* is used up.
+- A client waits, and the write needs the node: until the timeout `seconds_max_for`.
+- No client waits (`may_give_up` is None): for `PATIENT_SECONDS_MAX`.
+
+A node's patience is a budget of seconds for the whole body, and starts at `OVERDUE_SECONDS`. It
+grows with the bytes that the node has to write, and with the time that other nodes have needed. It
+shrinks whenever the node is the last to answer. So a node that is a little too slow for every
+segment becomes overdue in the end, but nodes that are all slow under load do not.
 """
 
 import secrets
@@ -39,8 +44,8 @@ from rs3gw.storage.disks import disk_priority, segment_writes
 from rs3gw.storage.disks.parallel_disks import BEHIND_FACTOR
 from rs3gw.storage.disks.segment_writes import UNSYNCED_BYTES_MAX, TemporaryFile, Terms
 
-# A node is overdue when it has kept the other nodes waiting for this many seconds, plus the time
-# that its bytes take at `OVERDUE_BYTES_PER_SECOND`.
+# A node's patience starts at this many seconds, and grows by the time that the node's bytes take at
+# `OVERDUE_BYTES_PER_SECOND`.
 OVERDUE_SECONDS = 2.0
 OVERDUE_BYTES_PER_SECOND = 8 * 2**20
 # A node that the write cannot do without gets the write's timeout, plus the time that its bytes
@@ -68,8 +73,8 @@ class Share:
         result: The node's last answer. Its `full_disks` (how many disks had no room) and its
             `error` also cover the earlier answers.
         is_overdue: Whether the node was dropped because it was too slow.
-        patience_seconds: How much longer the other nodes will wait for this node. It can fall below
-            zero, which counts as zero.
+        patience_seconds: How much longer the other nodes will wait for this node. `FileStream` sets
+            the starting value. It falls below zero if the stream has had to wait longer.
         under_way: The answers that are still awaited, the oldest first.
     """
 
@@ -108,8 +113,7 @@ class FileStream:
         expected_bytes: The size of the body; 0 if it is not known.
         is_named: Whether the body's hash is known in advance, and is the `name` in the terms.
         may_give_up: Returns whether the write can do without the given nodes. Pass None if no
-            client waits: each wait may then last `PATIENT_SECONDS_MAX`, even on a slow or
-            interrupted connection.
+            client waits for the write, so that slow or unreachable nodes get much more time.
     """
 
     def __init__(
@@ -137,8 +141,8 @@ class FileStream:
         # Whether the wait after the previous segment was long. More segments in flight would then
         # only queue up.
         self._was_last_wait_long = False
-        # `finish` sets this to the time at which it sends the last segment. No file is in place
-        # before that time.
+        # When the last segment was sent; `finish` sets this. The caller uses it as the earliest
+        # time at which a file can have been in place.
         self.ended_at = clock.monotonic()
 
     def file_count(self, without: Collection[str] = ()) -> int:
@@ -164,34 +168,34 @@ class FileStream:
             raise
 
     def send(self, chunks: Sequence[Block]) -> None:
-        """Send one segment to all nodes, and wait until none of them is too far behind.
+        """Send one segment to all nodes, and wait until no node is too far behind.
 
         After the first segment it waits for all answers, because they name the temporary files.
         """
         segment = self._cutter.cut(chunks)
-        self._write(segment)
+        self._send_segment(segment)
         began_at = clock.monotonic()
-        unanswered_max = _none_unanswered if segment.offset == 0 else self._under_way_max
-        self._wait(unanswered_max, segment.size_bytes)
+        unanswered_max = _none_unanswered if segment.offset == 0 else self._unanswered_max_for
+        self._wait_for_late_nodes(unanswered_max, segment.size_bytes)
         self._was_last_wait_long = clock.monotonic() - began_at > OVERDUE_SECONDS
 
     def finish(self, chunks: Sequence[Block], sha256: str) -> None:
         """Send the last segment, and wait until the nodes have their files in place."""
         segment = self._cutter.cut(chunks, sha256)
         # The last segment moves the files into place, so all earlier ones must be answered first.
-        self._wait(_none_unanswered, segment.size_bytes)
+        self._wait_for_late_nodes(_none_unanswered, segment.size_bytes)
         self.ended_at = clock.monotonic()
-        self._write(segment)
+        self._send_segment(segment)
         # The nodes now sync their files, so they also get time for earlier bytes not yet synced.
         unsynced_bytes = min(segment.offset, UNSYNCED_BYTES_MAX)
-        self._wait(_none_unanswered, segment.size_bytes + unsynced_bytes)
+        self._wait_for_late_nodes(_none_unanswered, segment.size_bytes + unsynced_bytes)
 
     def abort(self) -> None:
         """Stop writing, and have all nodes delete their temporary files."""
         for share in self.shares:
             self._drop(share)
 
-    def _write(self, segment: Segment) -> None:
+    def _send_segment(self, segment: Segment) -> None:
         """Start sending a segment to the other nodes, and meanwhile write this node's share."""
         own_share = own_request = None
         for share in (share for share in self.shares if share.pieces):
@@ -199,17 +203,23 @@ class FileStream:
             if share.node_id == self._own_node_id:
                 own_share, own_request = share, request
             else:
-                # A patient request is sent again while the node is unreachable.
-                is_patient = self._may_give_up is None
-                answer = member_files.start_write(share.node_id, request, is_patient=is_patient)
+                retries_if_unreachable = self._may_give_up is None
+                answer = member_files.start_write(
+                    share.node_id, request, is_patient=retries_if_unreachable
+                )
                 share.under_way.append(answer)
         if own_share and own_request:
             began_at = clock.monotonic()
             own_share.take(own_files.write(own_request))
+            # The time that this node has needed earns the other nodes more time.
             self._extend_patience(self.shares, clock.monotonic() - began_at)
 
-    def _wait(self, unanswered_max: Callable[[str], int], size_bytes: int) -> None:
+    def _wait_for_late_nodes(self, unanswered_max: Callable[[str], int], size_bytes: int) -> None:
         """Wait until no node has too many unanswered segments; drop the nodes that take too long.
+
+        A node with too many unanswered segments is *late*. Each round of the loop waits for one
+        answer from any late node, with a new timeout. If an answer comes, the patiences are
+        updated. If none comes, all late nodes are dropped together.
 
         Args:
             unanswered_max: Returns how many segments of a node may stay unanswered.
@@ -217,41 +227,39 @@ class FileStream:
         """
         for share in self.shares:
             share.patience_seconds += size_bytes * len(share.pieces) / OVERDUE_BYTES_PER_SECOND
-        seconds_max = seconds_max_for(size_bytes) if self._may_give_up else PATIENT_SECONDS_MAX
-        late = self._behind(unanswered_max)
-        # A node is *late* while it has too many unanswered segments. Each round waits for one more
-        # answer from any late node. If none comes within the smallest of their patiences, all late
-        # nodes are overdue and are dropped together. If the write needs them, or no client waits,
-        # they are dropped only after `seconds_max`, which applies anew to each round.
+        timeout_seconds = seconds_max_for(size_bytes) if self._may_give_up else PATIENT_SECONDS_MAX
+        late = self._take_answers_and_find_late(unanswered_max)
         while late:
             # Return this thread's database connection to the pool for the time of the wait.
             database.release_connections()
             began_at = clock.monotonic()
-            patience = min(share.patience_seconds for share in late)
-            has_answer = _wait_for_any(late, min(patience, seconds_max))
+            least_patience = min(share.patience_seconds for share in late)
+            has_answer = _wait_for_any(late, min(least_patience, timeout_seconds))
             if not has_answer and not self._can_do_without(late):
-                # The patience is used up, but the write needs these nodes: wait until the timeout.
-                has_answer = _wait_for_any(late, seconds_max - patience)
+                # The patience is used up, but the write needs these nodes, or no client waits.
+                # Wait for the rest of the timeout.
+                has_answer = _wait_for_any(late, timeout_seconds - least_patience)
             if not has_answer:
                 for share in late:
                     share.is_overdue = True
                     self._drop(share)
                 return
             waited_seconds = clock.monotonic() - began_at
-            waited_for = late
-            late = self._behind(unanswered_max)
+            late_before = late
+            late = self._take_answers_and_find_late(unanswered_max)
             # A node that has answered now needed this long too, so those still late get more time.
             self._extend_patience(late, waited_seconds)
             if not late and len(self.shares) > 1:
                 # These nodes were the last to answer, so the wait is taken from their patience.
-                for share in waited_for:
+                # A stream's only node is exempt, because it holds up no other node.
+                for share in late_before:
                     share.patience_seconds -= waited_seconds
 
     def _can_do_without(self, shares: Sequence[Share]) -> bool:
         """Return whether the write may go on without the nodes of these shares."""
         return bool(self._may_give_up and self._may_give_up([share.node_id for share in shares]))
 
-    def _under_way_max(self, node_id: str) -> int:
+    def _unanswered_max_for(self, node_id: str) -> int:
         """Return how many segments to a node may stay unanswered while the next segment arrives.
 
         The result is one below the limit of segments in flight, to leave room for that segment.
@@ -259,7 +267,7 @@ class FileStream:
         needs_more = not self._was_last_wait_long and not member_files.is_near(node_id)
         return (SEGMENTS_UNDER_WAY_IF_FAR if needs_more else SEGMENTS_UNDER_WAY) - 1
 
-    def _behind(self, unanswered_max: Callable[[str], int]) -> list[Share]:
+    def _take_answers_and_find_late(self, unanswered_max: Callable[[str], int]) -> list[Share]:
         """Process new answers, and return the shares with too many unanswered segments."""
         for share in self.shares:
             while share.under_way and share.under_way[0].done():
@@ -268,7 +276,7 @@ class FileStream:
                 # `holding` lists the node's finished files, and is empty until the last segment.
                 has_lost_all_files = not share.pieces and not share.result.holding
                 if has_lost_all_files:
-                    # Restore the temporary names, so that `_drop` can have those files deleted.
+                    # `take` has cleared the temporary names, but `_drop` needs them for deleting.
                     share.temporary = temporary_before
                     self._drop(share)
         return [
@@ -303,12 +311,15 @@ class FileStream:
 
 
 def overdue_seconds(size_bytes: int) -> float:
-    """Return after how many seconds a node that handles this many bytes counts as overdue."""
+    """Return after how many seconds a node is overdue with a single request of `size_bytes`.
+
+    This applies the starting patience to requests outside a stream (see `stored_bodies`).
+    """
     return OVERDUE_SECONDS + size_bytes / OVERDUE_BYTES_PER_SECOND
 
 
 def seconds_max_for(size_bytes: int) -> float:
-    """Return how long a write waits for a node that it cannot do without, for this many bytes."""
+    """Return the timeout for writing `size_bytes` to a node that the write cannot do without."""
     return float(settings.RS3GW_WRITE_TIMEOUT_SECONDS + size_bytes / BYTES_PER_SECOND_MIN)
 
 
@@ -324,13 +335,13 @@ def _request_for(share: Share, segment: Segment) -> SegmentWrite:
         Segment(segment.offset, segment.size_bytes, data, segment.ending),
         share.temporary,
         terms,
-        # Whether this thread does background work, such as a repair.
+        # Background work, such as a repair, gives way to clients on the node's disks.
         disk_priority.is_background.get(),
     )
 
 
 def _none_unanswered(_node_id: str) -> int:
-    """Allow a node no unanswered segment. Passed to `_wait`, this waits for all answers."""
+    """Return 0, the limit with which `_wait_for_late_nodes` waits for all answers."""
     return 0
 
 

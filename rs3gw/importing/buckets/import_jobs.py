@@ -1,22 +1,25 @@
 """Starts and finishes the jobs that import buckets, and advises the operator about them.
 
 An import is a `CopyJob` that copies one bucket into this region (this cluster, or "here").
-`import_runs` does the copying itself. The source is one of two kinds:
+`import_runs` does the copying itself. The source is either another S3 server, which is registered
+as an "S3 region", or the drives of a stopped MinIO (the option `is_from_drives`).
 
-- Another S3 server, which is registered as an "S3 region". After the first copy, the job waits in
-  the phase `READY` until the operator has switched the clients over and calls `finish`.
-- The drives of a stopped MinIO (the option `is_from_drives`).
+An import from an S3 server goes through these phases:
 
-A job's phases are `COUNT`, `COPY`, `READY`, then after `finish` a `LAST` pass over the source, and
-`PROTECT` while the copies get their redundancy. The job's *state* is `RUNNING` also in `READY`.
+1. `COUNT` and `COPY`: after `start`, the job counts the source's objects and copies them.
+2. `READY`: the job waits until the operator has switched the clients over and calls `finish`. Its
+   `state` is still `RUNNING`.
+3. `LAST`: the job copies what has changed at the source in the meantime.
+4. `PROTECT`: the job waits until the copies have their redundancy, and then ends.
 
-An "exact" import keeps version ids and dates. After `finish`, such an import also deletes the
-copies of objects that the source has deleted. If these deletes are suspiciously many, the "delete
-guard" holds them back, and the job returns to `READY` until the operator calls `finish` with a
-decision. The option `deletes` is `GUARDED` before that decision, and `APPLY` or `KEEP` afterwards.
+An import from MinIO's drives waits in `READY` only if it could not copy some objects.
 
-A job is "open" until it has ended. `job.options` is its `Options` as JSON, and `job.left` counts
-the objects that it could not copy.
+An "exact" import keeps version ids and dates. In `LAST`, it also deletes the copies of objects that
+the source has deleted. If these deletes are suspiciously many, the "delete guard" holds them back,
+and the job returns to `READY`. The operator then calls `finish` again with a decision, which
+changes the option `deletes` from `GUARDED` to `APPLY` or `KEEP`.
+
+A job is "open" until it has ended. `job.options` is its `Options` as a JSON dictionary.
 """
 
 from dataclasses import replace
@@ -91,29 +94,33 @@ def start(
         bucket_writes.put_bucket_setting(
             bucket=target, name="versioning", value="Enabled", author=author
         )
-    options = _note_need_for_check(bucket, options)
+    options = _record_verification_status(bucket, options)
     spec = JobSpec(kind=CopyKind.IMPORT, region=region, bucket=bucket, options=options.to_json())
     return controls.start(spec, f"import of {options.source}", author=author, restart=restart)
 
 
-def _note_need_for_check(bucket: str, options: Options) -> Options:
-    """Note in the returned options whether a bucket from MinIO's drives needs no later check.
+def _record_verification_status(bucket: str, options: Options) -> Options:
+    """Record whether a bucket's objects from MinIO's drives still need to be verified.
 
-    Objects from these drives must be compared with what MinIO has recorded about them. A new import
-    does that as it copies, and has the option `verifies_all`. A job that release 0.5.0 began lacks
-    the option even after a restart, so `takeover.recheck` checks its objects later.
+    Each such object must be compared once with what MinIO recorded about it. Normally the import
+    does that as it copies, and the caller of `start` has then set `options.verifies_all`. For an
+    import that release 0.5.0 began, `takeover.recheck` does it later.
 
-    The progress of that check is the `stage` of the bucket's `TakenBucket` row; a bucket without a
-    row is unchecked. Only one node runs the check, so the job's option `is_checked` tells the other
-    nodes that none of the bucket's imported objects waits for it. The options of an import from an
-    S3 server are returned unchanged.
+    The status is recorded in two places:
+
+    - The bucket's `TakenBucket` row, for the node that runs `takeover.recheck`. A bucket without a
+      row counts as unchecked.
+    - The option `is_checked` in the returned options, for the other nodes.
+
+    The options of an import from an S3 server are returned unchanged.
     """
     if options.verifies_all:
         # An existing row keeps its stage, because an earlier import may have left unchecked copies.
         TakenBucket.objects.get_or_create(name=bucket, defaults={"stage": CheckStage.CHECKED})
     if not options.is_from_drives:
         return options
-    # The third stage, `WALKED`, counts as checked: only copies made by clients are left to check.
+    # The stages are `UNCHECKED`, `WALKED` and `CHECKED`. From `WALKED` on, the imported objects are
+    # verified, and at most the copies that clients have made of them are not.
     checked_buckets = TakenBucket.objects.exclude(stage=CheckStage.UNCHECKED)
     return replace(options, is_checked=checked_buckets.filter(name=bucket).exists())
 
@@ -167,7 +174,7 @@ def has_held_deletes(job: CopyJob) -> bool:
 
 
 def keeps_copies_of_deleted(job: CopyJob) -> bool:
-    """Return whether clients can still read the copies of objects that the source has deleted."""
+    """Return whether an import keeps, at least for now, objects that its source has deleted."""
     return has_held_deletes(job) or job.options.get("deletes") == Deletes.KEEP
 
 
@@ -190,6 +197,7 @@ def operator_advice(job: CopyJob) -> str:
     if job.state != JobState.RUNNING or is_due(job):
         return ""
     # From here on, the job is in the phase `READY`, and waits for the operator.
+    # `job.left` is the number of objects that it could not copy.
     if has_held_deletes(job):
         return (
             f"{job.tally[HELD]:,} copied versions are gone at the source, which is more than the "
@@ -215,9 +223,12 @@ def operator_advice(job: CopyJob) -> str:
 
 
 def check_deletion(bucket: Bucket) -> None:
-    """Raise `BucketNotEmpty` while a bucket is being imported from MinIO's drives.
+    """Refuse to empty or delete a bucket while it is being imported from MinIO's drives.
 
-    Such a bucket lists objects that have not been copied yet, so it must not be emptied or deleted.
+    Such a bucket lists objects that have not been copied yet.
+
+    Raises:
+        BucketNotEmpty: The bucket has an open import from MinIO's drives.
     """
     jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=bucket.name, state__in=OPEN_STATES)
     if any(job.options.get("is_from_drives") for job in jobs):

@@ -42,7 +42,7 @@ def keep_room(chosen: Sequence[Disk]) -> list[Disk]:
     disk_ids = [disk.id for disk in chosen]
     # A `device` identifies a file system. Disks on one file system share their free space, so all
     # of them keep the space if one of them is chosen.
-    spare_devices = {disk.device for disk in _other_drives() if disk.id in disk_ids}
+    spare_devices = {disk.device for disk in _disks_on_other_drives() if disk.id in disk_ids}
     index_bytes = disk_reserve.index_bytes() if spare_devices else 0
 
     def renewed(disk: Disk) -> Disk:
@@ -77,14 +77,14 @@ def successor() -> Disk | None:
     needed_bytes = 2 * max(disk.kept_bytes for disk in disk_list.all_disks())
     roomy = [
         disk
-        for disk in _other_drives()
+        for disk in _disks_on_other_drives()
         if disk.use == DiskUse.IN_USE
         and disk.free_bytes > needed_bytes + disk_reserve.reserve_bytes(disk.total_bytes)
     ]
     return max(roomy, key=lambda disk: disk.free_bytes, default=None)
 
 
-def _other_drives() -> list[Disk]:
+def _disks_on_other_drives() -> list[Disk]:
     """Return the working disks that do not share a drive with the index.
 
     The list is empty unless the index is an SQLite database on one of the node's storage disks.

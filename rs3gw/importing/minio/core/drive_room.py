@@ -71,7 +71,8 @@ def fits(objects: Objects, drives: Drives, parity: int) -> bool:
 
     Comparing `needed_bytes` with the sum of the free room is not enough, because an object's copies
     or pieces must lie on different drives. So the capacity is computed for each of the two schemes.
-    If the whole copies would fill 30% of their capacity, the large objects may fill 70% of theirs.
+    The two used fractions must add up to at most 1. For example, if the whole copies would fill 30%
+    of their capacity, the large objects may fill 70% of theirs.
     """
     free = list(drives.usable_bytes)
     if drives.index_drive is not None:
