@@ -1,19 +1,24 @@
 """Serves the node-to-node endpoints that send and receive the bytes of objects.
 
 The bytes of an object are its *body*, which is named by its SHA-256. A *blob* is a body's file on
-this node, and a *span* is a byte range of a body. There are two kinds of caller:
+this node, and a *span* is a byte range of a body.
 
-- A *member* is another node of this region (this cluster). It reads a body with `blob` or
-  `read_body`, and reads or stores several spans at once with `spans`. The copies and erasure-coded
-  pieces of a client's new write do not come this way, but through `placing.own_files`.
-- A *paired region* is another cluster that replicates objects to this one. It first *offers* a list
-  of hashes (`blobs_wanted`), and then uploads the bodies that are wanted here (`spans`).
+A *region* is a cluster, and its nodes are its *members*. A paired region replicates objects to this
+region in three steps:
 
-Knowing a hash must not give access to a body. So a paired region must *show* that it has each body,
-by sending its bytes or a proof of them, even if the body is already stored here.
+1. It *offers* the hashes of their bodies to one member, which answers which bodies are wanted
+   (`blobs_wanted`). If that member is short of room, it forwards the offer to the other members,
+   and names in its answer the member that is to receive each body.
+2. It uploads the wanted bodies (`spans`). Knowing a hash must not give access to a body. So even
+   for a body that is stored here already, the sender must once *show* that it has the body, by
+   sending the bytes or a proof of them.
+3. It sends the objects' metadata, as a *batch* of changes. The batch may come with the upload.
 
-A body arrives before the object that refers to it. Garbage collection deletes a body without an
-object once its file has reached a certain age, and `blobs.reset_age` restarts that grace period.
+Until step 3, no object refers to the bodies. Garbage collection deletes such a body once its file
+has reached a certain age, and `blobs.reset_age` restarts that grace period.
+
+Members also offer and upload bodies to each other, and only members may read bodies (`blob`,
+`read_body`, `spans`).
 
 `@serve` and `@signed` both admit only requests that another node has signed. `@serve` also decodes
 the request and encodes the result. The `#:` comments go into the generated manual.
@@ -83,66 +88,78 @@ def _caller_of(request: SignedRequest) -> Caller:
 def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
     """Return which of the offered bodies are needed, and which ranges of them are still missing.
 
-    A member gets the answer for this node alone. A paired region gets the answer for this whole
-    region, which also names the members that are to receive the bodies.
+    There are three kinds of offer:
+
+    - A member offers its own bodies. The answer is for this node alone.
+    - A paired region offers its bodies. The answer is for this whole region.
+    - A member forwards a paired region's offer, to find receivers for the bodies. It names that
+      region in `sent_by`, and lists all bodies in `take`. The answer is for this node alone.
 
     Args:
         offer: Has these fields, of which only the first is required:
             `bodies`: The hash and size of each body.
-            `take`: The hashes of the bodies that this node is asked to store even if the region's
-                placement map assigns them to other nodes.
-            `sent_by`: The name of the paired region, if a member passes on that region's offer.
+            `take`: The hashes of the bodies that the caller asks this node to store, even if the
+                region's placement map assigns them to other nodes.
+            `sent_by`: The name of the paired region, in a forwarded offer.
             `other_bytes`: If the sender has split its bodies into several offers, the total size
                 of the earlier offers, and that of the later offers.
 
     Returns:
-        Under `wanted`, the hashes of the bodies to send. Under `missing`, the byte ranges that
-        interrupted transfers still lack. Under `full`, the bodies of `take` for which this node
-        has no room; they are in `wanted` too. In the answer for a region, `receivers` may name
-        another member for a body, and `missing_at` has the missing ranges of each such member.
+        An answer with these fields:
+            `wanted`: The hashes of the bodies to send.
+            `missing`: The byte ranges that interrupted transfers to this node still lack.
+            `full`: The wanted bodies of `take` for which this node has no room.
+        The answer for a paired region may have further fields; see `WantedBodies`.
     """
-    # A wanted body is either one of `take` that this node lacks, or one that the test for the kind
-    # of caller selects. In this function, a body's `name` is its SHA-256.
-    sizes = {name: size for name, size in offer["bodies"][:WANTED_MAX] if _SHA256.match(name)}
-    must_take = sizes.keys() & offer.get("take", [])
-    # A file is reliable if it is here, is not about to be deleted, and is not suspected of damage.
-    # This call also restarts the grace periods of the files.
-    reliably_stored = own_files.keep_reliable_files(must_take) if must_take else set()
-    lacking = must_take - reliably_stored
+    sizes = {sha256: size for sha256, size in offer["bodies"][:WANTED_MAX] if _SHA256.match(sha256)}
+
+    # 1. Find the wanted bodies. A body of `take` is wanted unless this node has a reliable file of
+    # it: a file that is neither about to be deleted nor suspected of damage.
+    to_take = sizes.keys() & offer.get("take", [])
+    already_stored = own_files.keep_reliable_files(to_take) if to_take else set()
+    still_to_take = to_take - already_stored
     if caller.is_member:
-        # A member asks what this node should store. `from_member` is true if the placement assigns
-        # this node a whole copy that it lacks and has room for.
+        # `from_member` adds the bodies that the placement map assigns to this node as whole copies,
+        # if this node lacks them and has room.
         wanted = [
-            name
-            for name, size in sizes.items()
-            if name in lacking or wanted_bodies.from_member(name, size)
+            sha256
+            for sha256, size in sizes.items()
+            if sha256 in still_to_take or wanted_bodies.from_member(sha256, size)
         ]
     else:
-        # A paired region asks what this region cannot read from any of its nodes. The timeout keeps
-        # a hanging member from delaying the sender. At worst, a body comes twice.
+        # Add the bodies that this region cannot read from its nodes. The timeout keeps a hanging
+        # member from delaying the sender. At worst, a body comes twice.
         absent = stored_bodies.absent_from_region(sizes.items(), file_stream.OVERDUE_SECONDS)
-        wanted = list(lacking.union(name for name, _ in absent))
-    not_needed = set(sizes).difference(wanted, must_take)
-    for name in not_needed:
-        # If this node has the body, its file must not be deleted as unused before the new object
-        # arrives. That happens only after the wanted bodies are transferred, which may take hours.
-        blobs.reset_age(name)
-    # Partly received bodies are kept apart by the region that sends them; "" is this region.
-    sent_by = offer.get("sent_by", "") if caller.is_member else caller.region
-    # Missing ranges are normally reported only for wanted bodies. But a paired region may also have
-    # begun to send a body that this node already has, in order to show it. So if a member passes on
-    # a region's offer, the ranges of all offered bodies are reported.
-    is_passed_on = caller.is_member and bool(sent_by)
-    resumable = sizes if is_passed_on else wanted
-    missing = partial_bodies.missing_ranges(((name, sizes[name]) for name in resumable), sent_by)
-    answer = WantedBodies(wanted=wanted, missing=missing)
-    without_room = [name for name in lacking if incoming_files.is_full(sizes[name])]
+        wanted = list(still_to_take.union(sha256 for sha256, _ in absent))
+
+    # 2. Keep the files of the unwanted bodies until their objects arrive, which may take hours.
+    # For the bodies of `take`, `keep_reliable_files` has already reset the age.
+    unwanted = set(sizes).difference(wanted, to_take)
+    for sha256 in unwanted:
+        blobs.reset_age(sha256)
+
+    # 3. Build this node's answer. Partly received bodies are kept apart by the region that sends
+    # them; "" is this region.
+    sending_region = offer.get("sent_by", "") if caller.is_member else caller.region
+    is_forwarded = caller.is_member and bool(sending_region)
+    # For a forwarded offer, report the missing ranges of unwanted bodies too. The paired region may
+    # have begun to upload such a body in order to show it.
+    resumable = sizes if is_forwarded else wanted
+    missing_ranges = partial_bodies.missing_ranges(
+        ((sha256, sizes[sha256]) for sha256 in resumable), sending_region
+    )
+    answer = WantedBodies(wanted=wanted, missing=missing_ranges)
+    without_room = [sha256 for sha256 in still_to_take if incoming_files.is_full(sizes[sha256])]
     if without_room:
         answer["full"] = without_room
     if caller.is_member:
         return answer
-    # Spread the wanted bodies over the members, and add those that the region has yet to show.
-    answer = body_receivers.share_out(sizes, answer, offer.get("other_bytes", (0, 0)), sent_by)
+
+    # 4. For a paired region, choose the member that receives each wanted body (`share_out` forwards
+    # the offer if necessary). Then add the stored bodies that the sender has yet to show.
+    answer = body_receivers.share_out(
+        sizes, answer, offer.get("other_bytes", (0, 0)), sending_region
+    )
     return region_bodies.with_bodies_to_show(caller.region, sizes, answer)
 
 
@@ -155,7 +172,7 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
 #: By: members
 @signed(body="stream", scopes=MEMBERS_AND_REGIONS)
 def blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
-    """Store a body (PUT) or return it (GET)."""
+    """Store a body (PUT) or return its bytes (GET)."""
     if not _SHA256.match(sha256):
         return refusal(400, "MalformedRequest", "A body is named by 64 hexadecimal digits.")
     is_member = _caller_of(request).is_member
@@ -167,7 +184,7 @@ def blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
 
 
 def _chunks_of(request: SignedRequest) -> Iterator[bytes]:
-    """Return an iterator that reads a request's content in chunks, until it ends."""
+    """Return an iterator that reads a request's whole content in chunks."""
     return iter(partial(request.META["wsgi.input"].read, READ_BYTES), b"")
 
 
@@ -175,17 +192,16 @@ def _chunks_of(request: SignedRequest) -> Iterator[bytes]:
 def _store_whole_body(request: SignedRequest, sha256: str) -> HttpResponse:
     """Store the body of a PUT as a whole copy.
 
-    Only a member that runs release 0.5.0 sends such a PUT. It does so until it has learnt which
-    release this node runs, because it first assumes an even older one. `@fallback_for` marks code
-    that exists only for nodes of that release.
+    Only a member that runs release 0.5.0 sends such a PUT, and only until it has learnt which
+    release this node runs. `@fallback_for` marks code that exists only for nodes of 0.5.0.
     """
     chunks = _chunks_of(request)
     size_bytes = parse_count(request.META.get("CONTENT_LENGTH", "")) or 0
     store = partial(span_streams.store_whole, sha256, chunks, expected_bytes=size_bytes)
-    return _storing_response(lambda: {"size_bytes": store()})
+    return _store_and_respond(lambda: {"size_bytes": store()})
 
 
-def _storing_response(store: Callable[[], object]) -> HttpResponse:
+def _store_and_respond(store: Callable[[], object]) -> HttpResponse:
     """Call `store`, and return its result as JSON, or the error response for its failure."""
     try:
         return JsonResponse(store())
@@ -222,12 +238,12 @@ def spans(request: SignedRequest) -> HttpResponseBase:
         chunks = _chunks_of(request)
         if sender.is_member:
             # Only streams from other regions may be encrypted, so no keys are needed.
-            return _storing_response(partial(span_streams.store, named_spans, chunks, keys=()))
+            return _store_and_respond(partial(span_streams.store, named_spans, chunks, keys=()))
         # Check for room only when a body begins, so that transfers under way can finish.
-        first_lengths = [span.length for span in named_spans if span.start == 0]
-        if first_lengths:
-            write_room.require_room(max(first_lengths))
-        return _storing_response(partial(_store_spans_of_region, request, named_spans, chunks))
+        first_span_lengths = [span.length for span in named_spans if span.start == 0]
+        if first_span_lengths:
+            write_room.require_room(max(first_span_lengths))
+        return _store_and_respond(partial(_store_spans_from_region, request, named_spans, chunks))
     if sender.is_member and request.method == "GET":
         # A missing or unreadable copy raises no error here: its span is empty or ends early.
         content = span_streams.encode(named_spans, span_streams.read_locally, coding=None)
@@ -237,13 +253,13 @@ def spans(request: SignedRequest) -> HttpResponseBase:
     return refusal(403, "Forbidden", "Only members of this region may read bodies.")
 
 
-def _store_spans_of_region(
+def _store_spans_from_region(
     request: SignedRequest, named_spans: Sequence[body_spans.Span], chunks: Iterable[bytes]
 ) -> SpanResults:
-    """Store the spans of another region, and apply the batch of events that came with them.
+    """Store the spans from a paired region, and apply the batch of changes that came with them.
 
-    The optional query parameter `batch` is an encoded list of replicated changes (events), such as
-    the creation of the objects with these bodies. The batch is applied only if this region now has
+    The optional query parameter `batch` is an encoded list of replicated changes, such as the
+    creation of the objects with these bodies. The batch is applied only if this region now has
     all the bodies that the batch needs. Otherwise the result has no `batch_results`, and the sender
     has to post the batch again.
 
@@ -260,15 +276,17 @@ def _store_spans_of_region(
             # members have room for them.
             collections.deque(chunks, maxlen=0)
             return SpanResults(stored=[], failed=dict.fromkeys(sizes, "must offer it first"))
-        # If the region has shown a body before, its spans are not written again, and the existing
-        # file is used. Garbage collection must not delete that file during a transfer of several
-        # spans. No offer has reset the file's age, so do that when the first span arrives.
-        beginning = {span.sha256 for span in named_spans if span.start == 0 and not span.is_whole}
-        for sha256 in beginning:
+        # An offer would have reset the age of the files that are here already. Do that now for each
+        # body that begins a transfer of several spans. If the sender has shown that body before,
+        # the transfer relies on the existing file, which must last until the transfer ends.
+        starting_hashes = {
+            span.sha256 for span in named_spans if span.start == 0 and not span.is_whole
+        }
+        for sha256 in starting_hashes:
             blobs.reset_age(sha256)
     decryption_keys = list(link_keys(sender.region))
-    # By default, a body becomes one file on this node. `PUSHED_BY_REGION` takes over the bodies
-    # that are to be stored otherwise, as copies or erasure-coded pieces across the region.
+    # `PUSHED_BY_REGION` holds the functions with which `store` writes a body as copies or
+    # erasure-coded pieces across this region, if one file on this node is not enough.
     results = span_streams.store(
         named_spans, chunks, decryption_keys, arriving_bodies.PUSHED_BY_REGION, sender.region
     )

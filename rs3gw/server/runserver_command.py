@@ -19,7 +19,7 @@ DJANGOS_PORT = 8000
 
 
 def translate(words: Sequence[str]) -> list[str]:
-    """Turn a `runserver` command line into a `serve` command line; return any other unchanged.
+    """Turn a `runserver` command line into a `serve` command line; keep other command lines.
 
     The address to listen on is passed to `serve` by setting RS3GW_BIND_ADDR in the environment. If
     the command line has no address or port, an already configured RS3GW_BIND_ADDR stays. An invalid

@@ -1,4 +1,4 @@
-"""Calculates how much clients can still write to a region (a cluster), and puts it into words.
+"""Calculates how much clients can still write to a region (a cluster), as figures and as text.
 
 This *room* is less than the disks' free space, for three reasons:
 
@@ -179,7 +179,10 @@ def capacity_bytes(facts: RoomFacts) -> int | None:
 
 
 def with_fair_shares(plan: PiecePlan, sharing: Sharing) -> PiecePlan:
-    """Return the plan with the size of each shared disk divided among the nodes that use it."""
+    """Return the plan with the size of each shared disk divided among the nodes that use it.
+
+    `goal_status` uses the result to calculate the region's capacity under its protection goal.
+    """
     names = [node.node_id for node in plan.machines]
     shares = {name: sharing.share_of(name, names) for name in names}
     machines = (
@@ -243,10 +246,9 @@ def _writable_bytes_with_goal(
 
 
 def _count_disks(facts: RoomFacts, nodes: Collection[str]) -> int:
-    """Count the working disks of these nodes. A drive that several nodes use counts once."""
-    # Each drive group is a set of nodes that share drives, and `shared_disk_count` is the number of
-    # disks that the nodes of all groups have together. So only the other nodes are counted here,
-    # each with one disk if its number of disks is not known.
+    """Count the working disks of `nodes`. A drive that several nodes use counts once."""
+    # A drive group is a set of nodes that share drives. `shared_disk_count` covers the disks of all
+    # those nodes. Any other node adds its own disks, or 1 if their number is not known.
     nodes_sharing_nothing = set(nodes).difference(*facts.sharing.drive_groups)
     unshared_disk_count = sum(facts.working_disks.get(name, 1) for name in nodes_sharing_nothing)
     return unshared_disk_count + facts.sharing.shared_disk_count

@@ -21,9 +21,10 @@ from rs3gw.storage.core.disk_states import Disk
 from rs3gw.storage.disks import unused_bodies
 from rs3gw.storage.disks.body_folders import disk_folder
 
-# This time has three uses. A backup that could recover the node is not renewed before it has this
-# age. A node counts as quiet after this time without changes. And a disk that has failed
-# `FAILURES_MAX` times in a row is tried again after this time.
+# This time has three uses:
+# - A backup that could recover the node is not renewed before it has this age.
+# - A node counts as quiet after this time without changes.
+# - A disk that has failed `FAILURES_MAX` times in a row is tried again after this time.
 PAUSE_SECONDS = 60.0
 # The least time between two attempts on a disk that has failed fewer than `FAILURES_MAX` times.
 RETRY_SECONDS = 15.0
@@ -64,13 +65,13 @@ def is_due(disk: Disk, copy: Copy, *, is_sufficient: bool) -> bool:
 
 
 def may_try(copy: Copy) -> bool:
-    """Return whether enough time has passed since the last attempt on this disk."""
+    """Return whether enough time has passed since the last attempt to write a disk's backup."""
     pause_seconds = RETRY_SECONDS if copy.failures < FAILURES_MAX else PAUSE_SECONDS
     return _seconds_since(copy.tried_at) >= pause_seconds
 
 
 def _seconds_since(moment: float) -> float:
-    """Return the seconds since a Unix time; infinity if the clock was set back before it."""
+    """Return the seconds since a Unix time; infinity if the clock was set back before `moment`."""
     seconds = clock.now() - moment
     return seconds if seconds >= 0 else math.inf
 

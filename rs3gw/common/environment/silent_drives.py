@@ -58,12 +58,12 @@ def find[Place: (str, Path)](
 
 
 def among[Place: (str, Path)](drives: Iterable[Place]) -> list[Place]:
-    """Return those of `drives` that are known to be silent, without asking them again."""
+    """Return the drives that are known to be silent, without touching any drive."""
     return list(filter(_is_silent, drives))
 
 
 def leave_out[Place: (str, Path)](folders: Iterable[Place]) -> list[Place]:
-    """Return `folders` without those that are known to be silent, and ask none of them."""
+    """Return the folders that are not known to be silent, without touching any folder."""
     return [folder for folder in folders if not _is_silent(folder)]
 
 
@@ -73,7 +73,7 @@ def describe(silent: Iterable[str | Path]) -> str:
 
 
 def forget() -> None:
-    """Forget which drives have not answered, so that they are used and asked again.
+    """Forget which drives are silent, so that all drives are used and asked again.
 
     The start-up code calls this before a retry, if the node cannot start without those drives.
     """
@@ -117,7 +117,8 @@ def start_each[Place: (str, Path)](
 ) -> None:
     """Call `work` for each folder in a child process, and return without waiting.
 
-    The caller must reap the child processes.
+    `folder_locks` uses this to lock folders on drives that may hang. The caller must reap the child
+    processes.
     """
     for folder in folders:
         is_child = os.fork() == 0

@@ -72,11 +72,11 @@ class KeyRemoval:
         self._volume = open_drives.volume()
         # The takeover's records, by key and version id.
         self._records = taken_versions.of_keys(name, key_names)
-        # The entries in this region, by key and then by version id.
+        # The entries here, by key and then by version id. Every key of the batch is present.
         self._entries_here = copy_audit.versions_here(bucket, key_names)
         self._settled_keys = self._select_settled(keys)
         # The paths to delete, by key and then by drive.
-        self._files = self._find_files()
+        self._paths_by_key = self._find_removable_paths()
 
     def _select_settled(self, keys: Sequence[Key]) -> list[Key]:
         """Return the keys whose versions are all settled, and not needed for another reason."""
@@ -122,12 +122,12 @@ class KeyRemoval:
             record.state = TakenState.REPLACED
         return record.state in SETTLED_STATES
 
-    def _find_files(self) -> dict[str, dict[str, list[str]]]:
+    def _find_removable_paths(self) -> dict[str, dict[str, list[str]]]:
         """Return the paths that may be removed, by key and by drive.
 
         A drive is left out, and keeps whatever it has of the key, if its `xl.meta` is missing,
-        cannot be read, or has a version that the settled versions do not account for. A key can so
-        end up with no drives at all, and `remove` does not count that as a failure.
+        cannot be read, or has a version that the settled versions do not account for. If that
+        leaves a key without any drive, `remove` does not count the key as failed.
         """
         drives, is_whole = tuple(self._volume.drives), self._volume.is_whole
         folders = [
@@ -141,6 +141,8 @@ class KeyRemoval:
         for versions, folder, metas in zip(self._settled_keys, folders, metas_of_keys, strict=True):
             paths_by_drive = {}
             for drive, meta in zip(drives, metas, strict=True):
+                # The files of versions that MinIO itself had deleted or overwritten are removable
+                # only if the volume is whole, so that all drives could be compared.
                 files = removable_files(meta.records or (), versions, are_drives_whole=is_whole)
                 if files:
                     paths_by_drive[drive] = [f"{folder}/{file}" for file in files]
@@ -148,7 +150,7 @@ class KeyRemoval:
         return paths_by_key
 
     def verify_copies(self, threads: JobThreads) -> bool:
-        """Verify the copies once more before their originals are deleted; return whether all pass.
+        """Verify the copies again before their originals are deleted; return whether all pass.
 
         The record of a copy that fails becomes `UNVERIFIED`, so that MinIO's files of its key are
         kept. A version is skipped if it is a delete marker, if its key has no files to delete, or
@@ -157,7 +159,7 @@ class KeyRemoval:
         originals, copies = [], []
         for versions in self._settled_keys:
             for version in versions:
-                if not self._bucket or not self._files[version.key] or version.is_delete:
+                if not self._bucket or not self._paths_by_key[version.key] or version.is_delete:
                     continue
                 entry = self._entries_here[version.key].get(version.version_id)
                 if entry and is_imported(entry):
@@ -165,7 +167,8 @@ class KeyRemoval:
                     original = (self._bucket_name, version)
                     copies.append(StoredCopy(self._bucket, entry, originals=[original]))
         # Through `transfer`, the job can interrupt the reads. `parallel.run` calls `verify` for
-        # each copy in a thread, and returns the results in the order of `copies`.
+        # each copy in a thread, and returns the results in the order of `copies`. Its last argument
+        # gives the size of a copy.
         verify = partial(stored_copies.is_verified, transfer=threads.transfer)
         results = threads.parallel.run(verify, copies, lambda copy: copy.entry.size_bytes)
         failed = [
@@ -182,12 +185,13 @@ class KeyRemoval:
         """Delete MinIO's files of the settled keys, and mark their records as removed.
 
         Call this only after `verify_copies` has returned True. A key's records are marked even if
-        `_find_files` has left some drives out, so the mark does not prove that all files are gone.
+        `_find_removable_paths` has left some drives out, so the mark does not prove that all files
+        are gone.
         """
         result = Result()
         removed: list[TakenVersion] = []
         for versions in self._settled_keys:
-            paths_by_drive = self._files[_key_name(versions)]
+            paths_by_drive = self._paths_by_key[_key_name(versions)]
             deletions = [_delete(drive, paths) for drive, paths in paths_by_drive.items()]
             result.freed_bytes += sum(deletion.freed_bytes for deletion in deletions)
             if not all(deletion.is_complete for deletion in deletions):
@@ -211,7 +215,7 @@ class KeyRemoval:
 
 
 def _key_name(versions: Key) -> str:
-    """Return the name of the key that these versions belong to."""
+    """Return the name of the key to which `versions` belong."""
     return versions[0].key
 
 

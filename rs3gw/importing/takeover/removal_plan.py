@@ -78,21 +78,21 @@ def current() -> RemovalPlan:
     """Return what a removal would delete and keep now, according to the versions' records."""
     records = TakenVersion.objects.filter(is_removed=False)
     # One file describes all versions of a key, so leave out each key with an unsettled version.
-    # `in_state` omits the records that no longer apply. A wrong or unverified version that a client
-    # has since deleted or overwritten therefore blocks nothing, and counts as removable.
+    # A wrong or unverified version that a client has since deleted or overwritten blocks nothing,
+    # because `in_state` omits its record.
     for state in _UNSETTLED_STATES:
         unsettled_of_same_key = taken_versions.in_state(state).filter(
             bucket=OuterRef("bucket"), key=OuterRef("key")
         )
         records = records.exclude(Exists(unsettled_of_same_key))
-    # `in_state` also omits the missing and unexplained versions of a bucket that a client has
-    # deleted. But those were never copied and their files stay, so they are excluded separately.
-    never_here = (TakenState.MISSING, TakenState.UNEXPLAINED)
+    # The files of a version that was never copied always stay. The loop misses such a version if a
+    # client has deleted its bucket, because `in_state` then omits the record.
+    never_copied_states = (TakenState.MISSING, TakenState.UNEXPLAINED)
     # The removal visits only the buckets that have an import job.
     imported_buckets = [job.bucket for job in takeover_status.jobs()]
     totals = (
         records.filter(bucket__in=imported_buckets)
-        .exclude(state__in=never_here)
+        .exclude(state__in=never_copied_states)
         .aggregate(
             versions=Count("pk"),
             size_bytes=Sum("size_bytes", default=0),
@@ -106,7 +106,7 @@ def current() -> RemovalPlan:
 
 
 def why_not_now() -> str:
-    """Return the reason why MinIO's files may not be removed now; "" if they may."""
+    """Return the reason why MinIO's files may not be removed now; "" if there is none."""
     takeover = takeover_status.current()
     catalog = minio_catalog.state()
     # `takeover` may be a few seconds old, so read MinIO's "traces" afresh. These are the times at
@@ -142,11 +142,11 @@ def may_delete() -> bool:
 def _describe_protection() -> str:
     """Return how many drives may fail after the removal, with advice if MinIO tolerated more."""
     catalog = minio_catalog.state()
-    tolerated_failures = region_answers.expected_margin().disks
+    tolerated_disk_failures = region_answers.expected_margin().disks
     # `expected_text` is a clause such as "2 disks may fail".
     text = f"Afterwards, {region_answers.expected_text()}."
     # MinIO's parity is the number of drives that could fail under MinIO.
-    if catalog is not None and tolerated_failures < catalog.parity:
+    if catalog is not None and tolerated_disk_failures < catalog.parity:
         text += f" Under MinIO, {catalog.parity} could: raise that with `rs3gw protection set`."
     return text
 
