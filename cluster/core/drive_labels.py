@@ -5,8 +5,8 @@ and their copies of an object then fail together. To detect that, each node publ
 its "label", in the region's list of members. `member_drives` builds this node's label, and parses
 the labels of the other nodes.
 
-A "drive" is a physical device. A "disk" is the directories in which a node stores objects, grouped
-so that directories on a common drive are one disk. The "data directory" has the node's database.
+A "drive" is a physical device. A "disk" is a directory in which a node stores objects; directories
+that share a drive count as one disk. The "data directory" has the node's database.
 
 A label is a list of words, separated by spaces: the machine, the data directory, and then each
 disk. Every word but the first has the form `file systems/drives`. For example, `Xk3f/9bQa,Lm0p` is

@@ -1,4 +1,4 @@
-"""Words the warnings that tell an operator which disks of this node fail together.
+"""Builds the warnings that tell an operator which disks of this node fail together.
 
 A *disk* is a folder in which the node stores objects, and a *drive* is the hardware beneath it.
 One disk can span several drives, as on RAID. Disks that share a drive or a file system fail
@@ -20,7 +20,7 @@ def shared(disks: Sequence[Disk]) -> Iterator[str]:
 
 
 def why_one(group: Sequence[Disk]) -> str:
-    """Return a sentence on why these disks count as one: they share a file system, or drives."""
+    """Return a sentence on why disks count as one disk: they share a file system, or drives."""
     # `disk.device` is the device number of the disk's file system.
     file_systems = {disk.device for disk in group}
     if len(file_systems) == 1:

@@ -1,20 +1,20 @@
 """Tells the operator why a change of the storage scheme waits, and what a new node would change.
 
-The *scheme* is the erasure code, or the whole copies, in which the region (the cluster) keeps large
-objects. It follows from the nodes and from the *protection goal*, the operator's setting of how
-many disks and nodes may fail. So a new node or a new goal can call for another scheme. The module
-`scheme_changes` holds such a change back until it fits on the disks. This module only writes texts:
+A region (a cluster) keeps large objects in a *scheme*: an erasure code, or whole copies. The scheme
+follows from the nodes and from the *goal*, the operator's setting of how many disks and nodes may
+fail. A change of the scheme begins only when it fits on the disks.
+
+For example, a second node joins a region, so that every object should get a second copy. But the
+new node is too small for that. The change waits, and the node gets no data. Once there is room, the
+region *admits* the node, and the change begins. `scheme_changes` decides that, and this module only
+writes the texts:
 
 - `held_back` explains a waiting change, for the region's status and warnings.
 - `for_join` and `for_any_join` preview the effect of a new node, before the node joins.
 
-The texts compare *plans*. A `PiecePlan` has a scheme and the nodes that store data (`machines`).
-Under a plan, `copies - 1` disks or `node_copies - 1` nodes may fail, also with an erasure code.
-`PlanInputs` has the nodes, the goal and the region's earlier decisions, and its `piece_plan()`
-computes the plan. To preview a change, the code alters a copy of the inputs.
-
-A new node gets data only after the region has *admitted* it, that is, has found room for the change
-that the node causes. Until then the node is in the inputs' `waiting_nodes`.
+Each text is made in the same way. Take the region's `PlanInputs` (its nodes, its goal, and which
+nodes are admitted), and alter a copy. Then call `piece_plan()` on both, and compare the two
+*plans*. A plan has the scheme, the nodes that store data, and the failures that the data survives.
 """
 
 from collections.abc import Mapping
@@ -46,35 +46,39 @@ def held_back(inputs: PlanInputs | None = None, rooms: NewRooms = None) -> str:
         rooms: The space of nodes that have not joined yet, by node ID; None without such nodes.
     """
     inputs = inputs or body_holders.current_inputs()
-    # `admitted` is None until the region first decides on its nodes. Until then, nothing waits.
     if inputs.admitted is None:
+        # The region has not recorded any admitted nodes yet, and until then nothing waits.
         return ""
     # The inputs with all nodes and the best scheme, whether or not there is room for that.
     wanted_inputs = scheme_changes.wanted(inputs)
     if not scheme_changes.is_change(inputs, wanted_inputs):
         return ""
+    # With `before`, the check also demands spare room for new objects, as a change that begins by
+    # itself must leave some.
     why_no_room = plan_room.lack_of_room(after=wanted_inputs, before=inputs, rooms=rooms)
     if not why_no_room:
         return ""
     present_plan, new_plan = inputs.piece_plan(), wanted_inputs.piece_plan()
     waiting_names = ", ".join(inputs.waiting_nodes)
-    # `plan_texts.form` names a plan's scheme in words.
+    # `plan_texts.form` names a plan's scheme in words, such as "4+2 pieces".
     sentences = [
         f"The change to {_aim(present_plan, new_plan)} waits for room, and then begins by itself.",
         why_no_room,
         f"Until then, large objects stay {plan_texts.form(present_plan)}"
         + (f", and none go to {waiting_names}." if waiting_names else "."),
     ]
+    # The operator has two ways to end the wait. Both set how many nodes may fail, so they are
+    # offered only if the change raises that number. `node_copies` is that number plus one.
     survives_more_failed_nodes = new_plan.node_copies > present_plan.node_copies
     if survives_more_failed_nodes:
+        # The first way is to keep the present number.
         if offer := _offer_present_protection(inputs, rooms):
             sentences.append(offer)
-        # A change that begins by itself must leave spare room for new objects. `lack_of_room`
-        # demands that room only if it gets `before`, as above. A change to a goal that a person
-        # sets needs no spare room, so offer that command if the change would then fit.
+        # The second way is to ask for the higher number. A change that the operator asks for needs
+        # no spare room, so this check has no `before`.
         fits_without_spare_room = not plan_room.lack_of_room(after=wanted_inputs, rooms=rooms)
         if fits_without_spare_room:
-            command = _command_for(new_plan)
+            command = _protection_command(new_plan)
             sentences.append(f"To begin with less room for new objects, run {command}.")
     return " ".join(sentences)
 
@@ -100,23 +104,23 @@ def _offer_present_protection(inputs: PlanInputs, rooms: NewRooms) -> str:
     some node would have to wait for room even with that goal.
     """
     present_plan = inputs.piece_plan()
-    # The goal that the command would set. The command has no `--disks`, and so leaves the number of
-    # disks that may fail as it is.
-    goal = replace(
+    # Simulate the command with a goal of exactly the failures that the present plan survives.
+    # `copies` is one more than the disks that may fail, and `node_copies` is the same for nodes.
+    present_protection = replace(
         present_plan.goal, disks=present_plan.copies - 1, nodes=present_plan.node_copies - 1
     )
-    outcome = _after_fitting_change(replace(inputs, goal=goal), rooms)
-    if outcome.waiting_nodes:
+    new_inputs = _apply_best_fitting_change(replace(inputs, goal=present_protection), rooms)
+    if new_inputs.waiting_nodes:
         return ""
-    return f"To use all nodes at the present protection, run {_command_for(present_plan)}."
+    return f"To use all nodes at the present protection, run {_protection_command(present_plan)}."
 
 
-def _after_fitting_change(inputs: PlanInputs, rooms: NewRooms) -> PlanInputs:
+def _apply_best_fitting_change(inputs: PlanInputs, rooms: NewRooms) -> PlanInputs:
     """Return the inputs after the best change that fits on the disks; unchanged if none fits."""
     return scheme_changes.first_that_fits(inputs, rooms) or inputs
 
 
-def _command_for(plan: PiecePlan) -> str:
+def _protection_command(plan: PiecePlan) -> str:
     """Return the command, in backquotes, that sets a plan's number of nodes that may fail."""
     flags = f"--nodes {plan.node_copies - 1}"
     if plan.goal.copies_only:
@@ -153,9 +157,11 @@ def for_join(node_id: str, labels: Mapping[str, str]) -> str:
     rooms = {node_id: Room(free_bytes, total_bytes=sum(disk_sizes)) if disk_sizes else UNLIMITED}
     joined_inputs = _with_node(inputs, node)
     if joined_inputs.admitted is not None:
-        # The region admits nodes, so the new node waits unless the change that it causes fits.
-        joined_inputs = _after_fitting_change(joined_inputs, rooms)
-    change = _change_and_room(inputs.piece_plan(), joined_inputs.piece_plan())
+        # The new node is not among the admitted nodes, so it may have to wait. Go as far as the
+        # region would go by itself with the room that there is.
+        joined_inputs = _apply_best_fitting_change(joined_inputs, rooms)
+    # The text says what changes at once, and then what still waits for room. Either may be "".
+    change = _describe_change_and_capacity(inputs.piece_plan(), joined_inputs.piece_plan())
     text = f"{change} {held_back(joined_inputs, rooms)}".strip()
     return f"With {node_id} in the region: {text}" if text else ""
 
@@ -175,10 +181,10 @@ def for_any_join() -> str:
     largest = next(node for node in inputs.nodes if node.node_id == ids_largest_first[0])
     # "+" is a placeholder for the imagined node's name. A negative size in `disks` marks a failed
     # disk, so `abs` gives that node only working disks.
-    twin = NodeView(
+    imagined_node = NodeView(
         node_id="+", size_bytes=largest.size_bytes, disks=tuple(map(abs, largest.disks))
     )
-    new_plan = scheme_changes.wanted(_with_node(inputs, twin)).piece_plan()
+    new_plan = scheme_changes.wanted(_with_node(inputs, imagined_node)).piece_plan()
     change = plan_texts.change(inputs.piece_plan(), new_plan)
     if not change:
         return ""
@@ -189,7 +195,7 @@ def for_any_join() -> str:
 
 
 def _has_goal_or_data(inputs: PlanInputs) -> bool:
-    """Return whether a join can change anything: the region has a protection goal, or data."""
+    """Return whether a join can change anything: the region has a protection goal, or objects."""
     return bool(inputs.goal or copy_counts.total().bodies)
 
 
@@ -198,19 +204,20 @@ def _with_node(inputs: PlanInputs, node: NodeView) -> PlanInputs:
     return replace(inputs, nodes=(*inputs.nodes, node))
 
 
-def _change_and_room(present_plan: PiecePlan, new_plan: PiecePlan) -> str:
+def _describe_change_and_capacity(present_plan: PiecePlan, new_plan: PiecePlan) -> str:
     """Describe the change between two plans, with the capacity before and after; "" if none."""
     change = plan_texts.change(present_plan, new_plan)
-    bytes_now, bytes_then = _room_for_large_objects(present_plan), _room_for_large_objects(new_plan)
-    if change and bytes_now and bytes_then:
+    present_bytes, new_bytes = _capacity_bytes(present_plan), _capacity_bytes(new_plan)
+    if change and present_bytes and new_bytes:
         return (
-            f"{change} The disks then have room for about {format_bytes(bytes_then)} of large "
-            f"objects; now it is {format_bytes(bytes_now)}."
+            f"{change} The disks then have room for about {format_bytes(new_bytes)} of large "
+            f"objects; now it is {format_bytes(present_bytes)}."
         )
     return change
 
 
-def _room_for_large_objects(plan: PiecePlan) -> int | None:
+def _capacity_bytes(plan: PiecePlan) -> int | None:
     """Return how many bytes of large objects fit; None if some node's disks are not known."""
+    # `large_form` returns the plan's erasure code, or whole copies if the plan has no code.
     scheme = goal_costs.large_form(plan)
     return goal_costs.capacity_bytes(plan, scheme)

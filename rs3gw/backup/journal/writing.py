@@ -51,8 +51,8 @@ WAIT_SECONDS_MAX = 60.0
 # The further wait if several disks, or all, are late. A single late disk is passed over after
 # `SLOW_SECONDS`, but with several the machine is more likely busy than broken.
 SEVERAL_LATE_SECONDS = 10.0
-# How long `_pass_over` waits for its marker file to be written. That is enough for a disk that is
-# only full, and short enough that a disk that hangs hardly delays the node's answer.
+# How long to wait for the marker file on a disk that is passed over. That is enough for a disk that
+# is only full, and short enough that a disk that hangs hardly delays the node's answer.
 MARK_SECONDS = 0.25
 # The longest error text that is kept for a disk, because the shared state has a fixed size.
 PROBLEM_CHARS_MAX = 120
@@ -189,6 +189,7 @@ def keep_notes_few() -> None:
     the next request, so that an idle node does not wake its disks.
     """
     if not index_copies.may_have_journal():
+        # The journal is known to be off.
         return
     state = journal_state.shared()
     if state.phase == Phase.UNKNOWN or notes.has_backlog(state.position):
@@ -265,26 +266,26 @@ def _append_everywhere(state: JournalState, record: bytes, key_id: str) -> None:
         state.set_holders(new_holders)
     for disk_id, problem in problems.items():
         if disk_id in disks:
-            _pass_over(disks[disk_id], problem, key_id)
+            _report_passed_over(disks[disk_id], problem, key_id)
 
 
 def _wait_for_appends(calls: list[Call[None]]) -> None:
     """Wait briefly for each running append, and once more if several or all of them are late."""
     timeout_seconds = settings.RS3GW_DISK_TIMEOUT_SECONDS
-    # `wait` returns whether the call is done. Its seconds count from the call's expected end, so
-    # the waits for several disks do not add up.
+    # `wait` returns whether the call is done. Its seconds count from the time at which an append of
+    # this size should have ended, so the waits for several disks do not add up.
     late = [call for call in calls if not call.wait(min(SLOW_SECONDS, timeout_seconds))]
     if len(late) > 1 or len(late) == len(calls):
         for call in late:
             call.wait(min(SEVERAL_LATE_SECONDS, timeout_seconds))
 
 
-def _start_append(disk: Disk, cut_name: str, record: bytes, key_id: str) -> Call[None]:
+def _start_append(disk: Disk, cut_token: str, record: bytes, key_id: str) -> Call[None]:
     """Begin to append a record to one disk in another thread, and return the running call.
 
-    `cut_name` is the holder's cut token, and `key_id` names the key that has encrypted the record.
+    `key_id` names the key that has encrypted the record.
     """
-    label = f"{cut_name} {disk.path} {key_id}"
+    label = f"{cut_token} {disk.path} {key_id}"
     open_label, segment = _segments.get(disk.id, ("", None))
     if segment is None or open_label != label or segment.is_full:
         segment = Segment(disk_folder(disk), key_id)
@@ -296,7 +297,7 @@ def _start_append(disk: Disk, cut_name: str, record: bytes, key_id: str) -> Call
 
 
 def _check_append(disk: Disk, call: Call[None]) -> str:
-    """Return why an append has failed, or "" if it has succeeded.
+    """Return why an append has failed, or "" if the append has succeeded.
 
     A failure is also reported to the code that tracks the health of the disks.
     """
@@ -311,7 +312,7 @@ def _check_append(disk: Disk, call: Call[None]) -> str:
     return ""
 
 
-def _pass_over(disk: Disk, problem: str, key_id: str) -> None:
+def _report_passed_over(disk: Disk, problem: str, key_id: str) -> None:
     """Log that the journal goes on without a disk, and try to leave a marker file on that disk.
 
     The marker tells a recovery not to trust the end of the journal there. The disk's next backup

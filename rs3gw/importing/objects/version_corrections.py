@@ -1,23 +1,23 @@
 """Corrects the bytes of an object version that was imported wrongly, or marks them as wrong.
 
-After objects were copied from MinIO's drives, a job verifies the copies. It calls `fetch_again` to
-replace wrong bytes, and `set_mark` if it cannot replace them. `write_again` repeats a correction
-for another cluster that could not accept it the first time.
+After objects were copied from MinIO's drives, a job verifies the copies and calls these functions:
 
-An `Entry` is the metadata of one version, and its *body* is the bytes. A *mark* is a field in the
-dictionary `entry.headers.imported`. A version with the mark `WRONG_BYTES` is not served, and the
-mark `UNVERIFIED` says that nothing could verify the bytes.
+- `fetch_again` replaces the wrong bytes (the *body*) of a version.
+- `set_mark` marks a version as `WRONG_BYTES`, so that it is not served, or as `UNVERIFIED`, if
+  nothing could verify its bytes. A mark is a key in the dictionary `entry.headers.imported`.
+- `write_again` resends a correction to other regions (clusters).
 
-All three functions *rewrite* the version: they write it again under its id and date, with its tags,
-access list and locks. Replication then carries the write to the other nodes and regions (clusters)
-like any other write. Two rules keep a rewrite from changing anything else:
+All three *rewrite* the version's `Entry`, its metadata: they store it again with the same ID, date,
+tags, access list and locks. Replication carries the rewrite to the other nodes and regions.
 
-- The latest write of a key is its current version, so rewriting an old version would make that
-  version current. Therefore the key's newer versions are rewritten too, unchanged.
-- Of two conflicting writes, the write with the higher logical timestamp (`hlc`) wins. A rewritten
-  version gets the timestamp directly after its old timestamp, and not the present time. So a
-  rewrite does not undo what a client has meanwhile written on a node that could not be reached, and
-  a read of the bucket as of an earlier time gets the right bytes too.
+For example, a key has the versions v1, v2 and v3, and v2 is wrong. A write makes its version the
+current one, whatever its timestamp, so rewriting only v2 would hide v3. Therefore `_rewrite` writes
+the corrected v2 and then the unchanged v3, in one transaction.
+
+Timestamps (`hlc`) decide between concurrent writes, of which the later wins. Suppose that a client
+has meanwhile written v4 on a node that could not be reached. So that v4 still wins, v2 and v3 get
+their old timestamps plus one, and not the present time. That also gives the right bytes to a read
+of the bucket as of an earlier time.
 """
 
 from collections.abc import Callable, Mapping
@@ -53,8 +53,10 @@ def fetch_again(
         transfer: Limits the bandwidth and the disk space that the fetch may use, and can abort it.
     """
 
-    def save(_: SourceObject, fetched: Entry, inline: bytes | None) -> None:
-        """Store the fetched bytes in the old version. `import_version` calls this after the fetch.
+    # `import_version` downloads the bytes and calls `save_download`. That function calls
+    # `_rewrite`, which reads the version's entry anew and changes it with `with_fetched_bytes`.
+    def save_download(_: SourceObject, fetched: Entry, inline: bytes | None) -> None:
+        """Rewrite the stored version with the fetched bytes.
 
         Args:
             fetched: An entry that refers to the fetched bytes.
@@ -80,8 +82,8 @@ def fetch_again(
         _rewrite(bucket, stored, with_fetched_bytes, inline)
 
     # With `exact_copy`, `import_version` encrypts the bytes like the stored version, and hands the
-    # result to `save` instead of writing a new version.
-    exact_copy = ExactCopy(save=save, encryption=stored.headers.encryption)
+    # result to `save_download` instead of writing a new version.
+    exact_copy = ExactCopy(save=save_download, encryption=stored.headers.encryption)
     import_version(source, bucket, listed, transfer, exact_copy)
 
 
@@ -96,13 +98,17 @@ def set_mark(bucket: Bucket, stored: Entry, mark: str) -> None:
         return replace(entry, headers=replace(entry.headers, imported=imported))
 
     if with_mark(stored) != stored:
-        _fetch_moved_bodies([stored])
+        _recall_tiered_bodies([stored])
         _rewrite(bucket, stored, with_mark)
 
 
 def write_again(bucket: Bucket, stored: Entry) -> None:
-    """Rewrite a version unchanged, so that it is replicated to the other regions once more."""
-    _fetch_moved_bodies([stored])
+    """Rewrite a version unchanged, so that replication sends the version once more.
+
+    A region that runs release 0.5.0 refuses new bytes for a protected version, such as one under
+    Object Lock. This function repeats the correction after that region has been upgraded.
+    """
+    _recall_tiered_bodies([stored])
     _rewrite(bucket, stored, lambda entry: entry)
 
 
@@ -117,7 +123,7 @@ def _with_mark(imported: Mapping[str, str], mark: str) -> dict[str, str]:
 def _rewrite(
     bucket: Bucket, stored: Entry, change: Callable[[Entry], Entry], inline: bytes | None = None
 ) -> None:
-    """Apply `change` to a stored version, and write it and its newer versions in one transaction.
+    """Apply `change` to a stored version, and rewrite that version and all newer ones atomically.
 
     Nothing is written if the version was deleted or overwritten in the meantime.
 
@@ -127,19 +133,18 @@ def _rewrite(
 
     def make_entries(current_bucket: Bucket) -> list[Entry]:
         """Return the entries to write. This runs inside the transaction."""
-        versions = _from_version_on(current_bucket, stored)
+        versions = _read_version_and_newer(current_bucket, stored)
         if not versions:
             return []
         to_correct, *newer = versions
-        return [_for_rewrite(entry) for entry in [change(to_correct), *newer]]
+        return [_prepare_for_rewrite(entry) for entry in [change(to_correct), *newer]]
 
-    # First fetch the changes of this key that other nodes have and this node lacks. `is_behind`
-    # makes this node ask them even if it believes that it is up to date.
+    # First catch up on the changes of this key that other nodes have and this node lacks.
+    # `is_behind` makes this node ask them even if it believes that it is up to date.
     read_repair.prepare_read(bucket, stored.key, is_behind=True)
-    # This read only finds the bodies to fetch, and `make_entries` reads the versions again. The
-    # first version is `stored`, whose body the caller has already fetched.
-    newer_versions = _from_version_on(bucket, stored)[1:]
-    _fetch_moved_bodies(newer_versions)
+    # `[1:]` skips `stored` itself: the caller has either recalled its body or supplied a new one.
+    newer_versions = _read_version_and_newer(bucket, stored)[1:]
+    _recall_tiered_bodies(newer_versions)
     # `WriteIndeterminate` means that too few nodes have confirmed the write. It is stored on this
     # node all the same, and replication still delivers it to the others.
     with suppress(WriteIndeterminate):
@@ -147,7 +152,7 @@ def _rewrite(
         object_writes.write_entries(bucket, stored.key, make_entries, inline, keeps_times=True)
 
 
-def _from_version_on(bucket: Bucket, stored: Entry) -> list[Entry]:
+def _read_version_and_newer(bucket: Bucket, stored: Entry) -> list[Entry]:
     """Return a version and the newer versions of its key, the oldest first.
 
     The result is empty if the version was deleted or overwritten.
@@ -169,8 +174,8 @@ def _from_version_on(bucket: Bucket, stored: Entry) -> list[Entry]:
     return []
 
 
-def _fetch_moved_bodies(entries: list[Entry]) -> None:
-    """Fetch back the bodies that were moved to an external store (a tier), before a rewrite.
+def _recall_tiered_bodies(entries: list[Entry]) -> None:
+    """Bring back the bodies that were moved to an external store (a tier), before a rewrite.
 
     A body's place in the tier belongs to the original write. A rewritten version cannot refer to
     that place, so its body must be on the nodes again.
@@ -180,10 +185,9 @@ def _fetch_moved_bodies(entries: list[Entry]) -> None:
             body_reads.fetch_tiered_bodies(entry)
 
 
-def _for_rewrite(entry: Entry) -> Entry:
+def _prepare_for_rewrite(entry: Entry) -> Entry:
     """Prepare an entry for a rewrite: keep its date, and drop its reference to a storage tier."""
-    # A region that is a standby (a protected replica) of this region must not mistake a rewritten
-    # delete marker for a new delete. So the header `cause`, which says why a write was made, is
-    # set to `UNDO`, as when an undo of deletes rewrites a delete marker.
+    # `cause` says why a write was made, and is "" for an ordinary write. With `UNDO`, another
+    # region does not mistake a rewritten delete marker for a new delete.
     cause = write_causes.UNDO if entry.is_delete_marker else ""
     return with_preserved_date(replace(entry, headers=replace(entry.headers, tier="", cause=cause)))

@@ -273,7 +273,7 @@ class Evidence:
 
     @property
     def is_new(self) -> bool:
-        """Whether no node's identity was found; check `data_dir.is_unknown` before trusting it."""
+        """Whether no node's identity was found; reliable only if not `data_dir.is_unknown`."""
         return self.data_dir.node is None
 
     @property
@@ -292,7 +292,7 @@ class Evidence:
         """The drives that are searched for a backup of the index that is newer than the database.
 
         If any drive is marked as this node's, these are the drives so marked and the drives without
-        a marker. Otherwise they are all drives.
+        a marker, which leaves out the drives of other nodes. Otherwise they are all drives.
         """
         own_name = self.data_dir.name
         has_own_drive = own_name is not None and any(
