@@ -1,4 +1,4 @@
-"""Makes the data of a Django session portable, so that any node of a cluster can read them.
+"""Makes the data of a Django session portable, so that any node of a cluster can read the data.
 
 The session backend `browser_sessions` keeps the data in a cookie, and the next request may reach
 another node with another database. But Django and allauth (the library that handles logins) put
@@ -97,7 +97,7 @@ def drop_oldest_sign_on(portable: Data) -> bool:
     """Remove the oldest unfinished attempt at single sign-on from the data, in place.
 
     The caller uses this to shrink a cookie that is too long. The newest attempt is never removed.
-    The result says whether anything was removed.
+    The result says whether anything was removed. Only the nested dictionary of attempts changes.
     """
     states = portable.get(_SIGN_ON_STATES, {})
     if len(states) <= 1:

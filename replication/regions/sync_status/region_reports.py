@@ -1,4 +1,4 @@
-"""Fetches status information from paired regions, and answers their requests for it.
+"""Fetches status information from paired regions, and answers their status requests.
 
 A region is a cluster of nodes, and a paired region is one that this region replicates with.
 `region_watch` regularly sends each paired region a request, the *probe*, to see whether that region
@@ -63,7 +63,7 @@ def produce(region: str, query: ContactQuery) -> dict[str, object]:
 
 
 def receive(region: str, client: PeerClient, query: ContactQuery, answer: ContactAnswer) -> None:
-    """Store the sections in a region's answer to a probe, and call each section's `on_arrival`.
+    """Store the sections in a region's answer to a probe, and run their `on_arrival` callbacks.
 
     A region that still runs release 0.5.0 answers without `sections`. Its section "links" is then
     fetched with a second request through `client`.

@@ -164,13 +164,13 @@ def _tone(facts: FailureFacts, margin: Margin | None, *, is_as_wanted: bool | No
     - "ok": The protection is as wanted, and at least one disk may fail.
     - "info": Anything else, such as a healthy node with a single disk, or an unknown margin.
     """
-    has_failures = facts.has_failures or bool(facts.silent_nodes)
-    is_margin_used_up = has_failures and margin == Margin(disks=0, nodes=0)
+    has_failures_or_silent_nodes = facts.has_failures or bool(facts.silent_nodes)
+    is_margin_used_up = has_failures_or_silent_nodes and margin == Margin(disks=0, nodes=0)
     if facts.unreadable_objects or is_margin_used_up:
         return "bad"
     # `BY_FACTOR` is the default that applies until an operator sets a protection goal.
     has_chosen_goal = facts.plan.goal is not BY_FACTOR
-    if has_failures or (is_as_wanted is False and has_chosen_goal):
+    if has_failures_or_silent_nodes or (is_as_wanted is False and has_chosen_goal):
         return "warn"
     survives_a_disk = margin is not None and margin.disks > 0
     return "ok" if is_as_wanted and survives_a_disk else "info"
@@ -226,15 +226,14 @@ def _spare_nodes(promise: Promise, durability: Durability) -> int:
 def _losable_nodes(promise: Promise, margin: Margin | None) -> int | None:
     """Return how many nodes may fail without the loss of any confirmed write, new or old.
 
-    Return None while the margin is not known. Unlike in `_spare_nodes`, nodes that are down are not
-    subtracted. The margin leaves out their files already, and the promise's number is one less than
-    the number of nodes that must have a write before it is confirmed.
+    Return None while the margin is not known. Nodes that are down need not be subtracted: the
+    margin already leaves out their files, and only nodes that are up can confirm a new write.
     """
     return None if margin is None else min(margin.nodes, promise.nodes_without_data_loss)
 
 
 def _about_writes(durability: Durability, margin: Margin | None) -> Iterator[str]:
-    """Yield a sentence for each write mode in use on what it survives; none for a single node."""
+    """Yield a sentence on the failures that each write mode survives; none for a single node."""
     if durability.members == 1:
         return
     region_promise: Promise = durability
@@ -248,7 +247,7 @@ def _promise_text(promise: Promise, durability: Durability, margin: Margin | Non
     """Return a clause that says when writes stop in one mode, and when they can be lost.
 
     An example is "writes go on after the loss of one node, and a confirmed write survives the loss
-    of one node". The second half is left out while the margin is not known.
+    of one node". The part on lost writes is left out while the margin is not known.
     """
     spare, losable = _spare_nodes(promise, durability), _losable_nodes(promise, margin)
     if spare < 0:
@@ -256,24 +255,25 @@ def _promise_text(promise: Promise, durability: Durability, margin: Margin | Non
     more = " more" if durability.members_down else ""
     # A promise's `zone_without_...` fields say whether any one zone may fail. Both are None if the
     # nodes have no zones. The fields assume that all nodes are up, and are not used otherwise.
-    names_zones = not durability.members_down and promise.zone_without_data_loss is not None
+    mentions_zones = not durability.members_down and promise.zone_without_data_loss is not None
     if spare:
-        zone = _zone_text(may_fail=promise.zone_without_refusing_writes) if names_zones else ""
-        first_half = f"writes go on after the loss of {_amount(spare, 'node', more)}{zone}"
+        zone = _zone_text(may_fail=promise.zone_without_refusing_writes) if mentions_zones else ""
+        availability_text = f"writes go on after the loss of {_amount(spare, 'node', more)}{zone}"
     else:
-        first_half = f"writes stop if one{more} node is down"
-    # The second half of the clause is about the loss of data.
+        availability_text = f"writes stop if one{more} node is down"
     if losable is None:
-        return first_half
+        return availability_text
     are_new_writes_safe = promise.nodes_without_data_loss != 0
     # If new writes survive the loss of a node, `losable` can be 0 only because of stored objects.
     if losable == 0 and are_new_writes_safe:
-        return f"{first_half}, but objects that lack copies now can be lost with one{more} node"
+        return (
+            f"{availability_text}, but objects that lack copies now can be lost with one{more} node"
+        )
     if losable == 0:
-        return f"{first_half}, and a write that was just confirmed can be lost with its node"
-    zone = _zone_text(may_fail=promise.zone_without_data_loss) if names_zones else ""
+        return f"{availability_text}, and a write that was just confirmed can be lost with its node"
+    zone = _zone_text(may_fail=promise.zone_without_data_loss) if mentions_zones else ""
     survived = _amount(losable, "node", more)
-    return f"{first_half}, and a confirmed write survives the loss of {survived}{zone}"
+    return f"{availability_text}, and a confirmed write survives the loss of {survived}{zone}"
 
 
 def _zone_text(*, may_fail: bool | None) -> str:

@@ -189,7 +189,7 @@ def turn_off(*, author: str) -> KeyReview:
             bucket_writes.delete_bucket_setting(bucket=bucket, name="policy", author=author)
         elif key := access_keys.find_key(item.name):
             access_keys.disable_access_key(key, author=author)
-        key_records.save({record_id: _decided(records[record_id], author)}, author=author)
+        key_records.save({record_id: _marked_as_decided(records[record_id], author)}, author=author)
     return current()
 
 
@@ -200,7 +200,7 @@ def turn_on(*, author: str) -> KeyReview:
         record_id = (item.kind, item.name)
         if key := access_keys.find_key(item.name):
             access_keys.enable_access_key(key, author=author)
-        key_records.save({record_id: _decided(records[record_id], author)}, author=author)
+        key_records.save({record_id: _marked_as_decided(records[record_id], author)}, author=author)
     return current()
 
 
@@ -216,17 +216,19 @@ def keep(*, author: str) -> KeyReview:
     if why_incomplete:
         record_ids.append(WHOLE_REVIEW)
     key_records.save(
-        {record_id: _decided(records[record_id], author) for record_id in record_ids}, author=author
+        {record_id: _marked_as_decided(records[record_id], author) for record_id in record_ids},
+        author=author,
     )
     return current()
 
 
 def _items_in(*states: State) -> list[ReviewedItem]:
+    """Return the items of the current review that are in one of these states."""
     return [item for item in current().items if item.state in states]
 
 
-def _decided(record: Record, author: str) -> Record:
-    """Return a copy of a record that names who has decided about it.
+def _marked_as_decided(record: Record, author: str) -> Record:
+    """Return a copy of a record that names `author` as the person who has decided.
 
     An empty `author` is replaced, because an empty `decided_by` would mean "undecided".
     """

@@ -1,26 +1,22 @@
 """Takes over the drives of a stopped MinIO when a node starts.
 
-Each start calls `take_over`. The first start refuses drives that it cannot take over completely. A
-later start serves what the node has even if something is missing, because clients may have written
-to the node since. The admin's overview then says what is missing.
+Each start calls `take_over`. In the normal case, a takeover goes like this:
 
-A takeover has four stages. This module carries out the first, and starts the next two:
+1. The first start *surveys* the drives: it reads MinIO's buckets and users, and lists all object
+   versions in a file, the *catalog*. It refuses to go on if anything would be left out.
+2. That start creates the buckets and users on this node, and starts one *import* job for each
+   bucket. It then saves a *report* on what it has created in the catalog's `State`. So an empty
+   `state.report` means that this step has not been completed.
+3. The import jobs copy the objects in the background, while clients use the node. They keep a
+   *record* (`TakenVersion`) of each version's outcome, such as verified, wrong or missing.
+4. If copies are in doubt, a job called the *check* (`recheck`) verifies and repairs them.
+5. The operator starts the *removal*, a job that deletes MinIO's files.
 
-1. The *survey* reads MinIO's buckets and users, and scans the drives into the *catalog*, a file
-   that lists all object versions. The buckets and users are then created on this node.
-2. One *import* job for each bucket copies the objects in the background. `takeover_status.jobs()`
-   returns these jobs, and a job is *open* until it has ended. A *record* (`TakenVersion`) says what
-   has become of each version.
-3. The *check* (`recheck`) is a job that verifies the copies, and fetches wrong or missing copies.
-4. The *removal*, which the operator starts, deletes MinIO's files of the *settled* versions: those
-   whose copy is verified, or that a client has replaced.
-
-A later start repeats only what is needed. To learn whether MinIO has run again, it compares MinIO's
-*traces* (file times on the drives) with those that the catalog has saved in its `State`.
+A later start resumes unfinished work, and imports what MinIO has written in the meantime. It serves
+even if objects are missing, because clients may have written to the node since the first start.
 
 Imports run only while the node is not in a cluster, because other nodes cannot read the drives.
-Some code here upgrades a takeover that was begun by release 0.5.0, which kept no records. The
-parameter `say` always writes a line to the log.
+The parameter `say` always writes a line to the log.
 """
 
 import sqlite3
@@ -84,29 +80,28 @@ def take_over(say: Say, protect: Callable[[int], None]) -> None:
     """
     _skip_silent_drives()
     jobs = takeover_status.jobs()
+    # A drive's *trace* is the time at which MinIO last used that drive. Only the drives that can be
+    # read and still have MinIO's files have a trace.
     present_traces = traces.read(settings.RS3GW_MINIO_DRIVES)
     has_open_import = any(job.is_open for job in jobs)
     if has_open_import and settings.RS3GW_CLUSTER_ENABLED:
         raise Refused(volume_survey.NOT_ALONE)
-    # If release 0.5.0 began the takeover, log the access keys that it has imported despite their
-    # restrictions at MinIO. Then mark the buckets whose imports kept no records as needing the
-    # check.
+    # Release 0.5.0 imported access keys that MinIO had restricted. This call logs such keys.
     volume_contents.review_earlier_takeover(say)
-    unrecorded_jobs = recheck.adopt_unrecorded_imports()
-    # There are traces only if at least one drive with MinIO's files can be read. With no traces but
-    # an open import, neither branch applies: the node starts, and keeps its catalog.
+    # That release also kept no records. This call requests the check for the imports without any.
+    jobs_without_records = recheck.adopt_unrecorded_imports()
     if present_traces:
-        _update_old_catalog(say, was_served=bool(jobs))
-        _import_what_is_new(say, protect, jobs, present_traces)
-        _retry_unfinished({job.bucket for job in unrecorded_jobs})
+        _update_old_catalog(say, has_import_jobs=bool(jobs))
+        _import_if_needed(say, protect, jobs, present_traces)
+        _restart_imports({job.bucket for job in jobs_without_records})
     elif not has_open_import:
-        # MinIO's files are gone, and no import needs their list any more.
+        # No drive shows MinIO's files, and no unfinished import needs the catalog any more.
         minio_catalog.delete()
     # With `RS3GW_MINIO_RANDOM_ETAGS`, the operator says that MinIO's entity tags are not MD5s.
     # Copies that were judged wrong by their entity tags then need a new check, even without the
     # drives.
     if present_traces or settings.RS3GW_MINIO_RANDOM_ETAGS:
-        _retry_unsettled()
+        _recheck_wrong_and_missing()
     if recheck.start_if_needed():
         say("The objects from MinIO are being checked. Buckets > Move from MinIO shows the result")
 
@@ -116,59 +111,63 @@ def _skip_silent_drives() -> None:
     drive_reads.give_up(silent_drives.among(settings.RS3GW_MINIO_DRIVES))
 
 
-def _import_what_is_new(
+def _import_if_needed(
     say: Say, protect: Callable[[int], None], jobs: Sequence[CopyJob], present_traces: traces.Traces
 ) -> None:
     """Run the first import, import MinIO's later changes, or only renew the catalog, as needed.
+
+    The first case that applies decides:
+
+    1. The catalog is current, and all its buckets have import jobs: do nothing.
+    2. Clients cannot have used the buckets yet: carry out the first takeover.
+    3. The node is not in a cluster: survey the drives, and import what has changed.
+    4. The node is in a cluster, and MinIO has not run since the scan: renew the catalog if needed.
+    5. The node is in a cluster, and MinIO has run: do nothing. `takeover_status` warns the admin.
 
     Args:
         jobs: The existing import jobs from the drives.
     """
     state = minio_catalog.state()
-    # `was_served` means that clients may have used the buckets. That is so if the imports were set
-    # up completely (`state.report` is "" until then), or if an import has begun to copy.
     was_set_up = bool(jobs and state and state.report)
     has_begun_copying = any(job.worked_at for job in jobs)
-    was_served = was_set_up or has_begun_copying
+    may_have_served_clients = was_set_up or has_begun_copying
     has_minio_run = bool(state and traces.have_changed(state.traces, present_traces))
-    if state and _is_imported(state, present_traces):
+    if state and _is_up_to_date(state, present_traces):
         return
-    if not was_served:
-        # This is the first takeover, even if an earlier start was refused or broke off during it.
+    if not may_have_served_clients:
+        # Case 2 also applies if a previous start was refused, or broke off during the takeover.
         survey = look_first(say)
         if not selectors.list_buckets():
             # The parity is how many drives may fail: as many as under MinIO, if room allows.
             parity = volume_survey.parity_that_fits(survey)
             protect(parity)
             survey.notes.extend(volume_survey.parity_notes(survey, parity))
-        _import(survey, say, is_first=True)
+        _start_imports(survey, say, is_first=True)
     elif not settings.RS3GW_CLUSTER_ENABLED:
         _import_changes(say, has_minio_run=has_minio_run)
     elif not has_minio_run:
-        # The node is in a cluster, where no import can run. So if MinIO has run, no branch applies:
-        # MinIO's changes are not imported, and the catalog stays as it is.
-        # If MinIO has not run, the catalog may still be lost, or lack a drive that has returned.
+        # Case 4. The catalog may be lost, or lack a drive that has returned. It may also be
+        # current, if case 1 has failed only because a bucket has no import job.
         is_catalog_current = bool(
             state and state.report and volume_survey.is_current(state, present_traces)
         )
         if not is_catalog_current:
-            _list_again_in_cluster(say, state)
+            _renew_catalog_in_cluster(say, state)
 
 
-def _update_old_catalog(say: Say, *, was_served: bool) -> None:
+def _update_old_catalog(say: Say, *, has_import_jobs: bool) -> None:
     """Bring a catalog that release 0.5.0 has written up to date.
 
     If the update fails, the error is only logged, and the old catalog stays in use.
 
     Args:
-        was_served: Whether any import job exists, which is a looser test than the `was_served` of
-            `_import_what_is_new`. If False, the old catalog is simply deleted. If True, a copy is
-            kept, because it shows which versions that release has seen.
+        has_import_jobs: If False, nothing was imported, and the old catalog is simply deleted. If
+            True, a copy is kept, because it shows which versions that release has seen.
     """
     state = minio_catalog.state()
     if state is None or state.format == minio_catalog.FORMAT:
         return
-    if not was_served:
+    if not has_import_jobs:
         minio_catalog.delete()
         return
     try:
@@ -178,16 +177,14 @@ def _update_old_catalog(say: Say, *, was_served: bool) -> None:
         say(f"MinIO's drives cannot be listed now: {error}")
 
 
-def _list_again_in_cluster(say: Say, before: minio_catalog.State | None) -> None:
+def _renew_catalog_in_cluster(say: Say, former_state: minio_catalog.State | None) -> None:
     """Renew the catalog on a node of a cluster, and request the check for uncopied versions.
 
-    This is needed after a missing drive has returned, or after the catalog was lost. An import
-    cannot run in a cluster, because the other nodes cannot read the drives, so the check fetches
-    the versions instead. A bucket needs no new check if all versions in the new catalog have
-    settled records.
+    No import can run in a cluster, so the check fetches such versions instead. A bucket needs no
+    new check if all its versions are *settled*: verified, repaired, or replaced by a client.
 
     Args:
-        before: The state of the former catalog, whose report is kept.
+        former_state: The state of the former catalog, whose report is kept.
     """
     try:
         survey = volume_survey.look(say)
@@ -203,7 +200,9 @@ def _list_again_in_cluster(say: Say, before: minio_catalog.State | None) -> None
     # The report "" would mean that the buckets and users were never imported. So if the former
     # report is lost, save a report without items.
     blank_report = msgspec.json.encode(Report(is_dry_run=False)).decode()
-    _save_state(survey, before.report if before and before.report else blank_report)
+    _save_state(
+        survey, former_state.report if former_state and former_state.report else blank_report
+    )
 
 
 def _import_changes(say: Say, *, has_minio_run: bool) -> None:
@@ -214,15 +213,15 @@ def _import_changes(say: Say, *, has_minio_run: bool) -> None:
     if has_minio_run:
         say("MinIO has run on these drives since the last start, so its changes are copied")
     try:
-        _import(volume_survey.look(say), say, is_first=False)
+        _start_imports(volume_survey.look(say), say, is_first=False)
     except MinioRuns:
         raise
     except Rs3gwError as error:
         say(f"What is on MinIO's drives cannot be imported now. {error.message}")
 
 
-def _is_imported(state: minio_catalog.State, present_traces: traces.Traces) -> bool:
-    """Return whether the catalog is current, and everything in it has been handed to an import.
+def _is_up_to_date(state: minio_catalog.State, present_traces: traces.Traces) -> bool:
+    """Return whether the catalog is current, and all its buckets have import jobs.
 
     The database may be older than the catalog, so the import jobs are checked too.
     """
@@ -231,21 +230,20 @@ def _is_imported(state: minio_catalog.State, present_traces: traces.Traces) -> b
     return volume_survey.is_current(state, present_traces)
 
 
-def _retry_unfinished(unrecorded: Collection[str]) -> None:
+def _restart_imports(buckets_without_records: Collection[str]) -> None:
     """Restart, from the first key, the imports that have stopped or that keep no records.
 
     An import has stopped if it was cancelled, or if it is in the phase `READY`, in which it has
     copied what it could and waits for an operator. An import whose bucket was deleted is not
     restarted.
-
-    Args:
-        unrecorded: The buckets whose imports were begun by release 0.5.0, and so have no records.
     """
     if settings.RS3GW_CLUSTER_ENABLED:
         return
     for job in takeover_status.jobs():
         has_stopped = job.state == JobState.CANCELLED or (job.is_open and job.phase == Phase.READY)
-        copies_without_records = takeover_status.is_copying(job) and job.bucket in unrecorded
+        copies_without_records = (
+            takeover_status.is_copying(job) and job.bucket in buckets_without_records
+        )
         needs_restart = has_stopped or copies_without_records
         if needs_restart and takeover_status.bucket_of(job) is not None:
             # `is_finishing` is an earlier order to end the import, which the restart withdraws.
@@ -256,19 +254,19 @@ def _retry_unfinished(unrecorded: Collection[str]) -> None:
             )
 
 
-def _retry_unsettled() -> None:
+def _recheck_wrong_and_missing() -> None:
     """Request a new check of the buckets that have wrong or missing versions.
 
     The check may succeed now, because the operator may have supplied a missing drive, an encryption
     key or a setting before this start.
     """
     # An open import retries the missing versions of its bucket itself.
-    retrying = {job.bucket for job in takeover_status.jobs() if job.is_open}
+    buckets_being_imported = {job.bucket for job in takeover_status.jobs() if job.is_open}
     with_wrong, with_missing = _buckets_with(TakenState.WRONG), _buckets_with(TakenState.MISSING)
-    # Clients may have copied a wrong version into any bucket. So wrong versions call for a check
-    # even if no bucket is left to pass: `check_again` always repeats the search for such copies.
-    if with_wrong or (with_missing - retrying):
-        recheck.check_again((with_wrong | with_missing) - retrying)
+    # A client may have copied a wrong version into another bucket. `check_again` searches all
+    # buckets for such copies, so wrong versions need the call even if its argument is empty.
+    if with_wrong or (with_missing - buckets_being_imported):
+        recheck.check_again((with_wrong | with_missing) - buckets_being_imported)
 
 
 def _buckets_with(state: TakenState) -> set[str]:
@@ -276,14 +274,16 @@ def _buckets_with(state: TakenState) -> set[str]:
     return set(taken_versions.in_state(state).values_list("bucket", flat=True).distinct())
 
 
-def _import(survey: Survey, say: Say, *, is_first: bool) -> None:
+def _start_imports(survey: Survey, say: Say, *, is_first: bool) -> None:
     """Create the surveyed buckets and users, start the import jobs, and save the report.
 
-    A first takeover raises `Refused` if any bucket was skipped.
+    Raises:
+        Refused: This is the first takeover, and a bucket has got no import job. The error lists
+            all items that the report marks as skipped.
     """
     report = volume_contents.create(survey)
-    state = replace(survey.state, buckets=sorted(survey.contents.buckets))
-    if is_first and takeover_status.buckets_without_import(state):
+    state_with_buckets = replace(survey.state, buckets=sorted(survey.contents.buckets))
+    if is_first and takeover_status.buckets_without_import(state_with_buckets):
         skipped = (item for item in report.items if item.result == Result.SKIPPED)
         reasons = [f"The {item.kind} {item.name}: {' '.join(item.notes)}" for item in skipped]
         raise Refused(*reasons)
@@ -293,14 +293,14 @@ def _import(survey: Survey, say: Say, *, is_first: bool) -> None:
 
 
 def _save_state(survey: Survey, report: str) -> None:
-    """Store in the catalog the import's report, the totals, and which buckets are outdated.
+    """Store the report in the catalog, with the facts from which the admin shows the progress.
 
-    A bucket is outdated if its import job is based on an earlier scan, and MinIO has added versions
-    since then.
+    Those facts are the totals, whether MinIO's files are removed, and the outdated buckets. A
+    bucket is outdated if MinIO has added versions since the scan on which its import job is based.
     """
     state = replace(survey.state, buckets=sorted(survey.contents.buckets), report=report)
     state.total_keys, state.total_bytes = minio_catalog.totals()
-    state.are_files_removed = state.are_files_removed or _has_removal_left_nothing(state)
+    state.are_files_removed = state.are_files_removed or _has_removal_emptied_drives(state)
     scan_times_by_bucket = {
         job.bucket: Options.from_json(job.options).scanned_ms for job in takeover_status.jobs()
     }
@@ -312,7 +312,7 @@ def _save_state(survey: Survey, report: str) -> None:
     minio_catalog.save_state(state)
 
 
-def _has_removal_left_nothing(state: minio_catalog.State) -> bool:
+def _has_removal_emptied_drives(state: minio_catalog.State) -> bool:
     """Return whether the drives have no versions because a removal has deleted their files.
 
     A new catalog does not know of earlier removals, so the records are asked. The result is False
