@@ -1,19 +1,21 @@
 """Keeps this node from deleting files that look unused here, but that another node still needs.
 
-A *body* is the stored bytes of an object, named by their SHA-256. Before this node deletes bodies
-that nothing in its *index* (its database of objects) refers to, `steps.deletes` asks the *members*,
-the other nodes of the cluster, through this module. There are three reasons to ask:
+A *body* is the stored bytes of an object, named by their SHA-256. Nodes store it as whole copies,
+or as the *pieces* of an erasure code. The garbage collector (`steps.deletes`) deletes a body's
+files when nothing in this node's *index*, its database of objects, refers to the body.
 
-- A body may be stored here long before the replicated change that creates its object arrives, and
-  may have no other copy until then. See `among`.
-- The *pieces* of an erasure-coded body are of use only together, so all of them must stay while
-  any member has the object. `among` covers this too.
-- A backup of a member's index contains no bodies. Instead it *holds* the files that it refers to,
-  which keeps that member from deleting them. A held piece is of use only if the pieces on other
-  nodes stay too. See `needed_by_backups`.
+That test alone is not safe. For example, node a accepts a PUT and stores the body on node b at
+once, but the object reaches b's index only later, by replication. While b awaits the object, the
+body looks unused there. So the garbage collector first asks the other nodes (the *members*):
 
-`handle_reference_request` answers these questions on the other side. Only running members are
-asked; the module `absent_writers` deals with members that are down.
+1. `among`: does any member's index refer to the body?
+2. `needed_by_backups`: if not, does any member's backup need the body's pieces?
+
+Both send the request `REFERENCED_BODIES`, which `handle_reference_request` answers. Only running
+members are asked; the module `absent_writers` deals with members that are down.
+
+Two more functions build on `among`. A write calls `expect`, so that `among` will ask about the
+write's body. A node that leaves the cluster calls `is_any_only_here`.
 """
 
 from collections.abc import Collection, Sequence
@@ -41,22 +43,23 @@ REFERENCED_BODIES = Endpoint(
     answer=json_of(list[str]),
     timeout_seconds=10.0,
 )
-# The table `RegionBody` has one row for each body, with the hash as its primary key. `had_object`
-# says whether an object on this node has ever referred to the body, and `is_needed` whether an
-# object or an upload does so now.
-# This selects the bodies whose objects were all deleted. `fetch_where_in` appends the hashes.
-_DELETED = (
+
+# The queries below select hashes from `RegionBody`, which has a row for each body. Its columns are:
+# - `sha256`: the body's hash, which is the primary key.
+# - `had_object`: whether an object in this node's index has ever referred to the body.
+# - `is_needed`: whether an object or an upload needs the body now.
+# - `nodes`: the body's files. "a b" means that the nodes a and b have one whole copy each. Any
+#   other file, which is a piece or a node's second or later copy, is written like "a/4/2".
+
+# `fetch_where_in` appends a list of hashes to this statement.
+_OBJECTS_DELETED_SQL = (
     "SELECT sha256 FROM replication_regionbody WHERE had_object AND NOT is_needed AND sha256 IN"
 )
-# These querysets select hashes. They are lazy, and each use narrows them and queries anew.
-_NEVER_USED = RegionBody.objects.filter(had_object=False).values_list("pk", flat=True)
-# The column `nodes` has a word for each file of the body. A whole copy is just its node's ID. The
-# word has a "/" for a piece, and for a second or later copy on the same node.
+_NEVER_HAD_OBJECT = RegionBody.objects.filter(had_object=False).values_list("pk", flat=True)
 _WITH_PIECES_OR_FURTHER_COPIES = RegionBody.objects.filter(nodes__contains="/").values_list(
     "pk", flat=True
 )
-# The bodies that are deleted only after the members have been asked.
-_ASKED_ABOUT = _NEVER_USED | _WITH_PIECES_OR_FURTHER_COPIES
+_MUST_ASK_BEFORE_DELETE = _NEVER_HAD_OBJECT | _WITH_PIECES_OR_FURTHER_COPIES
 
 
 class BackupNeeds(NamedTuple):
@@ -75,31 +78,37 @@ class BackupNeeds(NamedTuple):
 def among(names: Collection[str]) -> set[str]:
     """Return the hashes, among `names`, of the bodies that a running member's index refers to.
 
-    `names` are the hashes of bodies that nothing on this node refers to. `steps.deletes` postpones
-    the delete of the returned bodies, and asks again later.
+    `names` are the hashes of bodies that look unused on this node. The caller postpones the delete
+    of the returned bodies, and asks again later. The members are asked about two kinds of body:
 
-    The members are asked only about a body that has never had an object here, or that has pieces or
-    several copies on one node. Any other body is never returned: its objects have arrived here and
-    were deleted, and the whole copies of other nodes are readable without this node's copy.
+    - A body that has never had an object here. Its object may still be on its way.
+    - A body with pieces, or with several copies on one node. Pieces are of use only together, so
+      all of them must stay while any member has the object.
+
+    Any other body is safe to delete: its objects have arrived here and were deleted, and the whole
+    copies on other nodes are readable without this node's copy.
+
     If any member does not answer, all the bodies that were asked about are returned.
     """
     peers = body_requests.reachable_peers()
     if not peers:
         return set()
-    asked = list(_ASKED_ABOUT.filter(pk__in=names))
+    asked = list(_MUST_ASK_BEFORE_DELETE.filter(pk__in=names))
     if not asked:
         return set()
-    claimed = _claimed_by(peers, asked)
-    return set(asked) if claimed is None else claimed
+    needed_names = _ask_which_are_needed(peers, asked)
+    return set(asked) if needed_names is None else needed_names
 
 
 def needed_by_backups(hashes: Sequence[str]) -> BackupNeeds:
     """Return the unused bodies whose pieces the backup of a running member may need.
 
-    Pass only hashes that `among` has not returned, because a member that still has the object could
-    begin a backup after it was asked. If one of a body's files is on a nearly full disk of this
-    node, nobody is asked about the body. It is then deleted even if another member's backup needs
-    its pieces.
+    A backup of a member's index contains no bodies. Instead, the member keeps its own files of the
+    bodies in that backup; the backup is said to *hold* them. But one member's pieces cannot restore
+    a body, so this node must keep its pieces too, unless their disk is nearly full.
+
+    Call `among` first, and pass only the hashes that it has not returned. A member that still has
+    the object could answer "not needed" here, and then begin a backup that includes the object.
     """
     # There is a plan for pieces only if the operator has set how many disks or nodes may fail.
     # Without that setting, the cluster uses no erasure coding.
@@ -108,9 +117,9 @@ def needed_by_backups(hashes: Sequence[str]) -> BackupNeeds:
     if not peers:
         return BackupNeeds(set(), is_certain=True)
     asked_pieces = _pieces_to_ask_about(hashes)
-    claimed = _claimed_by(peers, asked_pieces) if asked_pieces else set()
-    needed_pieces = asked_pieces if claimed is None else claimed
-    return BackupNeeds(set(map(pieces.hash_of, needed_pieces)), is_certain=claimed is not None)
+    needed_names = _ask_which_are_needed(peers, asked_pieces) if asked_pieces else set()
+    needed_pieces = asked_pieces if needed_names is None else needed_names
+    return BackupNeeds(set(map(pieces.hash_of, needed_pieces)), is_certain=needed_names is not None)
 
 
 def _pieces_to_ask_about(hashes: Sequence[str]) -> list[str]:
@@ -124,6 +133,7 @@ def _pieces_to_ask_about(hashes: Sequence[str]) -> list[str]:
     for sha256, disk_id_by_file in body_locations.file_names(hashes).items():
         # This is "" if this node has only whole copies of the body.
         piece_name = next(filter(pieces.is_coded, disk_id_by_file), "")
+        # Free space comes first: a body on a nearly full disk is not kept for others' backups.
         has_room = full_disk_ids.isdisjoint(disk_id_by_file.values())
         # A body that this node's own backup holds stays anyway, so there is no need to ask yet. Its
         # delete is tried again when that hold ends.
@@ -132,8 +142,8 @@ def _pieces_to_ask_about(hashes: Sequence[str]) -> list[str]:
     return piece_names
 
 
-def _claimed_by(peers: Sequence[NodeInfo], names: list[str]) -> set[str] | None:
-    """Return the hashes or piece names that any member needs; None if one has not answered."""
+def _ask_which_are_needed(peers: Sequence[NodeInfo], names: list[str]) -> set[str] | None:
+    """Return the hashes or piece names that any member needs; None if a member fails to answer."""
     replies = call_many(peers, REFERENCED_BODIES, names)
     return None if replies.errors else set[str]().union(*replies.answers.values())
 
@@ -146,19 +156,24 @@ def is_any_only_here() -> bool:
     # An item of this kind is a queued task to delete an unused body.
     queued_for_delete = HealingItem.objects.filter(kind=ItemKind.DELETE).values("sha256")
     own_node_id = identity.load().node_id
-    only_here = list(_NEVER_USED.filter(pk__in=queued_for_delete, nodes=own_node_id))
+    # If `nodes` is just this node's ID, the body's only file is a whole copy on this node.
+    only_here = list(_NEVER_HAD_OBJECT.filter(pk__in=queued_for_delete, nodes=own_node_id))
     return any(among(batch) for batch in body_queue.batches(only_here))
 
 
 def expect(names: Collection[str]) -> None:
     """Record that new objects will refer to the bodies with these hashes.
 
-    This matters if a deleted object had the same bytes: its body has `had_object` set, and could be
-    deleted without asking. Resetting `had_object` makes `among` ask the members about that body.
+    Code that stores or reuses files for a write calls this. It matters if a client uploads the same
+    bytes as those of a deleted object. That body has `had_object` set, so `among` would not ask
+    about it, and it could be deleted before the new object arrives. So `had_object` is cleared.
     """
-    deleted = [sha256 for (sha256,) in database.fetch_where_in(_DELETED, (), list(names))]
-    if deleted:
-        rows = RegionBody.objects.filter(pk__in=deleted, is_needed=False)
+    # Read first, so that a write of new bytes needs no transaction here.
+    hashes_of_deleted_objects = [
+        sha256 for (sha256,) in database.fetch_where_in(_OBJECTS_DELETED_SQL, (), list(names))
+    ]
+    if hashes_of_deleted_objects:
+        rows = RegionBody.objects.filter(pk__in=hashes_of_deleted_objects, is_needed=False)
         # `commit.run` calls the function in a database transaction.
         commit.run(partial(rows.update, had_object=False))
 
@@ -167,9 +182,12 @@ def expect(names: Collection[str]) -> None:
 def handle_reference_request(_: Caller, names: list[str]) -> list[str]:
     """Answer a member's `REFERENCED_BODIES` request: return the names that this node needs.
 
-    A plain hash asks whether the index refers to the body. The file name of a piece (the hash with
-    a suffix) asks whether a backup holds the body. Invalid names are ignored, and so are all names
-    after the first `BATCH_ROWS`.
+    Each name asks one of two questions:
+
+    - A hash, from `among`, asks whether this node's index refers to the body.
+    - A piece's file name, from `needed_by_backups`, asks whether a backup here holds the body.
+
+    Invalid names are ignored, and so are all names after the first 400 (`BATCH_ROWS`).
     """
     names = list(filter(pieces.is_file_name, names[: body_queue.BATCH_ROWS]))
     # A backup first pauses all deletes, then records the files that it holds, and then ends the

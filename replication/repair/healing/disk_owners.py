@@ -1,4 +1,4 @@
-"""Gives a node its own disks back after it has lost its data directory, and keeps them marked.
+"""Gives a node its own disks back after it has lost its data directory, and updates disk markers.
 
 Each disk has a *marker*: a file that names the disk's ID, its node and its cluster. A node that has
 lost its data directory joins its cluster (also called its region) again with an empty database. The
@@ -77,8 +77,8 @@ def take_back() -> None:
     A disk that cannot be added is logged and skipped.
     """
     for disk in disk_list.all_disks():
-        # Look for a disk with a marker that this node does not know of. `has_marker` comes from the
-        # node's list of disks, and is False for a new or unused disk. `marker_at` reads the disk.
+        # Look for a disk that has a marker although the node's list of disks records none.
+        # `has_marker` is what the list records, and `marker_at` reads the disk itself.
         is_candidate = disk.state == DiskState.REFUSED and not disk.has_marker
         marker = disk_probes.marker_at(disk) if is_candidate else None
         if not marker:

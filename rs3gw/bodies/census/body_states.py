@@ -1,20 +1,18 @@
 """Collects what this node must know to decide whether an object's data needs a repair.
 
-A *body* is the stored bytes of an object, and is named by their SHA-256. The *members* (the nodes
-of this region, or cluster) keep a body as *files*: whole copies, or pieces of an erasure code.
+A *body* is the stored bytes of an object, named by their SHA-256. The nodes of a cluster (the
+"members" of a "region") store it as files: whole copies, or pieces of an erasure code. The class
+`Decision` chooses this node's next repair step for a body. It does no I/O, so this module reads its
+inputs.
 
-A `Decision` chooses this node's next *step* for a body, such as fetching a missing file or dropping
-a surplus file. That class does no I/O, so this module reads its two inputs:
+For example, a body belongs on the nodes a and b, but only b has a copy. On node a:
 
-- `current_view` returns what is the same for all bodies: the members and this node's disks.
-- `state_of` and `read` return the state of a body: which files exist, and where they belong.
-
-The main caller is the *census*, a background task that counts the files of each body, and puts the
-needed step into the repair queue as an *item*. Before a worker carries out an item, the worker
-calls `still_wanted`, which decides again with fresh inputs.
-
-Despite its name, a `Piece` identifies any file of a body, even a whole copy. The piece `WHOLE` is
-a node's first whole copy.
+1. The *census*, the background task that counts each body's files, needs two inputs. `current_view`
+   returns what is the same for all bodies, such as which nodes are up and which disks work.
+   `state_of` returns which files of this body exist, and where they belong.
+2. From these, `Decision` chooses the step `FETCH`, which the census adds to the repair queue.
+3. Later a worker takes that item from the queue. It first calls `still_wanted`, which reads the
+   body's state again and checks that `FETCH` is still the right step.
 """
 
 from collections.abc import Mapping, Sequence
@@ -48,13 +46,12 @@ from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
 # For how many seconds a queue item is postponed when its step is no longer the right step. The
 # census replaces or removes the item meanwhile.
 STALE_SECONDS = 5.0
-# A *device* is a number that is shared by disks that fail together. This is the device of a file
-# that is in the database, or on a disk that this node no longer lists.
+# Disks that fail together share a *device* number. This is the number for a copy that is in the
+# database, or on a disk that this node no longer lists.
 _NO_DEVICE = -1
-# `prepared` turns the query into a function. Its rows are the unfinished jobs that rebuild the
-# files of a replaced disk (`REFILL`), drain (empty) a disk (`UNLOAD`), or drain this node
-# (`DRAIN`).
-_disk_jobs = prepared(
+# This function returns the unfinished jobs that rebuild the files of a replaced disk (`REFILL`),
+# drain a disk (`UNLOAD`), or drain this node (`DRAIN`).
+_read_open_jobs = prepared(
     HealingJob.objects.filter(
         state__in=OPEN_STATES, kind__in=(JobKind.REFILL, JobKind.UNLOAD, JobKind.DRAIN)
     ).values_list("kind", "disk", "pk")
@@ -85,8 +82,8 @@ class View:
         region: The state of each member, and how many copies or pieces a body should have.
         places: By the ID of each disk of this node, whether the disk works, is being drained, has
             failed or was replaced.
-        jobs: The ID of each job from `_disk_jobs`, by the job's kind and the ID of its disk.
-        devices: By the ID of each disk, a number that is equal for disks that fail together.
+        jobs: The ID of each unfinished job that refills or drains, by its kind and its disk's ID.
+        devices: The device number of each disk, by the disk's ID.
     """
 
     plan: Plan
@@ -98,7 +95,7 @@ class View:
 
 def current_view() -> View:
     """Collect the present state of the region, of this node's disks and of the jobs on them."""
-    jobs = {(kind, disk_id): job_id for kind, disk_id, job_id in _disk_jobs()}
+    jobs = {(kind, disk_id): job_id for kind, disk_id, job_id in _read_open_jobs()}
     # Begin with all working stores of bodies, because some of them are not in the list of disks,
     # such as an external S3 endpoint.
     places = dict.fromkeys(body_locations.working_ids(), Place.DISK)
@@ -117,60 +114,65 @@ def current_view() -> View:
 
 
 def _region_state(plan: Plan) -> RegionState:
-    """Return the state of each member of the placement map, and the redundancy that bodies need.
+    """Return the state of each node in the placement map, and the redundancy that bodies need.
 
-    Every node lists its files in a table, which the other members copy. A member is *known* if this
-    node can tell which files the member has, because its copy of that table is complete and
-    current.
+    The operator can set the redundancy in two ways:
+
+    - As a replication factor, which is the number of nodes that get a whole copy. `plan.pieces` is
+      then None, and each node counts as one disk.
+    - As the numbers of disks and of nodes that may fail. `plan.pieces` then spreads the files over
+      single disks, and may have an erasure code (its `scheme`).
     """
     snapshot = cluster_selectors.snapshot()
     own_id = snapshot.own.node_id
     nodes = {node.node_id: node for node in (*snapshot.members, snapshot.own)}
-    tables = {table.node_id: table for table in member_tables.all_tables()}
-    # `routable` are the members to which requests can be sent now.
-    up = {own_id, *(node.node_id for node in snapshot.routable)}
-    # `is_whole` means that a table lists all files of its node. `is_trusted` means that the copy
-    # here was made from the table that the member has now.
-    known = {own_id} if body_locations.is_whole() else set()
-    for name in tables.keys() & nodes:
-        if tables[name].is_whole and member_tables.is_trusted(tables[name], nodes[name]):
-            known.add(name)
-    # A zone is a group of nodes that may fail together. This node needs a zone even if the map
-    # lacks this node, so begin with the default zone of a `Member`.
-    zones = {own_id: Member(own_id).failure_domain}
-    zones.update((member.node_id, member.failure_domain) for member in plan.members)
-    # `plan.pieces` is the part of the plan that spreads files over single disks. It is None until
-    # an operator has set how many disks and nodes may fail. Until then each node counts as one
-    # disk, and only `factor` applies: the number of nodes that get a whole copy.
+    # Every node lists its files in a table. These are this node's copies of the others' tables.
+    file_lists = {table.node_id: table for table in member_tables.all_tables()}
+    reachable_ids = {own_id, *(node.node_id for node in snapshot.routable)}
+    # This node knows which files a node has if that node's list is complete (`is_whole`), and the
+    # copy here was made from the list that the node has now (`is_trusted`).
+    ids_with_known_files = {own_id} if body_locations.is_whole() else set()
+    for node_id in file_lists.keys() & nodes:
+        if file_lists[node_id].is_whole and member_tables.is_trusted(
+            file_lists[node_id], nodes[node_id]
+        ):
+            ids_with_known_files.add(node_id)
+    # A zone is a failure domain. This node gets the default zone if the map lacks this node.
+    zone_by_node = {own_id: Member(own_id).failure_domain}
+    zone_by_node.update((member.node_id, member.failure_domain) for member in plan.members)
     members = {
-        name: MemberState(
+        node_id: MemberState(
             zone=zone,
-            room=member_room.room_of(name),
-            is_up=name in up,
-            is_known=name in known,
-            is_under_maintenance=name in plan.maintained,
-            is_leaving=name in nodes and nodes[name].lifecycle == Lifecycle.LEAVING,
-            working_disks=plan.pieces.working_disks.get(name, 0) if plan.pieces else 1,
+            room=member_room.room_of(node_id),
+            is_up=node_id in reachable_ids,
+            is_known=node_id in ids_with_known_files,
+            is_under_maintenance=node_id in plan.maintained,
+            is_leaving=node_id in nodes and nodes[node_id].lifecycle == Lifecycle.LEAVING,
+            working_disks=plan.pieces.working_disks.get(node_id, 0) if plan.pieces else 1,
         )
-        for name, zone in zones.items()
+        for node_id, zone in zone_by_node.items()
     }
     region = RegionState(own=own_id, members=members, factor=body_holders.replication_factor(plan))
     if plan.pieces is None:
         return region
-    # `copies` is one more than the number of disks that may fail, and `node_copies` is the same for
-    # nodes. `scheme` is the erasure code, if any. Any `k` files restore a body, so `k` is 1 for
-    # whole copies. `devices` has the free space on each of this node's devices.
     return replace(
         region,
+        # One more than the number of disks that may fail.
         copies=plan.pieces.copies,
+        # One more than the number of nodes that may fail.
         node_copies=plan.pieces.node_copies,
+        # How many files it takes to restore a body.
         k=plan.pieces.scheme.k if plan.pieces.scheme else 1,
+        # The free space on each of this node's devices.
         devices=member_room.own_devices(),
     )
 
 
 def read(names: Sequence[str], view: View) -> list[Known]:
-    """Return the state of each body whose SHA-256 is in `names`; invalid hashes are left out."""
+    """Read the state of each body whose SHA-256 is in `names` from the database.
+
+    Invalid hashes are left out, and so is the empty body, which has no files.
+    """
     return [
         Known(body.sha256, state_of(body, view), body.facts.is_marked, body.facts.last_count)
         for body in body_rows.read(names)
@@ -180,113 +182,118 @@ def read(names: Sequence[str], view: View) -> list[Known]:
 def state_of(body: Body, view: View) -> BodyState:
     """Return which files of a body each node has, and on which nodes the files belong.
 
-    `body.facts` is what the database has on the body. The files of other nodes come from the
-    census's last count, and from what those nodes have reported since. The result has:
+    `body.facts` is what the database has on the body. The main fields of the result are:
 
-    - `files`: all of this node's files of the body, even those on failed disks.
-    - `held`: each node's *holding*, which is its usable files, grouped by device.
-    - `use`: `NEEDED` if the body belongs on the nodes' disks, `UNUSED` if nothing refers to it, and
-      `KEPT` if something refers to it but wants no copies on the nodes, as in a storage class.
-    - `is_small`: whether the body is so small that it belongs in the database of every node.
-    - `was_protected`: whether the body has once had all its files, or is too old to be a new write.
-      A missing file is then a rebuild or a move, and not the rest of a write.
+    - `files`: all of this node's files of the body, even those on failed disks. A file's key is a
+      `Piece`, even for a whole copy: the key `WHOLE` means a node's first whole copy.
+    - `held`: the usable files of each node, grouped by device. This node's files are not usable if
+      their disk has failed or was replaced, or while they are suspected of damage.
 
-    Take care when you add an input. The census reuses one decision for all bodies that have equal
-    `facts` and look alike to `core.likeness.Likeness`. So make the new input a field of
-    `body_rows.Facts`, or bodies that differ only in that input would get the same decision.
+    Three fields are copied from `body.facts`:
+
+    - `use`: `NEEDED` if the body belongs on the nodes' disks, and `UNUSED` if nothing refers to it.
+      `KEPT` is in use but needs no files here, such as a body that was moved to an external store.
+    - `is_small`: whether the body is so small that this node has to fetch it into its database.
+    - `was_protected`: False while the body is a new write whose files are still on their way.
+
+    Make any new input of this function a field of `body_rows.Facts`. The census uses `facts` in a
+    cache key, so bodies that differ only in another input could get the same decision.
     """
     facts, item = body.facts, body.facts.item
-    holding_by_node = dict(facts.last_count.held) if facts.last_count else {}
-    # A member's report is newer than the last count, so it wins.
-    holding_by_node.update(facts.reported)
-    files = _own_files(dict(facts.disks), view)
-    if not files and facts.is_in_database:
+    # Begin with the files that the census last counted, and apply what nodes have reported since.
+    usable_files_by_node = dict(facts.last_count.held) if facts.last_count else {}
+    usable_files_by_node.update(facts.reported)
+    own_files = _own_files(dict(facts.disks), view)
+    if not own_files and facts.is_in_database:
         # A small body in the database counts as one whole copy.
-        files = {WHOLE: OwnFile(DATA_DIRECTORY_ID, _NO_DEVICE, Place.DATABASE)}
+        own_files = {WHOLE: OwnFile(DATA_DIRECTORY_ID, _NO_DEVICE, Place.DATABASE)}
     state = BodyState(
         size_bytes=body.size_bytes,
         use=facts.use,
-        held=holding_by_node,
-        files=files,
+        # `held` gets its final value below, once the suspect files are known.
+        held=usable_files_by_node,
+        files=own_files,
         # The 0 asks for all nodes in order of preference: first the nodes on which the body
         # belongs, then the nodes that can stand in for them.
         order=view.plan.holders(body.sha256, 0),
         is_small=facts.is_small,
         was_protected=facts.was_protected,
     )
-    k = code_for(view.plan, body.size_bytes)
-    if view.plan.pieces and k > 1:
+    data_pieces = code_for(view.plan, body.size_bytes)
+    if view.plan.pieces and data_pieces > 1:
         # The body is to be erasure-coded, and `slots` names the node for each piece.
         state.slots = view.plan.pieces.slots(body.sha256)
-    suspects = _apply_request(state, item) if item else ()
+    suspect_files = _set_request_and_find_suspects(state, item) if item else ()
     # `COUNTED_PLACES` are the database and the working disks, including those being drained.
-    device_by_counted_piece = {
+    device_by_usable_file = {
         piece: file.device
-        for piece, file in files.items()
-        if file.place in body_facts.COUNTED_PLACES and piece not in suspects
+        for piece, file in own_files.items()
+        if file.place in body_facts.COUNTED_PLACES and piece not in suspect_files
     }
     # This node's present files replace those of the last count. Nodes without files drop out.
-    holding_by_node[view.region.own] = holdings.holding_of(device_by_counted_piece)
-    state.held = {node: holding for node, holding in holding_by_node.items() if holding}
+    usable_files_by_node[view.region.own] = holdings.holding_of(device_by_usable_file)
+    state.held = {node: usable for node, usable in usable_files_by_node.items() if usable}
     return state
 
 
-def _own_files(disks: Mapping[Piece, str], view: View) -> dict[Piece, OwnFile]:
+def _own_files(disk_id_by_file: Mapping[Piece, str], view: View) -> dict[Piece, OwnFile]:
     """Return each of this node's files of a body with its disk, its device and its disk's state.
 
-    `disks` has the ID of each file's disk. A disk that this node no longer lists counts as
-    replaced.
+    A disk that this node no longer lists counts as replaced.
     """
     return {
         piece: OwnFile(
             disk, view.devices.get(disk, _NO_DEVICE), view.places.get(disk, Place.REPLACED_DISK)
         )
-        for piece, disk in disks.items()
+        for piece, disk in disk_id_by_file.items()
     }
 
 
-def _apply_request(state: BodyState, item: Item) -> set[Piece]:
-    """Copy the step that a queue item requests into `state`, and return the suspect files.
+def _set_request_and_find_suspects(state: BodyState, item: Item) -> set[Piece]:
+    """Set the requested step in `state`, and return this node's files that may be damaged.
 
-    The census chooses most steps itself. A step is *requested* if an error or a job has asked for
-    it instead. For example, `Step.CHECK` asks to verify the body's files on one disk.
+    The census chooses most steps itself, but an error or a job can also request a step through the
+    body's queue item. The first case that applies sets `state.requested` and its disk:
 
-    A file is suspect if it is known to be damaged, or if it is on the disk of a requested check.
-    Known damage turns any item into a request for a check, even if another step was requested.
-    Suspect files do not count as copies until the check has run.
+    1. The item names damaged files on working disks. The request is `Step.CHECK`, which verifies
+       the body's files on one disk, and is the only step that replaces damaged files.
+    2. The item was requested. The request is the item's own step and disk.
+    3. Otherwise there is no request.
+
+    The result is empty unless the request is a check. It then has the damaged files, and all files
+    on the disk to be checked.
     """
     if item.is_requested:
         state.requested, state.requested_disk = Step(item.kind), item.disk
-    counted = {
+    working_files = {
         piece: file
         for piece, file in state.files.items()
         if file.place in body_facts.COUNTED_PLACES
     }
     damaged_names = (item.damaged_files or "").split()
-    damaged = counted.keys() & {piece_of(name) for name in damaged_names}
-    if damaged:
-        # Request a check, because only that step replaces damaged files. It also looks for intact
-        # bytes in backups and in other regions. A request names only one disk.
-        first_damaged_file = counted[min(damaged)]
+    damaged_files = working_files.keys() & {piece_of(name) for name in damaged_names}
+    if damaged_files:
+        # A request can name only one disk, so take the disk of the first damaged file.
+        first_damaged_file = working_files[min(damaged_files)]
         state.requested, state.requested_disk = Step.CHECK, first_damaged_file.disk
     if item.kind == Step.CHECK and len(state.files) == 1:
-        # The check can only mean this node's single file, whichever disk the item names.
+        # With a single file here, a check must mean that file, whichever disk the item names.
         (only_file,) = state.files.values()
         state.requested_disk = only_file.disk
     if state.requested is not Step.CHECK:
         return set()
-    to_check = {piece for piece, file in counted.items() if file.disk == state.requested_disk}
-    return damaged | to_check
+    to_check = {piece for piece, file in working_files.items() if file.disk == state.requested_disk}
+    return damaged_files | to_check
 
 
 def still_wanted(items: Sequence[HealingItem], view: View) -> dict[HealingItem, Decision]:
-    """Decide again about queue items, and return those whose step is still right.
+    """Return the queue items whose step is still the right step for their body.
 
     Each returned item comes with its new decision. An item with an invalid hash is removed from the
     queue. An item whose step has changed is postponed, and the census is told to look at its body
     again.
     """
-    states = {body.sha256: body.state for body in read([item.sha256 for item in items], view)}
+    states = {known.sha256: known.state for known in read([item.sha256 for item in items], view)}
     body_queue.finish([item for item in items if item.sha256 not in states])
     decisions = {
         item: Decision(states[item.sha256], view.region) for item in items if item.sha256 in states

@@ -73,7 +73,7 @@ def has_minio_or_own_folder(drive: Path) -> bool:
 
 
 def disk_paths_for(name: str) -> tuple[str, str]:
-    """Return the two paths that a disk on a drive may have, such as /mnt/a and /mnt/a/.rs3gw."""
+    """Return the possible paths of a disk on the drive `name`, like /mnt/a and /mnt/a/.rs3gw."""
     return str(Path(name)), str(Path(name, OWN_FOLDER))
 
 
@@ -111,7 +111,7 @@ def why_unsafe(folder: str | Path) -> str:
 
 
 def why_any_is_unsafe(folders: Iterable[str | Path]) -> list[str]:
-    """Return the reasons of `why_unsafe`, one for each folder that has one."""
+    """Return a warning for each folder in which MinIO could erase the node's files."""
     return [reason for reason in map(why_unsafe, folders) if reason]
 
 

@@ -94,7 +94,7 @@ def _source_of(bucket: Bucket) -> DriveSource | None:
 class _Walk:
     """Walks through the merged keys of one listing request.
 
-    The walk goes on from a *position*: a text that stands for all keys that are equal or greater.
+    The walk goes on from a *position*, which is an inclusive lower bound for the next key.
     No key contains a NUL character, so the position just after a key is that key plus a NUL.
 
     Attributes:
@@ -117,7 +117,7 @@ class _Walk:
             position = self._fill_to_next_group(page, delimiter, position)
 
     def _fill_to_next_group(self, page: Page[Entry], delimiter: str, first: str) -> str | None:
-        """Add the entries from `first` on to a page, up to and including the next group.
+        """Add entries to a page, from the position `first` up to and including the next group.
 
         Return the position after all keys of that group, where the walk continues. Return None if
         the page is full, or no key can follow.
@@ -214,7 +214,7 @@ class _Walk:
         return [entry for entry in shown if self.is_visible(entry)]
 
     def _as_entry(self, version: Entry | ListedVersion) -> Entry:
-        """Return a stored entry as it is, and a catalog's version as the entry it will become."""
+        """Convert a catalog's version to its future entry; return a stored entry unchanged."""
         if isinstance(version, Entry):
             return version
         return with_preserved_date(listed_entry(self.bucket, version))

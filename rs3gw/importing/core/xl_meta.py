@@ -182,7 +182,7 @@ _decode_header = msgspec.msgpack.Decoder(_Header).decode
 _decode_details = msgspec.msgpack.Decoder(_Details).decode
 _decode_inline = msgspec.msgpack.Decoder(dict[str, bytes]).decode
 _decode_texts = msgspec.msgpack.Decoder(dict[str, str] | None).decode
-_decode_undecoded = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
+_split_array = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
 
 
 def _items_of_map(packed: bytes) -> list[msgspec.Raw]:
@@ -195,7 +195,7 @@ def _items_of_map(packed: bytes) -> list[msgspec.Raw]:
     type_byte = packed[0]
     width = _LENGTH_WIDTHS.get(type_byte, 0)
     pair_count = int.from_bytes(packed[1 : 1 + width]) if width else type_byte & 0x0F
-    return _decode_undecoded(_as_array(2 * pair_count, packed[1 + width :]))
+    return _split_array(_as_array(2 * pair_count, packed[1 + width :]))
 
 
 def _as_array(count: int, elements: bytes) -> bytes:
