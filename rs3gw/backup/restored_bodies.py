@@ -1,13 +1,17 @@
 """Writes the object contents from a backup to the disks, while a node is being restored.
 
-A *body* is the contents of an object, named by its SHA-256. A small body is stored in the database.
-Any other body is stored in files: as whole copies, or as erasure-coded pieces of which any `k`
-restore it. The restore (`backup.services`) passes each body to `RestoredBodies.store`.
+A *body* is the contents of an object, named by its SHA-256. The restore (`backup.services`) passes
+each body that the disks have lost to `RestoredBodies.store`. A small body goes into the database.
+A larger body goes into files, in three steps:
 
-A running node stores bodies with `bodies.placing`, which cannot be used while the database is being
-replaced. This module plans and writes the files in the same way, but does not record in the
-database which disk has each file. The restored tables still have the schema of the backup's
-release, and the restore scans the disks at its end anyway.
+1. `RestoredBodies._plan` decides, once for the whole restore, whether bodies get redundancy.
+2. `_BodyWriter.receive` streams the body into temporary files. These are whole copies, or
+   erasure-coded pieces of which any `k` restore the body.
+3. `_BodyWriter.install` gives the files their final names.
+
+A running node uses `bodies.placing` instead, which cannot work while the database is being
+replaced. This module does not record in the database which disk has each file: the restored tables
+still have the schema of the backup's release, and the restore scans the disks at its end anyway.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -46,15 +50,15 @@ class RestoredBodies:
     def __init__(self, node_id: str) -> None:
         self._node_id = node_id
         # The files that the disks still have from before the restore.
-        self._surviving = SurvivingFiles()
+        self._surviving_files = SurvivingFiles()
 
     def is_on_disks(self, sha256: str) -> bool:
         """Return whether the disks still have this body intact, so that it need not be stored.
 
-        One intact copy is enough. So are `k` intact pieces, but only if a protection goal is set,
-        because nothing would repair the pieces otherwise.
+        One intact copy is enough. So are `k` intact pieces, but only if the operator has set a
+        protection goal (how many disks or nodes may fail). Nothing would repair pieces otherwise.
         """
-        return self._surviving.can_read(sha256)
+        return self._surviving_files.can_read(sha256)
 
     def store(self, sha256: str, chunks: Iterable[bytes]) -> None:
         """Store one body from its chunks. If `chunks` raises an error, no partial file is left.
@@ -65,26 +69,29 @@ class RestoredBodies:
         Raises:
             StorageFull: The disks cannot take the body.
         """
-        files = _Files(self._plan, self._node_id, sha256, damaged=self._surviving.disks_of(sha256))
+        writer = _BodyWriter(
+            self._plan, self._node_id, sha256, damaged=self._surviving_files.disks_of(sha256)
+        )
         try:
             # This reads all chunks. A small body comes back in `body.inline`, and the chunks of a
-            # large body are passed to `files.receive`.
-            body = blobs.stage_raw(chunks, sink=files.receive)
+            # large body are passed to `writer.receive`.
+            body = blobs.stage_raw(chunks, sink=writer.receive)
             if body.inline is not None:
                 rows.upsert_inline(sha256, body.inline)
             # A node may keep its bodies at an S3 endpoint, and a body that is intact there needs no
             # file. A body that is missing there goes to the disks: the restore writes nothing to
             # the endpoint, because the node from which the backup came may still be using it.
             elif not _is_in_s3_body_store(sha256):
-                files.install(body.sha256_hex)
+                # `sha256_hex` is the hash that was computed from the chunks.
+                writer.install(body.sha256_hex)
         finally:
-            files.discard()
+            writer.discard()
 
     @cached_property
     def _plan(self) -> Plan | None:
         """The plan that says which copies or pieces a body gets; None for a single whole copy.
 
-        The plan follows from the protection goal: how many disks or nodes may fail. It is None if:
+        The plan follows from the protection goal. It is None if:
 
         - no goal is set, or the node keeps its bodies at an S3 endpoint;
         - the node has peers, which it cannot reach before it has started;
@@ -96,14 +103,14 @@ class RestoredBodies:
         if goal is None or settings.RS3GW_BODY_STORE == "s3" or cluster.has_other_members():
             return None
         # The restored placement map, which says where the pieces of each body belong.
-        piece_map = map_versions.MAPS.read(map_versions.PIECES)
-        plan = body_holders.plan_if_alone(self._node_id, goal, piece_map)
-        # `plan.pieces` has the erasure code and the number of copies that the goal asks for.
-        piece_plan = plan.pieces
-        return plan if piece_plan and _has_room_for_all(piece_plan) else None
+        placement_map = map_versions.MAPS.read(map_versions.PIECES)
+        plan = body_holders.plan_if_alone(self._node_id, goal, placement_map)
+        # This part of the plan has the erasure code and the number of copies that meet the goal.
+        redundancy = plan.pieces
+        return plan if redundancy and _has_room_for_all(redundancy) else None
 
 
-def _has_room_for_all(plan: PiecePlan) -> bool:
+def _has_room_for_all(redundancy: PiecePlan) -> bool:
     """Return whether this node's disks can take all restored objects, with their redundancy."""
     # Only large bodies are erasure-coded. The other bodies in files are kept as whole copies.
     is_large = Q(size_bytes__gte=CODED_BYTES_MIN)
@@ -113,13 +120,15 @@ def _has_room_for_all(plan: PiecePlan) -> bool:
         all=Sum("size_bytes", filter=is_in_file, default=1),
         large=Sum("size_bytes", filter=is_large & is_in_file, default=0),
     )
-    # `storable_bytes` gives the capacity of empty disks. So describe this node, the plan's only
-    # machine, as having one disk for each file system ("device"), as large as the free space there.
-    own_node_id = plan.machines[0].node_id
+    # The plan's only machine is this node.
+    own_node_id = redundancy.machines[0].node_id
+    # `storable_bytes` computes how many bytes of objects fit on empty disks of given sizes. So the
+    # free space of each file system ("device") is passed as the size of a disk.
     free_bytes = [room.free_bytes for room in member_room.own_devices().values()]
-    machines = piece_room.with_disks(plan.machines, own_node_id, disks=free_bytes)
-    large_share = float(sizes["large"] / sizes["all"])
-    return bool(sizes["all"] <= piece_room.storable_bytes(plan, machines, large_share))
+    machines = piece_room.with_disks(redundancy.machines, own_node_id, disks=free_bytes)
+    # Pieces and whole copies have different overheads, so the capacity depends on their mix.
+    coded_fraction = float(sizes["large"] / sizes["all"])
+    return bool(sizes["all"] <= piece_room.storable_bytes(redundancy, machines, coded_fraction))
 
 
 def _is_in_s3_body_store(sha256: str) -> bool:
@@ -130,15 +139,16 @@ def _is_in_s3_body_store(sha256: str) -> bool:
         return False
 
 
-class _Files:
+class _BodyWriter:
     """Writes the copies or pieces of one body as temporary files, and then moves them into place.
 
-    A `Gatherer` collects the incoming chunks into *segments* of about 2 MiB. A `Cutter` turns each
-    segment into the bytes that are appended to each file. A `Piece` identifies one of the body's
-    files, which may also be a whole copy (`WHOLE`).
+    The body is written in *segments* of about 2 MiB. The `Gatherer` buffers the incoming chunks
+    until a segment is full. The `Cutter` encodes the segment into the bytes to append to each file.
+    A `Piece` identifies one of the body's files, which may also be a whole copy (`WHOLE`).
 
     Args:
-        plan: See `RestoredBodies._plan`.
+        plan: Says which copies or pieces to write; None for a single whole copy.
+        sha256: The body's hash according to the backup.
         damaged: The files of this body that the disks still have, each with the ID of its disk.
             They are damaged or too few, or the body would not be stored. A new file is written to
             the same disk as the old one, and so replaces it.
@@ -147,57 +157,65 @@ class _Files:
     def __init__(
         self, plan: Plan | None, node_id: str, sha256: str, damaged: Mapping[Piece, str]
     ) -> None:
-        self._plan, self._node_id, self._damaged = plan, node_id, damaged
-        # `Terms` are the options for writing the files. `name` is the body's hash, and a
-        # `file_bytes` of 0 means that the size is not known.
-        self._terms = Terms(name=sha256, file_bytes=0)
+        self._plan, self._node_id, self._damaged_files = plan, node_id, damaged
+        # A `file_bytes` of 0 means that the size of the files is not known yet.
+        self._write_options = Terms(name=sha256, file_bytes=0)
         self._gatherer = Gatherer()
         self._cutter: Cutter | None = None
-        self._temporary: Mapping[Piece, TemporaryFile] = {}
+        self._temporary_files: Mapping[Piece, TemporaryFile] = {}
 
     def receive(self, chunks: Iterator[bytes]) -> None:
         """Write each full segment of these chunks to the temporary files."""
         for chunk in chunks:
             for segment_chunks in self._gatherer.add(chunk):
-                self._write(segment_chunks)
+                self._write_segment(segment_chunks)
 
     def install(self, sha256: str) -> None:
         """Write the last segment, and give the temporary files their final names."""
-        self._write(self._gatherer.rest, sha256)
+        self._write_segment(self._gatherer.rest, sha256)
         try:
-            for piece, file in self._temporary.items():
+            for piece, file in self._temporary_files.items():
                 folder = body_locations.folder_of(file.disk)
                 if folder is None:
                     raise no_disk_error()
                 blobs.move_into_place(folder, Path(file.path_in(folder)), piece.file_name(sha256))
         except OSError as error:
             raise StorageFull.because("The body cannot be moved into place", error) from error
-        self._temporary = {}
+        self._temporary_files = {}
 
     def discard(self) -> None:
         """Delete the temporary files, unless `install` has moved them."""
-        segment_writes.discard(self._temporary.values())
+        segment_writes.discard(self._temporary_files.values())
 
-    def _write(self, chunks: Sequence[Block], sha256: str = "") -> None:
+    def _write_segment(self, chunks: Sequence[Block], final_sha256: str = "") -> None:
         """Append one segment to the temporary files, which the first segment creates.
 
-        `sha256` is given with the last segment only. A file that cannot be written is dropped, and
-        the other files go on. `StorageFull` is raised if fewer files are left than are needed to
-        read the body: `k` pieces, or one copy.
+        A file that cannot be written is dropped, and the other files go on.
+
+        Args:
+            final_sha256: The body's hash, which ends the files; "" if more segments follow.
+
+        Raises:
+            StorageFull: Too few files are left to read the body, which takes `k` pieces or a copy.
         """
         if self._cutter is None:
-            self._cutter = cutter = Cutter(self._wanted(), self._terms.name, expected_bytes=0)
-            segment = cutter.cut(chunks, sha256)
-            written = segment_writes.begin(segment, cutter.files, self._terms, self._damaged)
+            # This is the first segment: choose the body's files, and create them.
+            self._cutter = cutter = Cutter(
+                self._choose_files(), self._write_options.name, expected_bytes=0
+            )
+            segment = cutter.cut(chunks, final_sha256)
+            written = segment_writes.begin(
+                segment, cutter.files, self._write_options, self._damaged_files
+            )
         else:
-            segment = self._cutter.cut(chunks, sha256)
-            written = segment_writes.append(segment, self._temporary, self._terms)
-        self._temporary = written.files
+            segment = self._cutter.cut(chunks, final_sha256)
+            written = segment_writes.append(segment, self._temporary_files, self._write_options)
+        self._temporary_files = written.files
         if len(written.files) < self._cutter.k:
             error = written.error or no_disk_error()
             raise StorageFull.because("The body cannot be written", error)
 
-    def _wanted(self) -> Sequence[Piece]:
+    def _choose_files(self) -> Sequence[Piece]:
         """Return the copies or pieces to write for this body.
 
         Only the first segment has arrived when this is called, so the body's size may be unknown.
@@ -208,19 +226,18 @@ class _Files:
         size_bytes = self._gatherer.size_bytes
         # A `k` of 1 means whole copies, which is all that a node without erasure coding can write.
         k = write_plans.code_for(self._plan, size_bytes) if erasure_code.works() else 1
-        # Use the planner of ordinary writes, for this node alone: one node gets the files
-        # (`factor`), one node is enough (`rule`), and no node is down or full (`obstacles`). With
-        # `is_accepted`, the planner does not refuse the body for lack of room.
+        # Use the planner of ordinary writes, for this node alone.
         planner = WritePlanner(
             plan=self._plan,
             own=self._node_id,
-            name=self._terms.name,
+            name=self._write_options.name,
             size_bytes=size_bytes,
             k=k,
-            factor=1,
-            rule=CopyRule(copies=1),
-            obstacles=Obstacles(),
-            is_accepted=True,
+            factor=1,  # One node gets the files.
+            rule=CopyRule(copies=1),  # One node is enough for the write to succeed.
+            obstacles=Obstacles(),  # No node is down or full.
+            is_accepted=True,  # Do not refuse the body for lack of room.
         )
         files_by_node = planner.next_files(stored={})
+        # The body must be restored even if the planner gives this node no file.
         return files_by_node.get(self._node_id, [WHOLE])

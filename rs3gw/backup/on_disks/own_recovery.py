@@ -2,10 +2,14 @@
 
 The database holds the *index*, the metadata of all objects. A node whose cluster has too few other
 nodes to protect the index keeps a backup of it on its object disks, with a journal of the later
-changes. This module finds those disks by the node's settings, moves the old database aside, and
-lets `Recovery` restore the backup and the journal.
+changes. `recover` restores the database from there, in four steps:
 
-`recover` is called by `rs3gw backup restore --from-disks` without further arguments, and by the
+1. Check that the database is lost or outdated, and that replacing it is safe.
+2. Find the node's disks by its settings, and read the backups on them. Nothing is changed so far.
+3. Update the node's list of disks, and move the old database aside.
+4. Let `Recovery` restore the backup and replay the journal.
+
+`recover` is called by `rs3gw backup restore --from-disks` if the command names no disks, and by the
 automatic recovery at the start of `rs3gw server`.
 """
 
@@ -50,36 +54,38 @@ def recover(
         BackupError: The node is running, or the disks have no usable index that is newer.
     """
     services.require_stopped()
-    database = newer_index.database_state()
-    # The backups on the disks that are newer than the database; `path` is the path of the disk.
+    # Step 1: check the database.
+    database_state = newer_index.database_state()
+    # The backups on the disks that are newer than the database.
     newer_backups = newer_index.find()
-    # `OWN` means that the database belongs to this data directory. Any other database is `EMPTY`
-    # (also if it is missing), `DAMAGED`, `FOREIGN` or `FORMER`, and never counts as up to date.
-    is_up_to_date = database is Database.OWN and not newer_backups
+    # `OWN` means that the database is readable, and is the one that this node currently uses.
+    is_up_to_date = database_state is Database.OWN and not newer_backups
     # An interrupted recovery may be repeated, even if its database already looks up to date.
     if is_up_to_date and not node_confirmation.was_recovery_interrupted():
         raise BackupError(
             "The disks have no newer index than the database, so nothing was changed. Start the "
             "node. If its database is damaged, move it away or empty it, and run this again."
         )
-    if database in {Database.FOREIGN, Database.FORMER}:
-        # The database is another node's, or one that this data directory has used before. Its data
-        # may be newer than the backup. So this call raises an error for a PostgreSQL database that
-        # has a node's data. SQLite's files pass, because they are moved aside below. The node's own
-        # outdated PostgreSQL database does not get here: it is overwritten, and no copy is kept.
+    # A `FOREIGN` database is another node's, and a `FORMER` one is a database that this node has
+    # stopped using. Either may have data that the backup lacks, and must not be overwritten.
+    if database_state in {Database.FOREIGN, Database.FORMER}:
+        # This raises an error for a PostgreSQL database that has a node's data. SQLite passes,
+        # because step 3 keeps its files.
         first_node.require_unused_database()
-    present_paths = _present_disks()
-    if not present_paths:
+
+    # Step 2: read the backups.
+    readable_paths = _readable_disk_paths()
+    if not readable_paths:
         raise BackupError("No disk of this node was found. Mount them, and set RS3GW_BODY_DIRS.")
     if key:
         keys = [key]
     else:
         keys = [BackupKey(secret, is_passphrase=False) for secret in secretbox.node_secrets()]
-    disks_with_newer = {backup.path for backup in newer_backups}
-    # This only reads the disks, and raises `BackupError` if the keys open no backup. Nothing is
-    # changed before `_complete_disk_list`. The newer backups are preferred, because the outdated
-    # database may have made the backups on the other disks.
-    recovery = Recovery(list(present_paths.values()), *keys, preferred=disks_with_newer)
+    # Prefer the disks that have a newer backup, because the backups on the other disks may have
+    # been made from the outdated database.
+    preferred_disk_paths = {backup.path for backup in newer_backups}
+    # This raises `BackupError` if the keys open no backup.
+    recovery = Recovery(list(readable_paths.values()), *keys, preferred=preferred_disk_paths)
     say(recovery.describe()["description"])
     if must_be_whole:
         # `doubt` says why the disks may lack acknowledged writes, or is "". `restore` checks this
@@ -87,24 +93,27 @@ def recover(
         doubt = recovery.doubt()
         if doubt:
             raise MayBeBehind(doubt)
+
+    # Step 3: prepare the node.
     # The first backup is the one that leads to the newest state. Its manifest lists the disks that
     # the node had when the backup was made.
     best_backup = recovery.backups[0]
-    _complete_disk_list(best_backup.head.manifest["disk_paths"], present_paths)
+    _add_backup_disks_to_list(best_backup.head.manifest["disk_paths"], readable_paths)
     if folder := _move_database_aside():
         say(f"The former database is in {folder}. Delete it once you have checked the node.")
+
+    # Step 4: restore.
     return recovery.restore(
         is_replacing=True, allows_damage=allows_damage, must_be_whole=must_be_whole
     )
 
 
-def _present_disks() -> dict[str, str]:
+def _readable_disk_paths() -> dict[str, str]:
     """Return the paths of this node's readable disks, by disk ID.
 
     Each disk has a *marker*, a file with the disk's ID and the name of the node that owns the disk.
-    The mount point of an unmounted disk may show the files of another node, so only the disks whose
-    marker names this node are returned. If there is no such disk, as when the node's name was lost
-    with its data directory, all readable disks with a marker are returned.
+    Only the disks whose marker names this node are returned. If there is no such disk, as when the
+    node's name was lost with its data directory, all readable disks with a marker are returned.
     """
     probes = {path: disk_probes.probe_path(path) for path in newer_index.own_paths()}
     markers = {
@@ -117,11 +126,14 @@ def _present_disks() -> dict[str, str]:
     own_name = data_dir_marker.node_id if data_dir_marker else None
     if identity.path().exists():
         own_name = identity.load().node_id
+    # The mount point of an unmounted disk may show the files of another node.
     own_markers = {path: marker for path, marker in markers.items() if marker.node_id == own_name}
     return {marker.disk_id: path for path, marker in (own_markers or markers).items()}
 
 
-def _complete_disk_list(backup_paths: Mapping[str, str], present_paths: Mapping[str, str]) -> None:
+def _add_backup_disks_to_list(
+    backup_paths: Mapping[str, str], readable_paths: Mapping[str, str]
+) -> None:
     """Add the disks that the backup names to the node's stored list of disks.
 
     That list may be outdated or lost. A dead disk is listed too, because otherwise its empty mount
@@ -129,39 +141,40 @@ def _complete_disk_list(backup_paths: Mapping[str, str], present_paths: Mapping[
 
     Args:
         backup_paths: The path of each disk, by its ID, when the backup was made.
-        present_paths: The path of each disk, by its ID, that is readable now.
+        readable_paths: The path of each disk, by its ID, that is readable now.
     """
 
-    def complete(listed_disks: tuple[Disk, ...]) -> list[Disk]:
+    def merge_with_backup(listed_disks: tuple[Disk, ...]) -> list[Disk]:
         """Merge the backup's disks with the listed disks, so that each path has one disk.
 
-        A disk that is readable now gets its present path. Any other disk keeps its recorded path,
+        A disk that is readable now gets its current path. Any other disk keeps its recorded path,
         and is left out if another disk has that path.
         """
         by_id = {
             disk_id: Disk(id=disk_id, path=path, use=DiskUse.IN_USE)
             for disk_id, path in backup_paths.items()
         }
-        # The node's list takes precedence over the backup. Its entries are skipped if their disk is
-        # new or unused (`has_marker` is False), or has been replaced (it has no path).
+        # The node's list takes precedence over the backup. A listed disk is skipped if it is new or
+        # unused (it has no marker), or if it has been replaced (it has no path).
         by_id |= {disk.id: disk for disk in listed_disks if disk.has_marker and disk.path}
         by_path: dict[str, Disk] = {}
         for disk in by_id.values():
-            if disk.id in present_paths:
-                present_path = present_paths[disk.id]
-                by_path[present_path] = replace(disk, path=present_path)
-            elif disk.path not in present_paths.values():
+            if disk.id in readable_paths:
+                current_path = readable_paths[disk.id]
+                by_path[current_path] = replace(disk, path=current_path)
+            elif disk.path not in readable_paths.values():
                 by_path.setdefault(disk.path, disk)
         return list(by_path.values())
 
     settings.RS3GW_DATA_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
-    disk_list.update(complete)
+    disk_list.update(merge_with_backup)
 
 
 def _move_database_aside() -> Path | None:
-    """Move SQLite's files into a new folder and return it; None if there is nothing to keep.
+    """Move SQLite's files aside, and return their new folder; None if there is nothing to keep.
 
-    The files are kept because they may have writes that no backup has.
+    The files are kept because they may have writes that no backup has. A PostgreSQL database is not
+    kept: the restore overwrites it.
     """
     if connection.vendor != "sqlite":
         return None

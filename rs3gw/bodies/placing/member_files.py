@@ -57,7 +57,7 @@ RESEND_PAUSE_SECONDS = 1.0
 # trip is probably at another site.
 NEAR_SECONDS_MAX = 0.015
 # The files that the nodes have: by the body's hash, and then by the node's name. Each body that was
-# asked about has an entry. A node without files of the body is left out, like a silent node.
+# asked about has an entry. A node is left out if it has no file of the body or did not answer.
 Found = dict[str, dict[str, Holding]]
 
 
@@ -131,7 +131,7 @@ def _start_with_others(node_id: str, write: _Write) -> None:
 
 
 def _start_alone(node_id: str, write: _Write) -> None:
-    """Send a write in a request of its own. If no thread takes it, its result is empty."""
+    """Send a write in a request of its own; the write fails if the thread pool refuses it."""
 
     def send() -> None:
         _hand_over(node_id, [write], _results_of(node_id, [write]))
@@ -241,7 +241,7 @@ def _client(node_id: str) -> transport.PeerClient:
     database.release_connections()
     # A request normally waits until this node's commits are flushed to disk, so that it tells the
     # member nothing that a power loss could undo. A request about files tells nothing of the
-    # database, and need not wait. `level` is the release that the member runs.
+    # database, hence `waits_for_sync=False`. `level` is the release that the member runs.
     return transport.PeerClient(
         node.address, node_id=node_id, level=node.level, waits_for_sync=False
     )
@@ -296,7 +296,7 @@ def keep(
 
 
 def keep_here_and_at(node_id: str, hashes: Sequence[str]) -> Found:
-    """Do the same as `keep` on this node and one member, but require that member's answer.
+    """Protect and return the files of some bodies, like `keep`, on this node and one member.
 
     Raises:
         PeerError: The member does not answer.

@@ -2,20 +2,22 @@
 
 Some resources, such as disks and the audit log, belong to a single node of a region (a cluster). If
 the command's `--url` is a load balancer, any node may receive a request, and an action such as
-`rs3gw leave` must not hit a node by chance. So a command first calls `choose` (for an action) or
-`lists_region` (for reading). From then on, the command's REST client adds `?node=NAME` to the
-requests for such resources, and the receiving node *relays* (forwards) them to the named node.
+`rs3gw leave` must not hit a node by chance. So a command first chooses a node. Its REST client then
+adds `?node=NAME` to such requests, and the receiving node *relays* (forwards) them to that node.
 
 The user can name a node with `--node`. The default is the *answering node*: the node that responded
-to the command's first request for the list of nodes.
+to the command's first request for the list of nodes. A command calls one of these functions:
+
+- `name_node` chooses a node by its name.
+- `choose_answering` chooses the node of `--node`, or else the answering node.
+- `choose` does the same for an action, but refuses to act on a random node behind a load balancer.
+- `lists_region` is for reading. It decides between showing all nodes and choosing one.
 
 Nodes of release 0.5.0 ignore `?node=` and cannot relay, which needs care during a rolling upgrade.
 `@fallback_for` marks the functions that exist only for such nodes. It does not change them.
 
-The module `invocation` describes the running command. `api()` is its REST client, and `is_local()`
-says whether that client calls this machine's node in-process, without HTTP. `options()` is a dict
-that lasts for the command. This module keeps in it the value of `--node` ("given_node"), the chosen
-node ("node"), and the list of nodes ("region").
+The module `invocation` describes the running command: `api()` is its REST client, and `options()`
+is a dict for its state. A command is *local* if it calls this machine's node without HTTP.
 """
 
 from collections.abc import Callable, Sequence
@@ -86,7 +88,7 @@ class Region:
 
     @property
     def older(self) -> list[str]:
-        """The names of the nodes that run a release before 0.6.0, and so ignore `?node=`."""
+        """The names of the nodes that still run release 0.5.0, and so ignore `?node=`."""
         # A node's `level` is a number that stands for its release.
         return sorted(node["node_id"] for node in self.nodes if node.get("level", 0) < Level.V0_6_0)
 
@@ -119,8 +121,8 @@ def region() -> Region:
     options = invocation.options()
     if "region" not in options:
         options["region"] = _read_region()
-    members: Region = options["region"]
-    return members
+    cached_region: Region = options["region"]
+    return cached_region
 
 
 def _read_region() -> Region:
@@ -141,7 +143,7 @@ def given_node() -> str:
 
 
 def is_this_machine() -> bool:
-    """Return whether the command is local, and has not chosen another node than this machine's.
+    """Return whether the command is local, and has chosen either no node or this machine's.
 
     Only then can the command run the chosen node's jobs in its own process.
     """
@@ -158,11 +160,14 @@ def chosen_name() -> str:
 def lists_region() -> bool:
     """Decide whether a read-only command shows all nodes (True), or a single node (False).
 
-    In the second case, this call also chooses that node, as `choose_answering` does.
+    If the result is False, this call has also chosen the single node, with `choose_answering`.
 
-    `--node all` and `--node NAME` decide the matter. Without `--node`, a person at a terminal sees
-    all nodes. A script sees only the answering node, as in release 0.5.0. Behind a load balancer
-    that node would be random, so there a script sees all nodes too.
+    `--node all` and `--node NAME` decide the matter. Without `--node`:
+
+    - A person at a terminal sees all nodes.
+    - A script behind a load balancer sees all nodes, because the answering node would be random.
+    - Any other script sees only the answering node, as in release 0.5.0.
+    - As an exception, nobody sees all nodes if the answering node has no peers or cannot relay.
 
     Raises:
         RemoteError: `--node` names an unknown node, or needs a relay that the answering node lacks.
@@ -171,10 +176,12 @@ def lists_region() -> bool:
     is_person = invocation.reader() is invocation.Reader.PERSON
     if name == ALL:
         if not region().has_relay:
-            raise _too_old(region().answering)
+            raise _cannot_relay_error(region().answering)
         return True
-    can_list = not name and _needs_node_list() and region().has_relay and region().has_peers
-    if can_list and (is_person or region().is_balanced):
+    may_default_to_all = (
+        not name and _needs_node_list() and region().has_relay and region().has_peers
+    )
+    if may_default_to_all and (is_person or region().is_balanced):
         return True
     choose_answering()
     return False
@@ -183,8 +190,8 @@ def lists_region() -> bool:
 def _needs_node_list() -> bool:
     """Return whether the command should request the list of nodes in order to choose a node.
 
-    The request is skipped only for a local command that a script has called without `--node`,
-    because such a command always means this machine's node.
+    A local command that a script has called without `--node` always means this machine's node, and
+    needs no list. Every other command needs the list.
     """
     is_person = invocation.reader() is invocation.Reader.PERSON
     return is_person or bool(given_node()) or not invocation.is_local()
@@ -204,26 +211,26 @@ def choose(find_owners: Callable[[], Sequence[str]] | None = None) -> None:
     Raises:
         RemoteError: The user must say which node is meant, or the named node cannot be reached.
     """
-    # Two cases go ahead unguarded, even behind a load balancer: if all nodes run release 0.5.0, and
-    # if the user may not list the nodes. In both, `_is_any_node_upgraded` is False.
+    # Two cases are not guarded, even behind a load balancer: all nodes run release 0.5.0, or the
+    # user may not list the nodes. In both, no node is known to relay.
     could_hit_random_node = (
-        not given_node() and _needs_node_list() and _is_any_node_upgraded() and region().is_balanced
+        not given_node() and _needs_node_list() and _can_any_node_relay() and region().is_balanced
     )
     if not could_hit_random_node:
         choose_answering()
         return
-    # Without a relay, `find_owners` could not ask the other nodes.
-    choices = find_owners() if find_owners and region().has_relay else region().names
-    if len(choices) != 1:
+    # `find_owners` asks the other nodes through the relay. Otherwise any node may be meant.
+    possible_nodes = find_owners() if find_owners and region().has_relay else region().names
+    if len(possible_nodes) != 1:
         raise RemoteError(
             f"{invocation.api().url} leads to several nodes, so say which one you mean: add "
-            f"{' or '.join(f'--node {name}' for name in choices)}. Nothing was changed."
+            f"{' or '.join(f'--node {name}' for name in possible_nodes)}. Nothing was changed."
         )
-    name_node(choices[0])
+    name_node(possible_nodes[0])
 
 
 def choose_answering() -> None:
-    """Choose the node of `--node`, or else pin all further requests to the answering node.
+    """Choose the node of `--node`, or else the answering node, even behind a load balancer.
 
     No node is chosen for a local script without `--node`, or if the answering node is unknown. The
     requests then have no `?node=`, so each concerns the node that receives it.
@@ -231,7 +238,7 @@ def choose_answering() -> None:
     if name := given_node():
         name_node(name)
     elif _needs_node_list() and region().answering:
-        _use(region().answering)
+        _pin_requests_to(region().answering)
 
 
 def name_node(name: str) -> None:
@@ -247,11 +254,11 @@ def name_node(name: str) -> None:
     if name not in members.names:
         listed = f" Its nodes are {', '.join(members.names)}." if members.names else ""
         raise RemoteError(f"The region has no node {name}.{listed}")
-    _refuse_where_names_are_ignored(name)
-    _use(name)
+    _refuse_if_name_may_be_ignored(name)
+    _pin_requests_to(name)
 
 
-def _use(name: str) -> None:
+def _pin_requests_to(name: str) -> None:
     """Record `name` as the command's node, and make `invocation.api()` name it in requests.
 
     If the answering node cannot relay, the name is only recorded, and the requests stay unchanged.
@@ -259,15 +266,16 @@ def _use(name: str) -> None:
     options, members = invocation.options(), region()
     options["node"] = name
     if members.has_relay:
-        # `invocation.api()` passes its client through this function. `AtNode` adds `?node=`.
+        # `invocation.api()` wraps its client with this function. `AtNode` adds `?node=NAME` to the
+        # requests. If the region has peers, it also names the node in error messages.
         options[invocation.AT_NODE] = lambda api: AtNode(api, name, members.has_peers, api.url)
         # If the output suggests further commands, this makes `invocation.show` add `--node NAME`.
         options["advises_node"] = members.has_peers
 
 
 @fallback_for(Level.V0_5_0)
-def _is_any_node_upgraded() -> bool:
-    """Return whether at least one node supports `?node=`.
+def _can_any_node_relay() -> bool:
+    """Return whether the list of nodes has at least one node that supports `?node=`.
 
     If all nodes run release 0.5.0, commands behave as they did in that release.
     """
@@ -275,7 +283,7 @@ def _is_any_node_upgraded() -> bool:
 
 
 @fallback_for(Level.V0_5_0)
-def _refuse_where_names_are_ignored(name: str) -> None:
+def _refuse_if_name_may_be_ignored(name: str) -> None:
     """Raise `RemoteError` if a request for the node `name` could reach a node of release 0.5.0.
 
     Such a node would ignore `?node=`, and carry out the request on itself.
@@ -288,10 +296,10 @@ def _refuse_where_names_are_ignored(name: str) -> None:
             f"{name} itself. Nothing was changed."
         )
     if not members.has_relay and name != members.answering:
-        raise _too_old(members.answering)
+        raise _cannot_relay_error(members.answering)
 
 
-def _too_old(answering: str) -> RemoteError:
+def _cannot_relay_error(answering: str) -> RemoteError:
     """Return the error that says that the answering node cannot forward requests."""
     return RemoteError(
         f"{answering or 'This node'} cannot pass a request on to other nodes. Upgrade it, or give "

@@ -5,8 +5,10 @@ yet, the node would fill the file system above the folder, and a later mount wou
 `disk_changes` therefore calls `require_mounted` before it uses a folder.
 
 The check cannot simply demand a mount point, because some nodes use *plain folders* on purpose:
-disks that are just directories on a shared file system. So it judges by what else uses the folder's
-file system, and by how the node's other disks are set up.
+disks that are just directories on a shared file system. For example:
+
+- A node has drives mounted at /srv/a and /srv/b. A new /srv/c on the root file system is refused.
+- A node's disks /srv/a and /srv/b are plain folders on the root file system. There /srv/c passes.
 
 A *marker* is the small file that identifies a folder as a disk of rs3gw. A `Probe` is the result of
 examining a folder: its marker, its state and its file system.
@@ -32,56 +34,54 @@ SAME_SIZE_TOLERANCE = 0.01
 def require_mounted(path: str, old: Disk | None, *, allow_shared: bool | None) -> None:
     """Raise `DiskNotMounted` if a new folder is on a file system that has another purpose.
 
-    That is the file system of the operating system, of the data directory (which has the node's
-    database), of another disk, or of the folder in which other disks are mounted. The new folder
-    passes all the same in these cases:
-
-    - It has a marker, and so is a disk already.
-    - It does not work at all, which is not judged here.
-    - It is on the file system of the disk that it replaces.
-    - It is an additional disk, and the node's working disks are all plain folders on this file
-      system.
+    A file system has another purpose if it holds the operating system, the data directory (which
+    has the node's database), another disk, or the mount points of other disks.
 
     Args:
         old: The disk that the folder replaces; None for an additional disk.
-        allow_shared: True skips the check, because the operator wants the folder in any case. False
-            applies the whole check. None means that the request has left the option out, as scripts
-            do that are older than the option. Two more cases then pass: a node's first disk, and an
-            additional disk on a file system where only some of the node's disks are plain folders.
+        allow_shared: The operator's option to accept a shared file system. True skips the check,
+            and False applies it. None means that the request omits the option. That makes the check
+            more lenient, so that scripts which do not know the option keep working.
     """
     if allow_shared:
         return
     probe = disk_probes.probe_path(path)
+    # A folder with a marker is a disk already. A folder that does not work is not judged here.
     if probe.marker or probe.state not in WORKING_STATES:
         return
+    # A replacement may stay on the file system of the disk that it replaces.
     if old and _is_on_file_system_of(old, probe):
         return
-    is_from_old_script = allow_shared is None
+    is_lenient = allow_shared is None
     # A disk has no marker until the node has begun to use it.
-    marked_disks = [disk for disk in disk_list.all_disks() if disk.has_marker]
-    working_disks = [disk for disk in marked_disks if disk.is_working]
-    # The node's disks on the same file system as the new folder.
-    sharing_disks = [disk for disk in working_disks if _shares_file_system(disk, probe)]
-    # The owner is what else uses the file system, in words for the error; "" if nothing is known.
-    owner = _system_owner(probe)
-    # The node evidently uses plain folders if two of its disks share this file system, or if one
-    # disk shares it with the operating system or the data directory.
-    has_plain_folders = len(sharing_disks) > 1 or bool(sharing_disks and owner)
+    used_disks = [disk for disk in disk_list.all_disks() if disk.has_marker]
+    working_disks = [disk for disk in used_disks if disk.is_working]
+    disks_here = [disk for disk in working_disks if _shares_file_system(disk, probe)]
+    # What else uses the folder's file system, in words for the error; "" if nothing does so far.
+    other_use = _system_use(probe)
+
+    # A node that uses plain folders may add another one. It evidently uses them if two of its disks
+    # share this file system, or if one disk shares it with the system or the data directory.
+    has_plain_folders = len(disks_here) > 1 or bool(disks_here and other_use)
     adds_plain_folder = old is None and has_plain_folders
-    are_all_disks_here = sharing_disks == working_disks
-    if adds_plain_folder and (are_all_disks_here or is_from_old_script):
+    # The strict check also demands that the node has no working disk on another file system.
+    are_all_disks_here = disks_here == working_disks
+    if adds_plain_folder and (are_all_disks_here or is_lenient):
         return
-    is_first_disk = not marked_disks
-    if is_first_disk and is_from_old_script:
+
+    # The lenient check accepts a node's first disk on any file system.
+    is_first_disk = not used_disks
+    if is_first_disk and is_lenient:
         return
-    # Look for other owners. If there is none, the folder has a mount of its own.
-    if not owner and sharing_disks:
-        owner = f"the disk {sharing_disks[0].path}"
-    if not owner:
-        owner = _folder_of_mount_points(path, probe, working_disks)
-    if owner:
+
+    # No exception applies, so any other use of the file system refuses the folder.
+    if not other_use and disks_here:
+        other_use = f"the disk {disks_here[0].path}"
+    if not other_use:
+        other_use = _folder_of_mount_points(path, probe, working_disks)
+    if other_use:
         raise DiskNotMounted(
-            f"{path} is on the same file system as {owner}, so the new disk is probably not "
+            f"{path} is on the same file system as {other_use}, so the new disk is probably not "
             "mounted. Mount it there first: a later mount would hide the node's files."
         )
 
@@ -108,10 +108,10 @@ def _shares_file_system(place: Disk | Space, probe: Probe) -> bool:
     return (place.device, place.dataset) == (probe.device, probe.dataset)
 
 
-def _system_owner(probe: Probe) -> str:
-    """Return "the operating system" or "the data directory" if the folder shares its file system.
+def _system_use(probe: Probe) -> str:
+    """Return the name of the system location that is on the probed folder's file system.
 
-    Return "" if the probed folder shares a file system with neither.
+    The result is "the operating system", "the data directory", or "" if neither is there.
     """
     places = {"the operating system": Path("/"), "the data directory": settings.RS3GW_DATA_DIR}
     for name, path in places.items():
@@ -126,9 +126,11 @@ def _folder_of_mount_points(path: str, probe: Probe, disks: list[Disk]) -> str:
     For example, with disks at /srv/a and /srv/b, an unmounted /srv/c gives "/srv". Otherwise the
     result is "".
     """
-    above_disks = {parent for disk in disks for parent in Path(disk.path).parents}
+    folders_above_disks = {parent for disk in disks for parent in Path(disk.path).parents}
     # The nearest folder above `path` that also has a disk somewhere below it.
-    common_parent = next((parent for parent in Path(path).parents if parent in above_disks), None)
+    common_parent = next(
+        (parent for parent in Path(path).parents if parent in folders_above_disks), None
+    )
     if common_parent is None:
         return ""
     with suppress(OSError):
