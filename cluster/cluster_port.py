@@ -73,9 +73,9 @@ def why_unreachable() -> str:
     problem = addresses.loopback_problem() or addresses.port_problem()
     if not problem:
         return ""
-    # A test connection is meant to detect such a proxy. It proves nothing if the advertised name
-    # and port lead to this node's own socket, as on Debian, which resolves the machine's name to a
-    # loopback address. The problem is then reported without a test.
+    # A test connection to the advertised address detects such a proxy. Skip the test if it would
+    # reach this node's own socket, and so succeed without a proxy. That happens on Debian, which
+    # resolves the machine's name to a loopback address.
     would_reach_itself = any(added.port == addresses.advertised.port for added in addresses.added)
     if would_reach_itself:
         return f"{problem} {addresses.advice()}"

@@ -1,16 +1,24 @@
 """Defines the status reports by which nodes tell each other about their state.
 
-A report is a JSON object with one *section* for each subject, such as the state of the node's
-replication links. The module that owns a subject declares a `Section`, and `rs3gw.wiring` lists all
-sections. The sender builds a report with `produce_all`, and the receiver passes the report to
-`receive_all`. A section that fails on either side is left out, and the others still take effect.
+A report is a JSON object with one *section* for each subject. The module that owns a subject
+declares a `Section`, and `rs3gw.wiring` lists all sections. For example:
+
+    SECTION = Section("repairs", Progress, for_members=recent_progress, is_kept=True)
+
+1. The sender builds its report with `produce_all`. That calls `recent_progress()`, and puts the
+   resulting `Progress` into the report as JSON, under the key "repairs".
+2. The receiver passes the report to `receive_all`, which keeps the value in memory.
+3. Code on the receiver reads the value with `SECTION.received(sender)`. To act on each value as it
+   arrives, a section declares an `on_arrival` function.
+
+A section that fails on either side is left out, and the others still take effect.
 
 Each section has one of two audiences:
 
-- *Members* are the other nodes of the same region (cluster). They get their sections by gossip:
-  about once a second, at each *tick*, a node may send its news to a few random members.
-- A *paired region* is another cluster that this one replicates with. It asks for its sections in
-  the request by which it periodically checks that this region is up.
+- *Members* are the other nodes of the same region (cluster). They get their sections by gossip. At
+  each *tick*, about once a second, a node picks a few random members and sends them any news.
+- A *paired region* is another cluster that this one replicates with. Regions poll each other to
+  check that they are up, and each poll names the sections that the polling region wants.
 """
 
 import json
@@ -33,7 +41,7 @@ UNKNOWN_AFTER_SECONDS = 180.0
 # The names of the sections whose last production failed. With this set, a failure is logged once
 # and not at every tick. `resettable` returns the set itself, and registers it to be cleared when
 # the process's state is reset.
-_failing: set[str] = process_state.resettable(set())
+_failing_sections: set[str] = process_state.resettable(set())
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,20 +79,23 @@ class Section[T]:
         version: Raise it when the shape changes by more than an optional field. Version 2 of the
             section "links" would have the key "links.2" in a report (`wire_name`), so a node that
             declares another version ignores the value.
-        for_members: Returns the value that gossip sends to the members.
-        for_region: Returns the value for the paired region with the given name.
         on_arrival: Is called with the sender's name and the value, whenever a value arrives.
         is_kept: Whether each sender's last value stays in memory, where `received` finds it.
-        is_urgent: Returns whether gossip must produce the value at every tick, to see if it has
-            changed. For other sections, gossip takes database commits as the sign of news, except
-            for the commits of object traffic. A change without that sign may wait several ticks.
-        is_for_all: Returns whether gossip must now go to all members, and not to a random few.
-        uses_only_database: Whether `for_members` and `on_arrival` depend on nothing but the
-            database. While the database does not change, repeated calls with the same arguments
-            are then skipped, which saves work on an idle node.
-        age_seconds_max: For a section of paired regions: returns how old the kept value of the
-            named region may get before that region is asked again. None means that this node does
-            not need the value.
+
+    Attributes of a section for members:
+        for_members: Returns the value to send.
+        is_urgent: Returns True to have gossip check the value for a change at every tick.
+            Otherwise a changed value may wait about ten ticks before it is sent.
+        is_for_all: Returns True to make this tick's gossip go to all members, and not to a random
+            few. This is used while nodes share a bandwidth limit, for example.
+        uses_only_database: Set it if `for_members` and `on_arrival` depend on nothing but the
+            database. Until the database changes, `produce` then reuses its result, and `receive`
+            skips a value that the sender repeats. This saves work on an idle node.
+
+    Attributes of a section for paired regions:
+        for_region: Returns the value to send to the region with the given name.
+        age_seconds_max: Returns the receiver's refresh interval: how old the kept value of the
+            named region may get before that region is asked again. None means "do not ask".
     """
 
     name: str
@@ -111,13 +122,12 @@ class Section[T]:
             shape: Any = self.shape
             self.codec = Codec(partial(json_codec.decode, shape), json_codec.encode)
         if self.uses_only_database:
-            # `cached_while_quiet` caches a function's results until the database changes. So a
-            # sender that repeats its value may cause no new call of `on_arrival`.
+            # `cached_while_quiet` caches a function's results until the database changes.
             self._produce_cached = cached_while_quiet(self._produce)
-            self._receive_cached = cached_while_quiet(self._receive_text)
+            self._receive_unless_repeated = cached_while_quiet(self._receive_json_text)
 
     def produce(self, region: str = "") -> Any:
-        """Return this node's current value as JSON values.
+        """Return this node's current value of the section, encoded for JSON.
 
         `region` names the paired region that asks. It is "" for a section that goes to the members.
         """
@@ -130,17 +140,17 @@ class Section[T]:
         return self.codec.encode(self.for_members())
 
     def receive(self, sender: str, sent: object) -> None:
-        """Decode the JSON values that a member or a paired region has sent, and apply them.
+        """Decode and apply the section's value that a member or a paired region has sent.
 
         The value is kept if `is_kept` is set, and passed to `on_arrival`. A malformed value is
         logged and dropped, and the sender's previous value stays until it is too old.
         """
         if self.uses_only_database:
-            self._receive_cached(sender, json.dumps(sent))
+            self._receive_unless_repeated(sender, json.dumps(sent))
         else:
             self._receive(sender, sent)
 
-    def _receive_text(self, sender: str, text: str) -> None:
+    def _receive_json_text(self, sender: str, text: str) -> None:
         """Call `_receive` with a value given as JSON text, which can be the key of a cache."""
         self._receive(sender, json.loads(text))
 
@@ -151,8 +161,8 @@ class Section[T]:
             logger.warning("%s sent a malformed section %s: %s", sender, self.wire_name, error)
             return
         if self.is_kept:
-            # `live_columns` is a key-value store in memory, which all processes of this node can
-            # read. It takes only JSON values, so the value is kept as it was sent.
+            # `live_columns` is a key-value store in this process's memory, which the node's other
+            # processes can copy. It takes only JSON values, so the value is kept as it was sent.
             live_columns.keep_value(self._key(sender), [clock.monotonic(), sent])
         self.on_arrival(sender, value)
 
@@ -184,7 +194,7 @@ def always() -> bool:
 
 
 def is_any_for_all(sections: Iterable[Section[Any]]) -> bool:
-    """Return whether any of the sections must reach all members at this tick; False on an error."""
+    """Return whether any section needs this tick's gossip to reach all members; False on error."""
     try:
         return any(section.is_for_all() for section in sections)
     except Exception:  # noqa: BLE001  (gossip must go on, and `produce_all` logs the failure)
@@ -202,11 +212,11 @@ def produce_all(sections: Iterable[Section[Any]], region: str = "") -> dict[str,
         try:
             report[section.wire_name] = section.produce(region)
         except Exception:
-            if section.wire_name not in _failing:
+            if section.wire_name not in _failing_sections:
                 logger.exception("the section %s is left out of the report", section.wire_name)
-            _failing.add(section.wire_name)
+            _failing_sections.add(section.wire_name)
         else:
-            _failing.discard(section.wire_name)
+            _failing_sections.discard(section.wire_name)
     return report
 
 

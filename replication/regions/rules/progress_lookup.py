@@ -48,8 +48,8 @@ def by_rule_name(rules: Sequence[BucketReplicationConfig]) -> dict[str, RuleProg
         )
         for job in jobs
     }
-    # For these rules, some existing objects are not known to be in the other region. Only enabled
-    # rules are listed, so a disabled rule must be ruled out separately below.
+    # For these rules, some existing objects are not known to be in the other region. The list omits
+    # disabled rules, which is why `is_enabled` is checked below.
     incomplete = {rule.name for rule, _ in coverage.incomplete_rules()}
     progress_by_rule = {}
     for rule in rules:
@@ -88,6 +88,7 @@ def _bytes_left_of_job(job: CopyJob, bucket_bytes: int, runs: Sequence[tuple[flo
     1. The job's total minus the job's own progress. This can be too high, because the job's
        counters lag behind, and because lanes may send some of the job's objects first.
     2. The bucket's size minus all bytes that the nodes have sent for the rule since the job began.
+       This estimate is used only if the nodes report such bytes.
 
     Args:
         runs: One pair for each node that sends for the rule: the Unix time since which the node has

@@ -28,10 +28,9 @@ class JournalLink:
         copy_count: The number of disks that keep the journal. If that many of the `working_disks`
             are missing at a recovery, the newest changes may be lost with them.
         working_disks: The IDs of all disks that worked when the backup was made.
-        blind_periods: The node's pending searches for object files that its database does not
-            know, as can exist after a restore. Each key is a place that is still to be searched (a
-            disk, an S3 backend or a storage class). The value is the time span in which such files
-            may have been written there.
+        blind_periods: The time spans in which object files may have been written without the
+            database knowing them, for example before a restore. Each key names a place that the
+            node must still search for such files: a disk, an S3 backend or a storage class.
     """
 
     after: int = 0

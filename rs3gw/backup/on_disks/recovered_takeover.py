@@ -35,7 +35,7 @@ FIELD = "takeover_settings"
 # the file, and `notes` shows the operator the values to set again.
 _READ_EARLY = ("RS3GW_CORS_ORIGINS", "RS3GW_ACCEPT_ANY_REGION", "RS3GW_ENCRYPT_NEW_OBJECTS")
 # All settings of a takeover. `minio_drives.SETTING` is the name RS3GW_MINIO_DRIVES, whose value is
-# the paths of the drives, separated by commas.
+# the paths of the drives, separated by commas. Silo is a fork of MinIO.
 _SETTINGS = (minio_drives.SETTING, "RS3GW_MINIO_IS_SILO", "RS3GW_MINIO_RANDOM_ETAGS", *_READ_EARLY)
 
 
@@ -63,7 +63,7 @@ def adopt(manifest: Mapping[str, Any]) -> None:
     if not values:
         return
     drives = values[minio_drives.SETTING].split(",")
-    values[minio_drives.SETTING] = ",".join(_at_present_paths(drives, manifest["disk_paths"]))
+    values[minio_drives.SETTING] = ",".join(_present_drive_paths(drives, manifest["disk_paths"]))
     if any(job.is_open for job in takeover_status.jobs()):
         # Keep clustering off, because other nodes could not read the objects that are still only in
         # MinIO's files.
@@ -86,7 +86,7 @@ def _settings_of_older_backup(manifest: Mapping[str, Any]) -> dict[str, str]:
     return {minio_drives.SETTING: ",".join(drives)} if drives and has_jobs else {}
 
 
-def _at_present_paths(drives: Sequence[str], former_paths: Mapping[str, str]) -> list[str]:
+def _present_drive_paths(drives: Sequence[str], former_paths: Mapping[str, str]) -> list[str]:
     """Return MinIO's drives with the paths at which they are mounted now.
 
     A drive is recognised by the ID of the disk on it. The result has as many entries as `drives`,
@@ -96,7 +96,8 @@ def _at_present_paths(drives: Sequence[str], former_paths: Mapping[str, str]) ->
         drives: The paths of the drives when the backup was made.
         former_paths: The path of each of the node's disks, by its ID, when the backup was made.
     """
-    # The present path of each working drive, by its former path.
+    # The present path of each working drive, by its former path. Disks that are not on a drive give
+    # entries with "", which have no effect below.
     present_path_of = {
         _drive_of(former_paths.get(disk.id, "")): _drive_of(disk.path)
         for disk in disk_list.all_disks()

@@ -1,18 +1,20 @@
-"""Stores this node's share of an uploaded body, or keeps the files that it has of that body.
+"""Writes this node's files of an uploaded body, or offers existing files for deduplication.
 
-A *body* is the stored bytes of an object, named by their SHA-256. The region (cluster) stores a
-body as several files: whole copies, or the shards of an erasure code. A `Piece` identifies one file
-of either kind. The node that distributes a body can ask two things of each node:
+A *body* is the bytes of an object, named by their SHA-256. The region (cluster) stores a body as
+several files: whole copies, or the shards of an erasure code. A `Piece` identifies one such file.
+The node that distributes a body, the *sender*, asks one of two things of each node:
 
-- `write` stores the next *segment* of the body's files, about 2 MiB. Segments go into temporary
-  files, which the last segment moves into place. The files must then be *recorded*, which means
-  that their rows are added to the database.
-- `keep` finds the files that the node already has of the same bytes, and protects them from garbage
-  collection, so that a new object can use them.
+- `write`: store new files. The sender calls it once for each *segment* (about 2 MiB) of the body.
+  The first segment creates temporary files, later segments append to them, and the last segment
+  moves them into place. The caller then *records* the files: it adds their rows to the database.
+- `keep`: protect the files that the node already has of the same body from garbage collection, so
+  that a new object can use them.
 
-Both report a `Holding`: the node's files of the body, grouped by *device* (a set of disks that fail
-together). Code on this node calls the two functions directly. Other nodes reach them through the
-`handle_...` functions, which serve the endpoints in `file_endpoints`.
+Both report a `Holding`: the node's pieces of the body, grouped by *device* (a set of disks that
+fail together). For example, `((a, b), (c,))` means that only pieces a and b share a device.
+
+A sender on this node calls the two functions directly. Other nodes send HTTP requests to the
+`handle_...` functions. One write request carries a *batch* of segments, each of a different body.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -52,12 +54,12 @@ from rs3gw.storage.errors import BodyStoreDown
 _NO_SIZE = 0
 # The device of a file whose disk this node does not know.
 _UNKNOWN_DEVICE = -1
-# The name under which `peer_threads` keeps the thread pool for `_write_side_by_side`.
-_THREADS = ("own", "WRITE", "files")
-# For how many seconds the bodies of a request are written one after the other, before the rest are
-# written in parallel. A hard disk needs about this long for the two syncs of a single body.
+# The name under which `peer_threads` keeps the thread pool for `_write_in_parallel`.
+_THREAD_POOL_KEY = ("own", "WRITE", "files")
+# For how many seconds a batch is written sequentially, before the rest of it is written in
+# parallel. A hard disk needs about this long for the two syncs of a single body.
 IN_TURN_SECONDS_MAX = 0.025
-# The minimum time for which parallel writes wait for a body that lags behind the others. This is
+# The minimum time for which a batch waits for a write that lags behind the others. This is
 # well below the two seconds after which the sender gives up on this node.
 BEHIND_SECONDS = 0.5
 
@@ -91,8 +93,8 @@ class Result:
 def write(request: SegmentWrite) -> Result:
     """Write one segment to this node's files; after the last segment, move the files into place.
 
-    The request's `terms` say how to choose the disks. Errors of disks are returned in the result,
-    and are not raised.
+    `request.terms` has the storage options, such as which disks to avoid. Disk errors are returned
+    in the result, and are not raised.
     """
     segment, terms = request.segment, request.terms
     if request.files is None:
@@ -105,6 +107,7 @@ def write(request: SegmentWrite) -> Result:
         # More segments follow, or no disk has taken this one, so nothing is moved into place.
         return Result(written.files, written.full_disks, error=written.error)
     sha256 = segment.ending.sha256
+    # On a node without peers, `NewFiles` can skip some of its bookkeeping for crash recovery.
     is_lone_node = not cluster_selectors.snapshot().peers
     file_bytes = segment.offset + segment.size_bytes
     new = NewFiles(sha256, file_bytes, terms, is_lone_node=is_lone_node)
@@ -113,8 +116,12 @@ def write(request: SegmentWrite) -> Result:
     except (OSError, BodyStoreDown) as error:
         return Result(full_disks=written.full_disks, error=error)
     # `new.folders` has the files that are now in place. If the node had files of this body before,
-    # the holding must list those too, because the sender replaces what it knew of this node by it.
-    holding = _holding_with(sha256, new.folders) if new.has_older_files else _holding(new.folders)
+    # the holding must list those too, because the sender takes the holding as the complete list.
+    holding = (
+        _merge_with_older_files(sha256, new.folders)
+        if new.has_older_files
+        else _group_by_device(new.folders)
+    )
     return Result(
         full_disks=written.full_disks,
         holding=holding,
@@ -123,7 +130,7 @@ def write(request: SegmentWrite) -> Result:
     )
 
 
-def _holding(folders: Mapping[Piece, Folder]) -> Holding:
+def _group_by_device(folders: Mapping[Piece, Folder]) -> Holding:
     """Return the holding for these files, given the `Folder` (the place on a disk) of each."""
     if len(folders) == 1:
         # A single file is a group of its own, so its device need not be looked up.
@@ -137,12 +144,12 @@ def _devices_of(folders: Mapping[Piece, Folder]) -> dict[Piece, int]:
     return {piece: disk_devices.device_of(folder) for piece, folder in folders.items()}
 
 
-def _holding_with(sha256: str, new: Mapping[Piece, Folder]) -> Holding:
-    """Return the holding that consists of the `new` files and the body's reliable older files.
+def _merge_with_older_files(sha256: str, new: Mapping[Piece, Folder]) -> Holding:
+    """Keep a body's reliable older files, and return one holding of these and the `new` files.
 
     A file that was just written counts even if the older file of its name was suspected of damage.
     """
-    devices = _keep_reliable_files([sha256]).get(sha256, {})
+    devices = _keep_and_find_devices([sha256]).get(sha256, {})
     devices.update(_devices_of(new))
     return holdings.holding_of(devices)
 
@@ -153,15 +160,12 @@ def keep(hashes: Sequence[str]) -> dict[str, Holding]:
     `keep_reliable_files` defines "reliable". The result is keyed by the body's hash, and leaves out
     the bodies of which this node has no reliable file.
     """
-    devices_by_body = _keep_reliable_files(hashes)
+    devices_by_body = _keep_and_find_devices(hashes)
     return {sha256: holdings.holding_of(devices) for sha256, devices in devices_by_body.items()}
 
 
-def _keep_reliable_files(hashes: Sequence[str]) -> dict[str, dict[Piece, int]]:
-    """Call `keep_reliable_files` for all files of these bodies, and look up the files' devices.
-
-    The result has the device of each reliable file, by the body's hash and then by the piece.
-    """
+def _keep_and_find_devices(hashes: Sequence[str]) -> dict[str, dict[Piece, int]]:
+    """Keep the reliable files of these bodies, and return `{body's hash: {piece: device}}`."""
     # From the database: for each body, the names of its files with the IDs of their disks.
     recorded = body_locations.file_names(hashes)
     disk_by_file_name = {name: disk for files in recorded.values() for name, disk in files.items()}
@@ -198,13 +202,13 @@ def keep_reliable_files(names: Collection[str]) -> set[str]:
 
 @serve(file_endpoints.WRITE_FILES)
 def handle_write_request(_: Caller, requests: Sequence[SegmentWrite]) -> list[WriteAnswer]:
-    """Write the segments of a request, and record the bodies that they complete in one commit."""
+    """Write another node's batch of segments, and record the completed bodies in one commit."""
     if cluster_selectors.snapshot().is_closed_by_leave:
         raise RequestRefused("This node has handed over its files, and takes no more.")
     # Background writes give way to clients' use of the disks. The first write decides for all.
     is_background = requests[0].is_background
     with disk_priority.behind_clients(applies=is_background):
-        results = _write_all(requests)
+        results = _write_batch(requests)
     has_committed = _record(results)
     if not has_committed:
         # A response normally waits until the database has synced its commits. This response reports
@@ -213,43 +217,48 @@ def handle_write_request(_: Caller, requests: Sequence[SegmentWrite]) -> list[Wr
     return list(map(_answer_for, results))
 
 
-def _write_all(requests: Sequence[SegmentWrite]) -> list[Result]:
-    """Write the bodies of one request in this thread, or in several threads if that saves waits.
+def _write_batch(batch: Sequence[SegmentWrite]) -> list[Result]:
+    """Write a batch sequentially, or in parallel if the node has several disks or a slow disk.
 
     Threads cost more processor time than a fast disk's syncs. They pay off if the bodies go to
     different disks, or if the only disk is slow, because concurrent syncs share the commits of the
     file system's journal.
     """
-    if len(requests) > 1 and len(disk_list.all_disks()) > 1:
-        return _write_side_by_side(requests)
+    if len(batch) > 1 and len(disk_list.all_disks()) > 1:
+        return _write_in_parallel(batch)
     results: list[Result] = []
-    in_turn_until = clock.monotonic() + IN_TURN_SECONDS_MAX
-    for number, request in enumerate(requests):
-        are_several_left = len(requests) - number > 1
-        if are_several_left and clock.monotonic() > in_turn_until:
-            return results + _write_side_by_side(requests[number:])
-        results.append(write(request))
+    sequential_until = clock.monotonic() + IN_TURN_SECONDS_MAX
+    for number, segment_write in enumerate(batch):
+        are_several_left = len(batch) - number > 1
+        if are_several_left and clock.monotonic() > sequential_until:
+            return results + _write_in_parallel(batch[number:])
+        results.append(write(segment_write))
     return results
 
 
-def _write_side_by_side(requests: Sequence[SegmentWrite]) -> list[Result]:
-    """Write the bodies of one request in parallel threads, and return a result for each body.
+def _write_in_parallel(batch: Sequence[SegmentWrite]) -> list[Result]:
+    """Write each segment of a batch in a thread, and return the results in the batch's order.
 
-    A body that takes much longer than the others gets an empty result, which means "not stored".
-    A slow disk must not hold up the bodies on the other disks. The sender then sends the late body
+    A slow disk must not hold up the bodies on the other disks. So a write that takes much longer
+    than the others gets an empty result, which means "not stored". The sender then sends that body
     again, in a request of its own.
     """
-    futures = [peer_threads.start(_THREADS, partial(write, request)) for request in requests]
+    futures = [
+        peer_threads.start(_THREAD_POOL_KEY, partial(write, segment_write))
+        for segment_write in batch
+    ]
     # Do not occupy a database connection of the pool while waiting.
     database.release_connections()
     began_at = clock.monotonic()
     pending = set(futures)
+    # Step 1: check that the thread pool makes progress.
     if not wait(pending, BEHIND_SECONDS, FIRST_COMPLETED).done:
         # Nothing has finished, so a hanging disk may have taken all threads. Cancel the writes that
         # have not begun. `cancel` returns False for the others, which stay pending.
         pending = {future for future in pending if not future.cancel()}
-    # Wait for the first body as long as the request may take. The wait for each further body is
-    # shorter, but grows with the time taken so far, because under load all disks are slow.
+    # Step 2: collect the writes until a wait times out. The first write may take as long as the
+    # HTTP request may. Each further wait is `BEHIND_SECONDS` plus a multiple of the time taken so
+    # far, because under load all disks are slow.
     wait_seconds = file_endpoints.WRITE_FILES.timeout_seconds
     while pending:
         done = wait(pending, wait_seconds, FIRST_COMPLETED).done
@@ -257,8 +266,8 @@ def _write_side_by_side(requests: Sequence[SegmentWrite]) -> list[Result]:
             break
         pending -= done
         wait_seconds = BEHIND_SECONDS + BEHIND_FACTOR * (clock.monotonic() - began_at)
-    # A late write that is already running goes on, and records its files when it ends. The answer
-    # reports it as not stored all the same, like the writes that were cancelled.
+    # Step 3: give up the late writes. A write that is already running cannot be cancelled, and
+    # records its files when it ends. The answer reports it as not stored all the same.
     for future in pending:
         if not future.cancel():
             future.add_done_callback(lambda ended: _record([ended.result()]))
@@ -278,7 +287,7 @@ def _record(results: Sequence[Result]) -> bool:
 
 
 def _answer_for(result: Result) -> WriteAnswer:
-    """Convert a result to the wire format of `WRITE_FILES`."""
+    """Convert a result to the wire format of `WRITE_FILES`, which has no field for errors."""
     return WriteAnswer(
         files={str(piece): (file.disk, file.name) for piece, file in result.files.items()},
         full_disks=result.full_disks,

@@ -15,7 +15,8 @@ MinIO lays out its data as follows:
 - On each drive of its set, a key is the folder `BUCKET/KEY`. The file `xl.meta` in that folder has
   a "record" for each version. `agreed_versions` decides which versions exist if the drives differ.
 
-All reads through `drive_reads` have a time limit, and give None for a drive that hangs.
+`open_volume` and `Volume.versions` read through `drive_reads`, which sets a time limit and gives
+None for a drive that hangs.
 """
 
 import json
@@ -160,8 +161,7 @@ class Volume:
             copies = list(map(_parse, files))
             agreement = agreed_versions.agree(copies, self.healing_places(drives))
             # `agreement.versions` can be read. `agreement.doubtful` has the versions that may
-            # exist, but are on too few drives to be read. `is_unknown` is not given the healing
-            # drives here, so it counts only the drives that are missing, hang or have a bad file.
+            # exist, but are on too few drives to be read.
             are_most_drives_unreadable = agreed_versions.is_unknown(copies)
             key_may_exist = bool(agreement.doubtful) or are_most_drives_unreadable
             if key_may_exist and not agreement.versions:
