@@ -87,8 +87,8 @@ class SessionStore(SessionBase):
 
     Attributes:
         is_for_region: Whether a new login record is replicated to the other nodes.
-            `SessionMiddleware` turns this on, so only a session that is saved before or without
-            that middleware asks for a local record.
+            `SessionMiddleware` turns this on just before Django saves the session at the end of a
+            request. A `save` before that, or without that middleware, creates a local record.
         other_node_id: If the cookie's login record is local to another node, the ID of that node;
             otherwise "". The login page tells the user about that node.
     """
@@ -96,22 +96,22 @@ class SessionStore(SessionBase):
     def __init__(self, session_key: str | None = None) -> None:
         super().__init__()
         # The sealed text of the cookie; None if there is no cookie.
-        self._text = session_key or None
+        self._cookie_text = session_key or None
         # The opened cookie and its login. Both are filled in only for a verified or a new login.
         self._cookie = _Cookie()
         self._login: _Login | None = None
         # The name of the login record in the cookie, if this node does not have that record.
-        self._unknown_record = ""
+        self._unknown_record_name = ""
         self.is_for_region = False
         self.other_node_id = ""
 
     @property
     def session_key(self) -> str | None:
-        return self._text
+        return self._cookie_text
 
     def is_empty(self) -> bool:
         """Return whether the session has neither a cookie nor data."""
-        return self._text is None and not self.keys()
+        return self._cookie_text is None and not self.keys()
 
     def person(self) -> User | AnonymousUser:
         """Return the user of a complete login, if that user is active; else `AnonymousUser`."""
@@ -132,7 +132,7 @@ class SessionStore(SessionBase):
         The result is empty if the cookie names a login that has ended or is unknown on this node.
         A missing or damaged cookie gives a session without a login, and raises no error.
         """
-        cookie = _open(self._text or "")
+        cookie = _open(self._cookie_text or "")
         if not cookie.record_name:
             return session_contents.with_person(cookie.data or {}, None, is_complete=False)
         record = login_records.read(cookie.record_name)
@@ -146,7 +146,7 @@ class SessionStore(SessionBase):
             if is_local_record and cookie.node_id != identity.load().node_id:
                 self.other_node_id = cookie.node_id
             if record is None:
-                self._unknown_record = cookie.record_name
+                self._unknown_record_name = cookie.record_name
             return {}
         self._cookie, self._login = cookie, _Login(user, record)
         data = _overflow_of(record, cookie.secret) if cookie.data is None else cookie.data
@@ -168,7 +168,7 @@ class SessionStore(SessionBase):
             self.delete()
             if user is not None:
                 self._begin_login(user, is_complete=is_complete)
-        self._text = self._fitting_text(session_contents.without_person(data))
+        self._cookie_text = self._seal_within_limit(session_contents.without_person(data))
 
     def _begin_login(self, user: User, *, is_complete: bool) -> None:
         """Create a login record with a new random secret, and make the cookie refer to it."""
@@ -179,7 +179,7 @@ class SessionStore(SessionBase):
         self._cookie = _Cookie(record_name=name, secret=secret, node_id=node_id)
         self._login = _Login(user, record)
 
-    def _fitting_text(self, data: dict[str, Any]) -> str:
+    def _seal_within_limit(self, data: dict[str, Any]) -> str:
         """Return the cookie's text for these data, shortened to `COOKIE_CHARS_MAX` if possible.
 
         The data can hold several unfinished attempts at single sign-on, of which the oldest are
@@ -205,7 +205,7 @@ class SessionStore(SessionBase):
         """
         if self._loaded_login() is not None:
             login_records.end(self._cookie.record_name)
-        self._text, self._cookie, self._login = None, _Cookie(), None
+        self._cookie_text, self._cookie, self._login = None, _Cookie(), None
         self.modified = True
 
     def flush(self) -> None:
@@ -216,8 +216,8 @@ class SessionStore(SessionBase):
     def log_out(self) -> None:
         """End the browser's login, even if its record has not been replicated to this node yet."""
         self.flush()
-        if self._unknown_record:
-            login_records.end(self._unknown_record)
+        if self._unknown_record_name:
+            login_records.end(self._unknown_record_name)
 
     def cycle_key(self) -> None:
         """End the current login record, so that the next `save` makes a new record and secret."""

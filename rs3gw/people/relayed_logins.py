@@ -33,8 +33,9 @@ class RelayedToken:
     Attributes:
         digest: The hash by which the token is stored.
         role: The role to which the token limits its user.
-        sources: What this token was made from, such as the ID of the login and the hashes of other
-            tokens. The token is invalid once any of them has *ended*, for example by a revocation.
+        sources: The credentials from which this token was derived, such as the ID of the login and
+            the hashes of other tokens. The token is invalid once any of them has ended, for example
+            by a revocation.
     """
 
     digest: str
@@ -51,8 +52,8 @@ class RelayedLogin:
         name: The person's user name; for a command, the user of the operating system.
         role: The person's role. It is empty for a person with individual `permissions`.
         permissions: The person's Django permissions. It is empty for a person with a role.
-        is_shared: Whether the login is replicated between two paired regions (clusters). A region
-            that is the other's standby gives such a login fewer rights than its own logins.
+        is_shared: Whether the login is replicated between two paired regions (clusters). In the
+            standby region of the pair, such a login has fewer rights than a local login.
         is_command: Whether the sender is an `rs3gw` command, which needs no login and has all
             rights. `cluster.relay` handles such a sender without `describe` and `admit`.
         token: The API token with which the person has authenticated, if any.

@@ -1,17 +1,21 @@
 """Starts a node: examines its folders and database, decides what to do, and does it.
 
-Every `rs3gw` command that needs a node calls `start`. The `Way` that it passes names the command,
-such as `serve` or `migrate`; `way.serves` is true for the commands that run the server.
+Every `rs3gw` command that needs a node calls `start`. The argument `way` says which command that
+is, such as `Way.SERVE` or `Way.MIGRATE`; `way.serves` is true for those that run the server.
 
-A start has three steps, which are repeated if the last step has changed the facts:
+A start goes through *rounds* of three steps:
 
-1. `gathering` collects the facts about the node's folders and database: the *evidence*.
-2. `core.verdict` decides whether to create, upgrade, recover or serve the node, to wait, or to
-   refuse: the *verdict*. To recover is to rebuild the database from its backup on the drives.
-3. This module locks the folders, and `carrying_out` does what was decided.
+1. `gathering` collects the *evidence*: facts about the node's database and folders. The folders are
+   the data directory, and the *drives* that hold the contents of objects.
+2. `decide` gives the *verdict*: to create, upgrade, recover or serve the node, to wait, or to
+   refuse. To recover is to rebuild the database from its backup on the drives.
+3. This module locks the folders against other processes, and `carrying_out` acts on the verdict.
 
-A node's *folders* are its data directory and its *drives*, the further folders for the contents of
-objects. A folder's `holder` describes the process that has locked it, and is "" if none has.
+A normal start needs one round. A start with a new release may need two: the first round upgrades
+the database, and the second finds the database up to date and returns.
+
+Django reads its settings only once. So when they may have changed, after a recovery or a wait, the
+process *restarts*: it runs its own command line again with `exec`.
 """
 
 import logging
@@ -60,9 +64,7 @@ def _run_here[Result](work: Callable[[], Result]) -> Result:
 def start(way: Way, say: Say = logger.info, run: Runner = _run_here) -> Started:
     """Gather the evidence, get the verdict, and carry the verdict out.
 
-    After a wait, an upgrade or a failed recovery, the start begins again with fresh evidence. It
-    may also replace this process by a new one, if the settings must be read again. A start that
-    serves or restores keeps the node's folders locked when it returns.
+    The server and `backup restore` keep the node's folders locked when this function returns.
 
     Args:
         say: Shows one line to the operator.
@@ -94,13 +96,13 @@ def start(way: Way, say: Say = logger.info, run: Runner = _run_here) -> Started:
 
 
 def _start(way: Way, say: Say, run: Runner) -> Started:
-    """Repeat the three steps until the node has started, for at most `ROUNDS_MAX` rounds."""
+    """Run rounds until the node has started; refuse the start after `ROUNDS_MAX` rounds."""
     for _ in range(ROUNDS_MAX):
-        # Drop the locks of the previous round. In a full or read-only folder, the lock file cannot
-        # record its holder, so this process would take its own lock for another node's.
+        # Release the previous round's locks, or the evidence might show them as another node's.
+        # That happens in a full or read-only folder, where a lock file cannot name its process.
         folder_locks.release_all()
         evidence, verdict = _wait_for_verdict(way, say, run)
-        if not _take_folders(evidence):
+        if not _lock_folders_if_needed(evidence):
             clock.sleep(POLL_SECONDS)
             continue
         outcome = run(partial(carrying_out.carry_out, evidence, verdict, say))
@@ -111,8 +113,9 @@ def _start(way: Way, say: Say, run: Runner) -> Started:
             installation.restart_process()
         # The outcome asks for another round, as after an upgrade or a failed recovery.
         if verdict.action is Action.RECOVER:
-            # A successful recovery restarts the process, so this recovery has failed. Go on as
-            # `serve --init`, which never starts a recovery by itself, so that a person decides.
+            # The recovery has failed, or the process would have restarted above. Only the command
+            # `rs3gw server` recovers automatically. Go on as `serve --init`, which does not, so
+            # that the next round does not try again.
             way = Way.CREATE_AND_SERVE
     raise StartRefused(
         "The folders of this node cannot all be locked. Another process may keep starting on them, "
@@ -123,52 +126,56 @@ def _start(way: Way, say: Say, run: Runner) -> Started:
 def _wait_for_verdict(way: Way, say: Say, run: Runner) -> tuple[Evidence, Verdict]:
     """Gather evidence until the verdict is no longer to wait, and return evidence and verdict.
 
-    After a wait, the process is restarted instead if its settings may be out of date.
+    A server waits, for example, while another process has locked its folders. Without a wait, the
+    loop runs once. A wait ends in one of these ways:
+
+    - The verdict changes. The process restarts if its settings may be outdated by then. Otherwise
+      the new verdict counts.
+    - The node waits to join a cluster, and receives the cluster's secret and settings (the *join
+      grant*). The process restarts to read them.
+    - `verdict.wait_seconds` have passed. The start is refused.
 
     Raises:
         StartRefused: The verdict is a refusal, or the wait has timed out.
     """
     began_at = clock.monotonic()
-    wait_reason = ""  # The reason that the operator was last told; "" before any wait.
-    must_restart = False
+    announced_reason = ""  # The reason that the operator was last told; "" before any wait.
+    settings_may_be_outdated = False
     while True:
         evidence = gathering.read_files(way)
-        # If another process has locked the folders, a server must not open that running node's
-        # database. The verdict is then to wait for the locks, whatever the database contains.
+        # A folder's `holder` describes the process that has locked it; "" if none has. A second
+        # server must not open the running node's database, and will be told to wait in any case.
         is_second_server = way.serves and any(folder.holder for folder in evidence.own_folders)
         if not is_second_server:
-            evidence = run(partial(_add_database, evidence, is_quiet=bool(wait_reason)))
+            evidence = run(partial(_add_database_state, evidence, is_quiet=bool(announced_reason)))
         verdict = decide(evidence)
         if verdict.action is not Action.WAIT:
             break
         if clock.monotonic() - began_at > verdict.wait_seconds:
             break
-        if verdict.reason != wait_reason:
-            wait_reason = verdict.reason
+        if verdict.reason != announced_reason:
+            announced_reason = verdict.reason
             minutes = verdict.wait_seconds / 60
-            say(f"The start waits, for {minutes:.0f} minutes at most. {wait_reason}")
-        # During the wait, another process may move the database to another drive, or generate the
-        # secret key. Only a restart reads such changes into the settings. A server always
-        # restarts, and another command only if it has no secret key yet.
-        must_restart = way.serves or not evidence.settings.has_key
-        # Let the next round try the drives that did not answer, and connect to the database anew.
+            say(f"The start waits, for {minutes:.0f} minutes at most. {announced_reason}")
+        # While we wait, another process may move the database to another drive, which matters to a
+        # server, or generate the secret key that our settings still lack.
+        settings_may_be_outdated = way.serves or not evidence.settings.has_key
+        # Let the next pass try the drives that did not answer, and connect to the database anew.
         silent_drives.forget()
         connections.close_all()
         clock.sleep(POLL_SECONDS)
-        # A node that waits to join a cluster must restart once it has received the cluster's secret
-        # and settings (the join grant).
+        # `Peers.AWAITED` means that the node waits to join a cluster.
         if evidence.peers is Peers.AWAITED and join_grant.exists(settings.RS3GW_DATA_DIR):
             installation.restart_process()
-    # If the verdict is still to wait, the wait has timed out, and the start is refused below.
-    # Even a refusal leads to the restart, because the verdict may rest on outdated settings.
-    if must_restart and verdict.action is not Action.WAIT:
+    # Restart even after a refusal, which may rest on the outdated settings, but not on a timeout.
+    if settings_may_be_outdated and verdict.action is not Action.WAIT:
         installation.restart_process()
     if verdict.action in {Action.WAIT, Action.REFUSE}:
         raise StartRefused(verdict.reason)
     return evidence, verdict
 
 
-def _add_database(evidence: Evidence, *, is_quiet: bool) -> Evidence:
+def _add_database_state(evidence: Evidence, *, is_quiet: bool) -> Evidence:
     """Add the database's state to the evidence; `is_quiet` silences the connection pool's log."""
     # The pool would log every failed attempt of a long wait.
     pool_logger = logging.getLogger("psycopg.pool")
@@ -179,7 +186,7 @@ def _add_database(evidence: Evidence, *, is_quiet: bool) -> Evidence:
         pool_logger.disabled = False
 
 
-def _take_folders(evidence: Evidence) -> bool:
+def _lock_folders_if_needed(evidence: Evidence) -> bool:
     """Lock the node's folders if the command needs that, and return whether the start may go on.
 
     True does not always mean that locks were taken. False means that another process has locked a
@@ -196,7 +203,8 @@ def _take_folders(evidence: Evidence) -> bool:
     is_restore = way is Way.RESTORE
     if not is_restore:
         carrying_out.make_data_directory()
-    # A restore does not lock a data directory that has no node yet; "" stands for none.
+    # `is_new` means that the data directory contains no node yet. A restore then locks only the
+    # drives, which the path "" asks for.
     data_dir_path = "" if is_restore and evidence.is_new else data_dir.path
     drive_paths = _drives_to_lock(evidence, is_restore=is_restore)
     purpose = f"serving at {settings.RS3GW_BIND_ADDR}" if way.serves else f"running `rs3gw {way}`"
@@ -204,15 +212,20 @@ def _take_folders(evidence: Evidence) -> bool:
 
 
 def _drives_to_lock(evidence: Evidence, *, is_restore: bool) -> list[str]:
-    """Return the paths of the node's drives in which a lock file may be created."""
+    """Return the paths of the node's drives in which a lock file may be created.
+
+    A node claims a drive by writing a *marker* file to it. A reachable drive is locked if it has a
+    marker. Without a marker it is locked too, except in two cases:
+
+    - The node knows that one of its drives belongs at this path (`is_expected`). The folder is then
+      just an empty mount point.
+    - The command is a restore.
+    """
     _data_dir, *drives = evidence.own_folders
     paths = []
     for drive in drives:
-        # A marker is the file by which a node claims a drive. `disk_of` is the node that it names.
+        # `disk_of` is the name of the node in the marker.
         has_marker = drive.disk_of is not None
-        # `is_expected` means that one of the node's known drives belongs at this path. Without a
-        # marker, the folder is then an empty mount point, which gets no lock file. A restore locks
-        # no folder without a marker at all.
         must_stay_untouched = not has_marker and (drive.is_expected or is_restore)
         if drive.reach is Reach.PRESENT and not must_stay_untouched:
             paths.append(drive.path)

@@ -1,20 +1,20 @@
 """The background worker that makes the erasure-coded pieces and copies that this node lacks.
 
-A *body* is the stored bytes of an object. The region (the cluster of nodes) keeps a body in *files*
-that are either whole copies or *pieces* of an erasure code. Each body of which this node lacks
-files has a *fetch* item (a `HealingItem`) in the node's repair queue. If downloading a whole copy
-is enough, the module `fetches` does that. It assigns the other items to this worker, which has
-`piece_making` produce the files. That work is called *coding*.
+A *body* is the stored bytes of an object. The nodes of the region (the cluster) keep a body in
+files that are either whole copies or *pieces* of an erasure code. *Coding* is making this node's
+missing files from the files that exist.
 
-The worker's loop, in `disk_workers`, takes a batch from `next_items` and has `run` carry it out.
+For example, a body is stored as whole copies, and is to be stored as pieces instead:
 
-Coding can make old files needless, such as the whole copies of a body that now has pieces. They are
-deleted later, by *drop* items of the same queue. An item may belong to a *job*, a long task such as
-the rebuild of a disk. The items of new writes have the job `NO_JOB`.
+1. The node's repair queue gets a *fetch* item (a `HealingItem`) for the body.
+2. The module `fetches`, which only downloads whole copies, asks `is_needed` and passes the item on
+   to this worker.
+3. The worker's loop takes a batch from `next_items`, and `run` makes this node's pieces.
+4. Later, a *drop* item of the same queue deletes this node's whole copy.
 
-A `Decision` compares the files that a body has (`present`) with those that it should have
-(`wanted`). Its `to_make` lists the files that this node lacks, and its `spare` lists the files of
-this node that can be dropped afterwards.
+Until step 4, the body takes up room in both forms. So a *job*, a long task that queues many items,
+pauses when it gets too far ahead of its drops. The items of new writes have the job `NO_JOB`, and
+never pause.
 """
 
 from bisect import bisect
@@ -53,6 +53,9 @@ DROP_WAIT_SECONDS = 1.0
 
 def is_needed(decision: Decision, region: RegionState) -> bool:
     """Return whether a body's missing files need coding; if False, `fetches` downloads the body.
+
+    `decision` compares the files that the body has (`present`) with those that it should have
+    (`wanted`). Its `to_make` lists the files that this node lacks.
 
     The result is False in three cases:
 
@@ -108,7 +111,7 @@ def has_overdue_writes() -> bool:
     ).exists()
 
 
-def _waits_for_drops(job: int, decisions: Collection[Decision]) -> bool:
+def _must_wait_for_drops(job: int, decisions: Collection[Decision]) -> bool:
     """Return whether a job must pause, because too many of its old files wait to be deleted.
 
     Coding frees no room until the old copies are dropped, so it must not run far ahead of the
@@ -117,10 +120,10 @@ def _waits_for_drops(job: int, decisions: Collection[Decision]) -> bool:
     Args:
         decisions: The decisions for the batch that the job would code next.
     """
-    # New writes never pause. A job's batch pauses only if each of its bodies will leave old files
-    # (`spare`) on this node.
     if job == body_queue.NO_JOB or not decisions:
         return False
+    # `spare` lists this node's files that can be dropped once the body is coded. A body without
+    # any adds nothing to the waiting drops, so a batch that includes such a body goes ahead.
     if any(not decision.spare for decision in decisions):
         return False
     # Drops that have failed before do not count. `order_by()` turns off the default sorting.
@@ -137,13 +140,9 @@ def _undropped_bytes_max() -> float:
 def run(items: Sequence[HealingItem], finish: Callable[[Sequence[HealingItem]], None]) -> None:
     """Make the missing files for a batch of queue items; a failed item is tried again later.
 
-    An item is not coded, and stays in the queue, in these cases:
-
-    - The item does not fit into the batch, or another worker has locked its body. It stays due.
-    - A fetch is no longer the body's next step. `still_wanted` postpones the item, and has the body
-      examined again.
-    - The body still lacks files, but needs no coding. The item is handed back to `fetches`.
-    - The job must wait for its drops. The call then only sleeps briefly.
+    The function cuts the batch to size, locks its bodies, checks which of them still need coding,
+    and codes those in parallel. Items that are cut off, or whose bodies another worker has locked,
+    stay due in the queue. So do the items of a job that must wait for its drops.
 
     Args:
         items: At least one item; all belong to the same job.
@@ -152,37 +151,37 @@ def run(items: Sequence[HealingItem], finish: Callable[[Sequence[HealingItem]], 
     # Take as many items as fit into the limit on undropped bytes together, but at least one.
     running_totals = list(accumulate(item.size_bytes for item in items))
     fitting_count = max(1, bisect(running_totals, _undropped_bytes_max()))
-    # `first_to_prove` keeps only as many items as a node can read from a hard disk within seconds,
-    # and `Batch` may shorten the list again to suit the bandwidth limit. With `gives_way=False`,
-    # more urgent items do not interrupt the batch, because its work could not be resumed.
+    # `first_to_prove` cuts the list to what another node reads from a hard disk within seconds, and
+    # `Batch` to what suits the bandwidth limit. With `gives_way=False`, more urgent items do not
+    # interrupt the batch, because its work could not be resumed.
     batch = Batch(first_to_prove(items[:fitting_count]), gives_way=False)
     with body_locks(batch.items) as locked_items:
-        # The region may have changed since the items were queued, so decide again which of them
-        # still lack files. `view` is the present state, and `still_lacking` maps item to decision.
-        view = body_states.current_view()
-        still_lacking = body_states.still_wanted(locked_items, view)
-        decisions = {
+        # The region may have changed since the items were queued. `still_wanted` returns a fresh
+        # `Decision` for each item that is still to be fetched, and postpones the other items.
+        current_state = body_states.current_view()
+        items_to_fetch = body_states.still_wanted(locked_items, current_state)
+        items_to_code = {
             item: decision
-            for item, decision in still_lacking.items()
-            if is_needed(decision, view.region)
+            for item, decision in items_to_fetch.items()
+            if is_needed(decision, current_state.region)
         }
-        # Clearing the column `disk` hands an item back to `fetches`.
-        handed_back = still_lacking.keys() - decisions.keys()
-        body_queue.assign_disks(dict.fromkeys(handed_back, ""))
-        if _waits_for_drops(items[0].job, decisions.values()):
+        # Hand the items that need no coding back to `fetches`, by clearing their column `disk`.
+        items_to_download = items_to_fetch.keys() - items_to_code.keys()
+        body_queue.assign_disks(dict.fromkeys(items_to_download, ""))
+        if _must_wait_for_drops(items[0].job, items_to_code.values()):
             # Give the database connection back to the pool for the time of the sleep.
             peer_threads.release_database()
             clock.sleep(DROP_WAIT_SECONDS)
             return
         # An item's `size_bytes` may be wrong, so set it to the size in the object's metadata.
-        indexed_sizes.correct(decisions)
+        indexed_sizes.correct(items_to_code)
 
         def make(item: HealingItem, paced: Paced) -> None:
             """Make the files of one item; `paced` limits the bandwidth."""
-            piece_making.make((item.sha256, item.size_bytes), decisions[item], paced)
+            piece_making.make((item.sha256, item.size_bytes), items_to_code[item], paced)
 
         # This calls `make` in several threads, and returns the error text of each failed item.
         # If the job or the node stops meanwhile, the remaining items are neither done nor failed.
-        problems = batch.run_side_by_side(list(decisions), make, finish)
+        errors_by_item = batch.run_side_by_side(list(items_to_code), make, finish)
     # Schedule the failed items for another attempt, however often they have failed.
-    body_queue.record_failures(problems, gives_up=False)
+    body_queue.record_failures(errors_by_item, gives_up=False)

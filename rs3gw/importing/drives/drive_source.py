@@ -1,21 +1,21 @@
 """Reads a bucket straight from the drives of a stopped MinIO, as the source of an import.
 
-An import copies a bucket into this rs3gw cluster ("here"), while clients already use the bucket. So
-`DriveSource` has two kinds of readers: the import job, and clients that ask for an object before it
-is copied. Listings come from the *catalog* (`minio_catalog`), a list of all versions that an
-earlier scan of the drives has written. Headers and bytes come from the drives.
+An import copies a bucket into this rs3gw cluster ("here") while clients already use the bucket.
+The import job pages through the keys (object names) with `list_keys`, fetches each version with
+`read`, and checks the bytes afterwards. A client that asks for an object before it is copied is
+served by `read_for_client`.
 
-Much of this module is about not handing out wrong bytes. MinIO cuts an object into *blocks*, and
-erasure-codes each block into one *shard* for each drive. `VersionReader` puts them together again,
-and there are two ways to check the result:
+Listings come from the *catalog* (`minio_catalog`), the result of a previous scan of the drives.
+Headers and bytes come from the drives. MinIO cuts an object into *blocks*, and erasure-codes each
+block into one *shard* for each drive. `VersionReader` puts them together again.
 
-- A version is *verifiable* if MinIO saved something that would reveal wrong bytes: an MD5 as the
-  entity tag, an additional checksum, or the authentication tags of its encryption. An MD5 or a
-  checksum can be compared only after the whole object has been read.
-- A read with `is_strict` checks each block by itself: against a spare shard, or else against the
-  shards' own checksums, which are slow to compute. This works for any version and any range.
+The drives may be damaged, so the bytes are checked in one of two ways:
 
-A *key* is the name of an object. A listing gives each key as the list of its `ListedVersion`s.
+- To *verify* a version is to compare it with what MinIO saved at the upload: an MD5 entity tag or
+  a checksum, which needs a read of the whole object. An encrypted version is verified by its
+  decryption. A version that offers none of these is not *verifiable*.
+- A *strict* read checks each block by itself: against a spare shard, or else against the shards'
+  own checksums, which are slow to compute. This works for any version and any range.
 """
 
 import threading
@@ -45,17 +45,16 @@ from rs3gw.importing.objects.import_source import BytesMismatch, Pace
 from rs3gw.storage import selectors
 from rs3gw.storage.models import ObjectVersion
 
-# A client that asks for a range waits until its whole object is verified, up to this size.
+# The largest object that is verified in full before a client gets a range of it.
 VERIFIED_FIRST_BYTES_MAX = 2**30
-# How many versions `_verified` may hold before it is emptied, to limit its memory.
+# How many versions `_verified_block_crcs` may hold before it is emptied, to limit its memory.
 VERIFIED_KEPT_MAX = 10_000
-# The versions that this process has verified, as (bucket, version), each with the CRC32s of its
-# blocks. Those take four bytes for each MiB. `resettable` registers the cache to be cleared with
-# the process's other state.
-_verified: dict[tuple[str, ListedVersion], Sequence[int]] = process_state.resettable({})
+# The CRC32 of each block of the versions that this process has verified, by (bucket, version).
+# They take four bytes for each MiB. `resettable` has the cache cleared with the process's state.
+_verified_block_crcs: dict[tuple[str, ListedVersion], Sequence[int]] = process_state.resettable({})
 # Locks, chosen by the hash of a version. Clients fetch the ranges of an object at the same time,
 # and the lock lets only one of their threads verify the object.
-_verifying = tuple(threading.Lock() for _ in range(64))
+_verification_locks = tuple(threading.Lock() for _ in range(64))
 
 
 class DriveSource:
@@ -69,12 +68,12 @@ class DriveSource:
         self._bucket = bucket
         # Explains why a version of the catalog is not here: it never arrived, it was deleted, or
         # the evidence does not decide between the two.
-        self._absent = AbsentVersions(bucket)
+        self._absent_versions = AbsentVersions(bucket)
         # Each thread's cache of the last key's versions. A key may have thousands of versions, and
         # all are in one file, which should not be parsed again for each of them.
-        self._last_key = threading.local()
-        # Limits the number of parallel transfers from this source. Such limits are kept by the name
-        # of a remote cluster. The drives have no such name, and use "".
+        self._last_key_cache = threading.local()
+        # The import job uses `window` to limit its parallel reads. There is one such limit for each
+        # remote region, by name. The drives are no region, and use the name "".
         self.window = window_of("", is_upload=False)
 
     def keys_from(self, first: str, count: int) -> list[list[ListedVersion]]:
@@ -83,56 +82,58 @@ class DriveSource:
         The result has fewer keys only at the end of the bucket. Versions that clients may have
         deleted here are left out.
         """
-        found: list[list[ListedVersion]] = []
-        while len(found) < count:
-            keys = minio_catalog.keys_from(self._bucket, first, count - len(found))
+        page: list[list[ListedVersion]] = []
+        while len(page) < count:
+            keys = minio_catalog.keys_from(self._bucket, first, count - len(page))
             if not keys:
                 break
-            found += self.without_deleted(keys)
+            page += self.without_deleted(keys)
             # Continue with the smallest possible name after the last key.
             first = _key_of(keys[-1]) + "\0"
-        return found
+        return page
 
     def without_deleted(self, keys: list[list[ListedVersion]]) -> list[list[ListedVersion]]:
         """Return the versions of these keys, without those that clients may have deleted here.
 
-        A client may delete a version after it was copied, while MinIO's drives still have it. The
-        deletion leaves a tombstone (an `ObjectVersion` row), but only for a while. Listing the
-        version after that would import it again. So a version stays in the result only if:
+        MinIO's drives still have a version that a client has deleted here, and the import must not
+        bring it back. So each version is treated as follows:
 
-        - it has a row here, even a tombstone, which the callers then see for themselves; or
-        - it is known never to have been copied.
+        - It has an `ObjectVersion` row here: kept. The row may be the tombstone of a delete, which
+          the callers see for themselves. Tombstones are removed after a while.
+        - It has no row, and is known never to have been copied: kept.
+        - It has no row, and was or may have been copied: left out.
 
-        So a version is also left out if it is unknown whether it was deleted or never copied. The
-        audit (`copy_audit`) records such a version for an admin to decide. A key with no remaining
-        version is dropped.
+        A key with no remaining version is left out too.
         """
         names = [_key_of(versions) for versions in keys]
-        # The import records what has become of each version. Without such records, and without an
-        # import by release 0.5.0 (which kept none), nothing has arrived that could be deleted.
+        # The import keeps a record of each version that it has copied, or has failed to copy.
         records = taken_versions.of_keys(self._bucket, names)
         if not names:
             return keys
-        if not records and not self._absent.earlier_import:
+        if not records and not self._absent_versions.earlier_import:
+            # None of these versions was copied, so none was deleted. The records alone do not show
+            # that, because an `earlier_import`, one by release 0.5.0, copied without keeping any.
             return keys
         rows = ObjectVersion.objects.filter(
             bucket=selectors.find_bucket(self._bucket), key__in=names
         )
         versions_here = set(rows.values_list("key", "version_id"))
 
-        def is_offered(version: ListedVersion) -> bool:
+        def is_kept(version: ListedVersion) -> bool:
             if (version.key, version.version_id) in versions_here:
                 return True
-            absence = self._absent.explain(version, taken_versions.record_of(records, version))
+            absence = self._absent_versions.explain(
+                version, taken_versions.record_of(records, version)
+            )
             return absence is Absence.NEVER_ARRIVED
 
-        offered = (list(filter(is_offered, versions)) for versions in keys)
-        return [versions for versions in offered if versions]
+        filtered_keys = (list(filter(is_kept, versions)) for versions in keys)
+        return [versions for versions in filtered_keys if versions]
 
     def list_keys(
         self, after: str, *, has_versions: bool
     ) -> tuple[list[list[ListedVersion]], bool]:
-        """Return the next page of keys, each with all its versions, and whether it is the last.
+        """Return the next page of keys, each with all its versions, and whether the listing ends.
 
         `has_versions=False` would allow a source to list only the newest versions, and is ignored.
         """
@@ -198,12 +199,11 @@ class DriveSource:
             True if the bytes are verified, and False if nothing can verify them.
 
         Raises:
-            BytesMismatch: The second read contradicts what MinIO saved, or the first read.
+            BytesMismatch: The bytes read now differ from MinIO's checksum, or from `parts`.
         """
         with _reading(found.listed.key):
             reader = self._reader_if_unchanged(found.listed)
-            # `opened` is the version as the drives describe it. Its `object_key` is the key of its
-            # encryption, not its name, and is empty for an unencrypted object.
+            # `opened` is the version's metadata, and `object_key` is its encryption key, if any.
             is_encrypted = bool(reader.opened.object_key)
             if is_encrypted:
                 return True
@@ -228,14 +228,22 @@ class DriveSource:
     def read_for_client(self, listed: ListedVersion, start: int, length: int) -> Iterator[bytes]:
         """Yield a range of an object for a client, with the best check that is affordable.
 
-        Verifying an object before its first byte is sent is best, but makes the client wait for a
-        read of the whole object. The cases below avoid that wait where it is needless or too long.
+        Normally the whole object is verified before the first byte is sent, which makes the client
+        wait. For an unencrypted, verifiable object, the check depends on the request:
+
+            Request                                   Check
+            all of an object of one block             verified in a single read, then sent
+            all of an object over 64 MiB              verified while it is sent
+            any other read of an object up to 1 GiB   verified first, then read again and sent
+            a range of an object over 1 GiB           only a strict read
+
+        The two sizes are `WHOLE_BYTES_MAX` and `VERIFIED_FIRST_BYTES_MAX`. Encrypted objects and
+        unverifiable objects always get a strict read of just the range.
         """
         with _reading(listed.key):
             reader = self._reader_if_unchanged(listed)
             is_one_block = listed.size_bytes <= reader.opened.stored.block_bytes
             is_whole_object = length == listed.size_bytes
-            # `WHOLE_BYTES_MAX` is 64 MiB, above which an import fetches an object in parts.
             is_long_download = length > WHOLE_BYTES_MAX
             is_encrypted = bool(reader.opened.object_key)
             if is_encrypted or not reader.is_verifiable:
@@ -248,8 +256,8 @@ class DriveSource:
                 yield from reader.read_and_verify()
             elif listed.size_bytes <= VERIFIED_FIRST_BYTES_MAX:
                 # Verify the whole object, and then check that the range still has the same bytes.
-                block_sums = self._verify_once(reader)
-                yield from reader.read_again(start, length, block_sums)
+                block_crcs = self._verify_once(reader)
+                yield from reader.read_again(start, length, block_crcs)
             else:
                 # The object is too large to verify for the sake of a range. Refuse it if the import
                 # has failed on it, and otherwise rely on the strict check.
@@ -257,16 +265,16 @@ class DriveSource:
                 yield from reader.read(start, length, is_strict=True)
 
     def _verify_once(self, reader: VersionReader) -> Sequence[int]:
-        """Verify a whole version unless this process has done so; return its blocks' checksums."""
+        """Verify a whole version unless it is in the cache; return the CRC32s of its blocks."""
         cache_key = self._bucket, reader.opened.listed
-        with _verifying[hash(cache_key) % len(_verifying)]:
-            block_sums = _verified.get(cache_key)
-            if block_sums is None:
-                block_sums = reader.verify_blocks()
-                if len(_verified) >= VERIFIED_KEPT_MAX:
-                    _verified.clear()
-                _verified[cache_key] = block_sums
-        return block_sums
+        with _verification_locks[hash(cache_key) % len(_verification_locks)]:
+            block_crcs = _verified_block_crcs.get(cache_key)
+            if block_crcs is None:
+                block_crcs = reader.verify_blocks()
+                if len(_verified_block_crcs) >= VERIFIED_KEPT_MAX:
+                    _verified_block_crcs.clear()
+                _verified_block_crcs[cache_key] = block_crcs
+        return block_crcs
 
     def _require_no_failed_copy(self, listed: ListedVersion) -> None:
         """Raise `ValueError` if the import has recorded that it could not copy a version.
@@ -275,6 +283,7 @@ class DriveSource:
         """
         records = taken_versions.of_keys(self._bucket, [listed.key])
         record = taken_versions.record_of(records, listed)
+        # `MISSING` is the state of a version that could not be copied.
         if record is not None and record.state == TakenState.MISSING:
             raise ValueError("its import has found it damaged")
 
@@ -294,17 +303,17 @@ class DriveSource:
         """Return a reader for a version. Each thread caches the metadata of its last key."""
         # The volume is all of MinIO's drives together.
         volume = open_drives.volume()
-        if getattr(self._last_key, "name", None) != key:
-            self._last_key.versions = volume.versions(self._bucket, key)
-            self._last_key.name = key
-        found: Found | None = self._last_key.versions.get(version_id)
+        if getattr(self._last_key_cache, "name", None) != key:
+            self._last_key_cache.versions = volume.versions(self._bucket, key)
+            self._last_key_cache.name = key
+        on_drives: Found | None = self._last_key_cache.versions.get(version_id)
         # `held.version` is the version's metadata, and `stored` is its layout in parts and shards.
         # A delete marker has no such layout.
-        if found is None or found.held.version.stored is None:
+        if on_drives is None or on_drives.held.version.stored is None:
             raise ValueError("too few drives have it")
-        version = found.held.version
-        opened = stored_objects.open_object(self._bucket, key, version, volume.master_key)
-        return VersionReader(opened, found)
+        metadata = on_drives.held.version
+        opened = stored_objects.open_object(self._bucket, key, metadata, volume.master_key)
+        return VersionReader(opened, on_drives)
 
 
 def _key_of(versions: list[ListedVersion]) -> str:
