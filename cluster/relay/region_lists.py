@@ -273,7 +273,7 @@ def _ask_nodes(
 
 
 def _is_for_region(request: HttpRequest) -> bool:
-    """Return whether a request is for the merged list: it names no node, and there are several."""
+    """Return whether a request is for the merged list: it names no node, and peers exist."""
     # `peers` are the other nodes. A request whose address names a node always arrives through the
     # relay, even if that node is this one.
     return bool(selectors.peers()) and not sending.is_relayed(request)

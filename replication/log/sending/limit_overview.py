@@ -25,12 +25,12 @@ from rs3gw.common.releases import Level, fallback_for
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LimitInUse:
-    """A bandwidth limit, with the current and the highest rate of all nodes together under it.
+    """A bandwidth limit, with the current and the peak rate of the traffic that it limits.
 
     Attributes:
         row: The limit. For a rule's limit, this is a row with the rule's values, not to be saved.
         rule: The rule in which the limit is set, if any.
-        current_bytes_per_second: What the nodes really send now; 0 until `read` has filled it in.
+        current_bytes_per_second: What all nodes together send now; 0 until `read` sets it.
         peak_bytes_per_second: The highest such rate that this node knows of; also set by `read`.
     """
 
@@ -43,7 +43,8 @@ class LimitInUse:
     def bytes_per_second_now(self) -> int:
         """The rate that the limit allows at this moment, or 0 if it does not restrict anything.
 
-        A bucket's limit does not apply if it was set for another account's bucket of the same name.
+        A bucket's limit is stored under the bucket's name. It does not apply if it was set while a
+        bucket of another account had that name.
         """
         if is_limit_for_former_owner(self.row):
             return 0
@@ -59,7 +60,7 @@ class LimitOverview:
 
 
 def read() -> LimitOverview:
-    """Return all bandwidth limits with their current rates. This sends a request to every node."""
+    """Return all bandwidth limits with their current rates, for which every node is asked."""
     limits = list_limits()
     if not limits:
         return LimitOverview(limits=[], warnings=[])

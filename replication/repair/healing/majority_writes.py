@@ -19,12 +19,11 @@ For example, with five members a write reaches at least three. Any three witness
 those, so three witnesses are enough.
 
 Whether writes wait for a majority depends on the *write mode*, a setting of each node that a bucket
-can override. The mode of a member that is cut off can change without anybody else seeing that. So a
-witness does not vouch for a time in which any member was absent (a `Gap`), nor for the time in
-which the witness itself was not running yet.
+can override. A member that is *absent* (down, unreachable or not serving) could change its mode
+unnoticed. So a witness does not vouch for a time in which any member was absent (a `Gap`).
 
-A background task calls `observe` to keep this member's record up to date. The record is a JSON file
-in the data directory.
+Each member has its record in a JSON file in its data directory. `begin_anew` ends the recorded
+period when the node starts, and a background task calls `observe` to keep the record up to date.
 """
 
 import json
@@ -117,34 +116,35 @@ MAJORITY_WRITES = Endpoint(
 def observe() -> None:
     """Update this member's record from the present write modes and the absent members.
 
-    Call this regularly. The file is written only when the record changes.
+    Call this regularly. The first case that applies decides:
+
+    - Some writes do not wait for a majority: the period ends, and the record becomes empty.
+    - A period is running: it goes on, and a gap opens or closes if necessary.
+    - This member has caught up on the writes from before it joined: a new period begins.
+    - This member is still catching up: nothing is recorded, because it cannot be a witness yet.
     """
     if not cluster.registered_peers():
         # A node without other members keeps no record.
-        _path().unlink(missing_ok=True)
+        _record_path().unlink(missing_ok=True)
         return
-    # The stored record is in one of three states: None (no valid file), empty (`since_ms` is None,
-    # because the testimony was interrupted), or running since `since_ms`.
     record = _load()
-    if not _all_writes_wait():
+    if not _all_writes_need_majority():
         updated = Testimony()
     elif record and record.since_ms is not None:
         updated = _with_updated_gaps(record)
     elif cluster.self_info().has_all_writes:
-        # This member has all writes from before it joined, so a new period begins. A member's very
-        # first period begins at once. If a file exists, an earlier record has ended or is invalid,
-        # as after a restart or a change of a write mode. The period then begins after the margin.
-        margin_ms = MARGIN_MS if _path().exists() else 0
+        # A member's very first period begins at once. Any existing file, even an invalid one, shows
+        # that a previous period was interrupted. The new period then begins after the margin.
+        margin_ms = MARGIN_MS if _record_path().exists() else 0
         updated = _with_updated_gaps(Testimony(since_ms=clock.now_ms() + margin_ms))
     else:
-        # This member still lacks writes from before it joined, so it cannot be a witness yet.
         return
     if updated != record:
         _store(updated)
 
 
 def begin_anew() -> None:
-    """Clear this member's record when it starts, because it has seen nothing while it was down."""
+    """Clear the record when this member starts, because it cannot vouch for its downtime."""
     record = _load()
     if record and record.since_ms is not None:
         _store(Testimony())
@@ -156,6 +156,7 @@ def _with_updated_gaps(record: Testimony) -> Testimony:
     is_anybody_absent = bool(cluster.absent_peers())
     has_open_gap = bool(gaps) and gaps[-1].until_ms is None
     if has_open_gap == is_anybody_absent:
+        # The record already shows the present state.
         return record
     if has_open_gap:
         *closed_gaps, open_gap = gaps
@@ -171,44 +172,51 @@ def _with_updated_gaps(record: Testimony) -> Testimony:
 def ask_witnesses() -> Testimony | None:
     """Ask the members for their records, and return the period in which no write was lost.
 
-    A member that is known to be unreachable is not asked, and counts as no witness. For a time
-    outside the returned period nothing is proven, which does not mean that a write was lost.
+    An absent member is not asked, and counts as no witness. For a time outside the returned period
+    nothing is proven, which does not mean that a write was lost.
 
     Returns:
-        The proven period, which is empty if the witnesses are too few or if a member runs a release
-        below 0.6.0. None if a reachable member has failed to answer; the caller should try again.
+        The proven period, which may be empty. None if a member was asked and has failed to answer;
+        the caller should then try again.
     """
+    # Nothing counts as proven until all other members have been upgraded from 0.5.0.
     if cluster.nodes_below(Level.V0_6_0):
         return Testimony()
+
+    # Collect the records of the members, including this one.
     endpoint = MAJORITY_WRITES.parsed_by(partial(json_codec.decode, Testimony))
     replies = call_many(body_requests.reachable_peers(), endpoint, None)
     if replies.errors:
         return None
     snapshot = cluster.snapshot()
-    # Only the answers of registered members are used. Those are the nodes that are active,
-    # leaving, restarting or failed.
+    # `registered` lists the current members, whether they are up or down.
     registered_ids = {node.node_id for node in snapshot.registered}
     records = [_own_testimony()]
     records += [record for node_id, record in replies.answers.items() if node_id in registered_ids]
-    witnessed_ms = [record.since_ms for record in records if record.since_ms is not None]
-    # A node `is_counted` if it is included in the total from which a majority is computed. So is a
-    # member that has lost its disk and is still filling a new one. Of the two totals the larger is
-    # the safe one, because it never calls for fewer witnesses.
+
+    # Find since when there have been enough witnesses.
+    witness_starts_ms = [record.since_ms for record in records if record.since_ms is not None]
+    # `is_counted` marks the nodes over which a majority is computed. They include a former member
+    # that is refilling a replaced disk. Using the larger total never calls for fewer witnesses.
     counted_nodes = sum(node.is_counted for node in snapshot.members)
     member_count = max(counted_nodes, len(registered_ids))
-    since_ms = witnessed_since_ms(witnessed_ms, member_count)
+    since_ms = witnessed_since_ms(witness_starts_ms, member_count)
     if since_ms == math.inf:
+        # The witnesses are too few.
         return Testimony()
+
     # A member that was removed may have been the last node that knew of a write. So nothing is
     # proven for the time before the latest removal.
-    removed_ms = max((removal.at_ms + MARGIN_MS for removal in snapshot.removals), default=0)
+    after_removals_ms = max((removal.at_ms + MARGIN_MS for removal in snapshot.removals), default=0)
     # A gap in any one member's record is left out of the proven period.
     gaps = tuple(gap for record in records for gap in record.gaps)
-    return Testimony(max(removed_ms, int(since_ms)), gaps)
+    return Testimony(max(after_removals_ms, int(since_ms)), gaps)
 
 
 def witnessed_since_ms(times_ms: Collection[int], member_count: int) -> float:
-    """Return since when every possible majority has included a witness; infinity if it has not.
+    """Return the time since which there have been enough witnesses; infinity if they are too few.
+
+    The witnesses are enough if every possible majority of the members includes one of them.
 
     Args:
         times_ms: For each witness, since when it has been a witness, in Unix milliseconds.
@@ -232,18 +240,18 @@ def _own_testimony() -> Testimony:
     if record is None or record.since_ms is None:
         return Testimony()
     # A node has a vote if its confirmation of a write counts towards a majority.
-    can_vouch = cluster.has_vote() and _all_writes_wait()
+    can_vouch = cluster.has_vote() and _all_writes_need_majority()
     if not can_vouch:
         return Testimony()
-    # A bucket may have had another write mode for a moment between two calls of `observe`. So vouch
-    # only for the time after the last change of any bucket's mode. `changes` has the latest change
-    # of each bucket's mode, and `hlc` is the change's timestamp from a hybrid logical clock.
-    changes = registers.BUCKET_SETTINGS.current(name=bucket_consistency.SETTING)
-    changed_ms = (hlc.physical_ms(change.hlc) + MARGIN_MS for change in changes)
-    return replace(record, since_ms=max([record.since_ms, *changed_ms]))
+    # `observe` can miss a write mode that a bucket had only for a moment. So vouch only for the
+    # time after the last change of any bucket's write mode.
+    mode_changes = registers.BUCKET_SETTINGS.current(name=bucket_consistency.SETTING)
+    # `change.hlc` is the time of the change on a hybrid logical clock.
+    after_changes_ms = (hlc.physical_ms(change.hlc) + MARGIN_MS for change in mode_changes)
+    return replace(record, since_ms=max([record.since_ms, *after_changes_ms]))
 
 
-def _all_writes_wait() -> bool:
+def _all_writes_need_majority() -> bool:
     """Return whether every write in the region waits until a majority of members has it."""
     # Each member tells the others its settings, packed into one string (a label) in its metadata.
     # A member whose mode is unknown adds None to `modes`, and so makes the result False.
@@ -252,15 +260,15 @@ def _all_writes_wait() -> bool:
     modes.add(settings.RS3GW_REPLICATION_MODE)
     return (
         modes <= {ReplicationMode.QUORUM, ReplicationMode.SYNCHRONOUS}
-        and not _some_writes_skip_majority()
+        and not _are_some_writes_exempt()
     )
 
 
 @cached_while_quiet
-def _some_writes_skip_majority() -> bool:
-    """Return whether some writes skip the majority, although the region's mode asks for it.
+def _are_some_writes_exempt() -> bool:
+    """Return whether some writes are exempt from the nodes' write mode, and need no majority.
 
-    One node alone acknowledges these writes:
+    Whatever the write mode of the nodes is, one node alone acknowledges these writes:
 
     - the changes that come from a paired region, which is another rs3gw cluster that this region
       replicates with;
@@ -291,23 +299,24 @@ def _load() -> Testimony | None:
     restored or copied. It has then not had its index without a break, so the record does not count.
     """
     with suppress(OSError, ValueError, TypeError, KeyError):
-        record = json.loads(unchanged_files.read_bytes(_path()))
+        record = json.loads(unchanged_files.read_bytes(_record_path()))
         if record.pop("actor") == identity.load().actor:
             return json_codec.decode(Testimony, record)
     return None
 
 
 def _store(record: Testimony) -> None:
-    """Write the record durably. If that fails, erase the former record."""
+    """Write the record durably, or, if the write fails, erase the former record."""
     text = json.dumps({"actor": identity.load().actor, **asdict(record)})
     try:
-        write_durably(_path(), text, mode=0o644)
+        write_durably(_record_path(), text, mode=0o644)
     except OSError:
         # On a full disk, no record is better than an outdated one. The empty file needs no space,
-        # and tells `observe` that this member's testimony was interrupted.
+        # and tells `observe` that this member's period was interrupted.
         with suppress(FileNotFoundError):
-            os.truncate(_path(), 0)
+            os.truncate(_record_path(), 0)
 
 
-def _path() -> Path:
+def _record_path() -> Path:
+    """Return the path of the file with this member's record."""
     return Path(settings.RS3GW_DATA_DIR) / FILE_NAME

@@ -1,17 +1,19 @@
 """Lets a new object reuse a body that the region (the cluster) already stores.
 
 A *body* is the stored bytes of an object, given here as a pair of its SHA-256 and its size. Objects
-with equal bytes share one body, so a copied or replicated object may need no new bytes. Before such
-an object is written, `absent_from_region` tells which of its bodies are missing, and `make_safe`
-gives the existing bodies enough redundancy.
-
-A body's *files* are whole copies, or pieces of an erasure code, on the region's nodes. A body is
-*safe* if it has as many files as a write waits for before it is acknowledged. A small body is
+with equal bytes share one body, so a copied or replicated object may need no new bytes. The nodes
+store a body as *files*, which are whole copies or pieces of an erasure code. Only a small body is
 *inline*: it is in the database and has no files.
 
-`member_files.keep` asks the nodes which files they have, and returns a `Found`: the files by the
-body's hash, and then by node. The same request makes the nodes *keep* these files: it restarts
-their grace period, so that they are not deleted as garbage before the new object refers to them.
+Before such an object is written, the caller takes two steps:
+
+1. `absent_from_region` tells which bodies cannot be read anywhere, and so must be transferred.
+2. `make_safe` makes the other bodies *safe*: it gives them as many files as a new write would wait
+   for. For example, if a write waits for two copies and only one exists, a second copy is made.
+
+Both steps ask the nodes for their files with `member_files.keep`. Its result, a `Found`, lists the
+files by the body's hash, and then by node. The same request makes the nodes *keep* these files, so
+that garbage collection does not delete them before the new object refers to them.
 """
 
 import math
@@ -39,6 +41,7 @@ from rs3gw.storage.disks.body_locations import Body
 
 def lock_name(sha256: str) -> str:
     """Return the name of the lock that this node holds to make, move or drop a body's files."""
+    # The lock is taken by `async_writes` and by the background work in `rs3gw.bodies.steps`.
     return f"step {sha256}"
 
 
@@ -60,30 +63,31 @@ def make_safe(bodies: Sequence[Body], need: Need) -> None:
 
 def _make_batch_safe(bodies: Sequence[Body], need: Need) -> None:
     """Ask the nodes for their files of some bodies, and complete each body that has too few."""
-    # A planner tells whether a body's files are enough. No node is known to be down or full yet,
-    # so the `Obstacles` are empty.
-    planner_of = {
+    # A body's planner serves here only to tell whether the body is safe. The empty `Obstacles` say
+    # that no node is known to be down or full.
+    planner_by_hash = {
         sha256: planners.for_body(sha256, size_bytes, need, Obstacles())
         for sha256, size_bytes in bodies
     }
 
     def are_safe(found: Found) -> bool:
         """Return whether the files found so far are enough for every body of the batch."""
-        return all(planner.is_safe(found[sha256]) for sha256, planner in planner_of.items())
+        return all(planner.is_safe(found[sha256]) for sha256, planner in planner_by_hash.items())
 
     # Wait for a node that hangs only about as long as it would take to write the files elsewhere.
     seconds_max = overdue_seconds(sum(size_bytes for _, size_bytes in bodies))
-    found = member_files.keep(list(planner_of), need.reachable, are_safe, seconds_max)
+    found = member_files.keep(list(planner_by_hash), need.reachable, are_safe, seconds_max)
     for body in bodies:
         sha256, _ = body
-        if planner_of[sha256].is_safe(found[sha256]):
+        if planner_by_hash[sha256].is_safe(found[sha256]):
             continue
-        # A placer writes the missing files of one body to the nodes.
+        # The placer reads the body from its existing files (`read_stored`), and writes the missing
+        # files to the nodes (`complete`).
         placer = Placer(need, found[sha256])
         try:
             placer.complete(body, partial(placer.read_stored, body))
         finally:
-            # Even after a failure, the files written on this node get their database rows.
+            # Even after a failure, enter the files written on this node in its database.
             placer.record_own_files()
 
 
@@ -105,11 +109,12 @@ def absent_from_region(bodies: Collection[Body], seconds_max: float = math.inf) 
     ]
     readable_hashes: set[str] = set()
     for batch in batches(to_ask_about):
-        readable_hashes |= _kept_by_nodes(batch, seconds_max)
-    # Give the remaining erasure-coded bodies a second chance. Such a body is readable after all if
-    # an object already uses it and a search of the disks finds enough of its pieces.
-    found_by_search = coded_counts.shareable_among(_without(to_ask_about, readable_hashes))
-    return _without(not_here, readable_hashes | found_by_search)
+        readable_hashes |= _keep_and_find_readable(batch, seconds_max)
+    # That request can miss pieces: it leaves out a node that answers too late, and a piece that a
+    # node's database does not list yet. So the nodes are searched more thoroughly for the remaining
+    # erasure-coded bodies, but only for the bodies that an object already uses.
+    hashes_found_by_search = coded_counts.shareable_among(_without(to_ask_about, readable_hashes))
+    return _without(not_here, readable_hashes | hashes_found_by_search)
 
 
 def _without(bodies: Sequence[Body], hashes: Collection[str]) -> list[Body]:
@@ -120,23 +125,23 @@ def _without(bodies: Sequence[Body], hashes: Collection[str]) -> list[Body]:
 def is_here(sha256: str, size_bytes: int) -> bool:
     """Return whether this node has the whole body.
 
-    The file is looked for only in its usual place, and the other disks are not searched. If that
-    misses a file, the body is merely sent once more.
+    The file is looked for where the node's database expects it, without a search of all disks. If
+    that misses a file, the body is merely transferred once more.
     """
-    # Inline bodies are in the database, and with `RS3GW_BODY_ENDPOINT` bodies are in an external
-    # store. `blobs.is_on_disk` covers these places too.
+    # Despite its name, `is_on_disk` also finds an inline body, and a body in the external S3 store
+    # that `RS3GW_BODY_ENDPOINT` names.
     if body_reads.is_inline(size_bytes) or settings.RS3GW_BODY_ENDPOINT is not None:
         return blobs.is_on_disk(sha256)
     with suppress(OSError):
         if blobs.file_status(sha256):
-            # `confirm` returns the file's size, or None if the file is gone. It also adds the
-            # file's row to the database, in case a crash has left the file without one.
+            # The file exists. `confirm` enters it in the database, in case a crash has prevented
+            # that, and returns its size, or None if the file has vanished meanwhile.
             confirmed_size_bytes = body_locations.confirm(sha256, searches=False)
             return bool(confirmed_size_bytes)
     return False
 
 
-def _kept_by_nodes(bodies: Sequence[Body], seconds_max: float) -> set[str]:
+def _keep_and_find_readable(bodies: Sequence[Body], seconds_max: float) -> set[str]:
     """Ask the region's nodes to keep some bodies; return the hashes of those that are readable."""
     # `code_for` gives the number of pieces that restore a body of that size; 1 means whole copies.
     is_any_coded = any(planners.code_for(size_bytes) > 1 for _, size_bytes in bodies)
@@ -144,8 +149,8 @@ def _kept_by_nodes(bodies: Sequence[Body], seconds_max: float) -> set[str]:
     if not is_any_coded and not cluster_selectors.registered_peers():
         return set()
     hashes = sorted({sha256 for sha256, _ in bodies})
-    # Only the `reachable` nodes of this `Need` are used: those that are up and have not just failed
-    # a request. The required argument `is_accepted` has no effect on them.
+    # Ask the nodes that are up and have not just failed a request. The `Need` is built only to get
+    # that list, which does not depend on `is_accepted`.
     reachable_nodes = planners.need_without_client(is_accepted=True).reachable
     found = member_files.keep(
         hashes,
@@ -158,6 +163,7 @@ def _kept_by_nodes(bodies: Sequence[Body], seconds_max: float) -> set[str]:
 
 def _is_readable(files_by_node: holdings.Holdings) -> bool:
     """Return whether the nodes' files are enough to restore a body."""
+    # A whole copy counts as a piece that restores the body by itself.
     return pieces.are_enough(
         piece for files in files_by_node.values() for piece in holdings.pieces_in(files)
     )

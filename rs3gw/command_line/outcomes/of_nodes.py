@@ -15,7 +15,8 @@ that the command has acted on. A field of the response hides an argument of the 
 argument is also available with a prefix, as in `{given_id}`.
 
 An outcome can also have `details` (lines after the first text), `warnings` (of which empty ones are
-left out), and `to_copy` (lines after the second text). `format_cell` escapes a text for a terminal.
+left out), `to_copy` (lines after the second text), and `more_facts` (further values for the
+templates). `format_cell` escapes a text for a terminal.
 """
 
 from collections.abc import Callable
@@ -224,6 +225,7 @@ OUTCOMES: Outcomes = {
     ),
     # A takeover imports the objects and access keys from the drives of a stopped MinIO.
     "takeover check": Outcome("The check has started.", "follow it with `rs3gw takeover`."),
+    # Buckets can be `to_review` too, and this command makes them private.
     "takeover turn-off-keys": _reviewed_keys(
         "The keys that were to review are turned off, and such buckets are private."
     ),
