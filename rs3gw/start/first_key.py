@@ -203,8 +203,8 @@ def _message_if_joining_region() -> str:
     # No key was found, but two other signs show that the region exists. The first is the file that
     # a node keeps after it has joined with a token.
     has_joined_with_token = join_grant.exists(settings.RS3GW_DATA_DIR)
-    # The second is that the node remembers other nodes from an earlier run, while its settings have
-    # neither the seeds nor the key with which an operator would set up a new region.
+    # The second is that the node knows other nodes only from an earlier run. An operator who sets
+    # up a new region would have put seeds or a key into the settings.
     has_only_remembered_peers = not seeds and not settings.RS3GW_INIT_ACCESS_KEY
     if has_joined_with_token or has_only_remembered_peers:
         return f"The access keys of the region {region} work on this node too."

@@ -13,6 +13,9 @@ For example, a body belongs on the nodes a and b, but only b has a copy. On node
 2. From these, `Decision` chooses the step `FETCH`, which the census adds to the repair queue.
 3. Later a worker takes that item from the queue. It first calls `still_wanted`, which reads the
    body's state again and checks that `FETCH` is still the right step.
+
+Code outside the census, such as the deletion of spare copies, gets the states of bodies by their
+hashes from `read`.
 """
 
 from collections.abc import Mapping, Sequence
@@ -126,18 +129,19 @@ def _region_state(plan: Plan) -> RegionState:
     snapshot = cluster_selectors.snapshot()
     own_id = snapshot.own.node_id
     nodes = {node.node_id: node for node in (*snapshot.members, snapshot.own)}
-    # Every node lists its files in a table. These are this node's copies of the others' tables.
-    file_lists = {table.node_id: table for table in member_tables.all_tables()}
+    # Every node keeps an index of its files, and reports it to the other nodes. `file_indexes` says
+    # what this node has received of each index.
+    file_indexes = {table.node_id: table for table in member_tables.all_tables()}
     reachable_ids = {own_id, *(node.node_id for node in snapshot.routable)}
-    # This node knows which files a node has if that node's list is complete (`is_whole`), and the
-    # copy here was made from the list that the node has now (`is_trusted`).
+    # A node's files are known if its index covers all its working disks (`is_whole`). For another
+    # node, the data received here must also come from that node's present index (`is_trusted`).
     ids_with_known_files = {own_id} if body_locations.is_whole() else set()
-    for node_id in file_lists.keys() & nodes:
-        if file_lists[node_id].is_whole and member_tables.is_trusted(
-            file_lists[node_id], nodes[node_id]
+    for node_id in file_indexes.keys() & nodes:
+        if file_indexes[node_id].is_whole and member_tables.is_trusted(
+            file_indexes[node_id], nodes[node_id]
         ):
             ids_with_known_files.add(node_id)
-    # A zone is a failure domain. This node gets the default zone if the map lacks this node.
+    # A zone is a failure domain. If the placement map lacks this node, it is a zone by itself.
     zone_by_node = {own_id: Member(own_id).failure_domain}
     zone_by_node.update((member.node_id, member.failure_domain) for member in plan.members)
     members = {
@@ -182,47 +186,47 @@ def read(names: Sequence[str], view: View) -> list[Known]:
 def state_of(body: Body, view: View) -> BodyState:
     """Return which files of a body each node has, and on which nodes the files belong.
 
-    `body.facts` is what the database has on the body. The main fields of the result are:
+    The result describes the existing files in two fields:
 
-    - `files`: all of this node's files of the body, even those on failed disks. A file's key is a
-      `Piece`, even for a whole copy: the key `WHOLE` means a node's first whole copy.
-    - `held`: the usable files of each node, grouped by device. This node's files are not usable if
-      their disk has failed or was replaced, or while they are suspected of damage.
+    - `files` has all of this node's files of the body, even those on failed disks. Each file is
+      identified by a `Piece`. The special piece `WHOLE` is a node's first whole copy.
+    - `held` has only the usable files, but those of every node. A file of this node is not usable
+      if its disk has failed or was replaced, or while the file is suspected of damage.
 
-    Three fields are copied from `body.facts`:
-
-    - `use`: `NEEDED` if the body belongs on the nodes' disks, and `UNUSED` if nothing refers to it.
-      `KEPT` is in use but needs no files here, such as a body that was moved to an external store.
-    - `is_small`: whether the body is so small that this node has to fetch it into its database.
-    - `was_protected`: False while the body is a new write whose files are still on their way.
-
-    Make any new input of this function a field of `body_rows.Facts`. The census uses `facts` in a
-    cache key, so bodies that differ only in another input could get the same decision.
+    Make any new input of this function a field of `body.facts`, the database's record of the body.
+    The census caches decisions by these facts, and would overlook any other input.
     """
     facts, item = body.facts, body.facts.item
-    # Begin with the files that the census last counted, and apply what nodes have reported since.
+    # The other nodes' files are those that the census last counted, updated by newer reports.
     usable_files_by_node = dict(facts.last_count.held) if facts.last_count else {}
     usable_files_by_node.update(facts.reported)
+
+    # This node's files are those that its database lists now.
     own_files = _own_files(dict(facts.disks), view)
     if not own_files and facts.is_in_database:
         # A small body in the database counts as one whole copy.
         own_files = {WHOLE: OwnFile(DATA_DIRECTORY_ID, _NO_DEVICE, Place.DATABASE)}
     state = BodyState(
         size_bytes=body.size_bytes,
+        # Whether the body is needed on the nodes' disks, is only referred to, or is unused.
         use=facts.use,
-        # `held` gets its final value below, once the suspect files are known.
+        # This node's entry in `held` is corrected at the end of this function.
         held=usable_files_by_node,
         files=own_files,
         # The 0 asks for all nodes in order of preference: first the nodes on which the body
         # belongs, then the nodes that can stand in for them.
         order=view.plan.holders(body.sha256, 0),
+        # Whether this node has to fetch the body into its database instead of a file.
         is_small=facts.is_small,
+        # False while the body is a new write whose files are still on their way.
         was_protected=facts.was_protected,
     )
-    data_pieces = code_for(view.plan, body.size_bytes)
-    if view.plan.pieces and data_pieces > 1:
+    data_piece_count = code_for(view.plan, body.size_bytes)
+    if view.plan.pieces and data_piece_count > 1:
         # The body is to be erasure-coded, and `slots` names the node for each piece.
         state.slots = view.plan.pieces.slots(body.sha256)
+
+    # The body's item in the repair queue may request a step, and may cast doubt on files here.
     suspect_files = _set_request_and_find_suspects(state, item) if item else ()
     # `COUNTED_PLACES` are the database and the working disks, including those being drained.
     device_by_usable_file = {
@@ -252,38 +256,41 @@ def _own_files(disk_id_by_file: Mapping[Piece, str], view: View) -> dict[Piece, 
 def _set_request_and_find_suspects(state: BodyState, item: Item) -> set[Piece]:
     """Set the requested step in `state`, and return this node's files that may be damaged.
 
-    The census chooses most steps itself, but an error or a job can also request a step through the
-    body's queue item. The first case that applies sets `state.requested` and its disk:
+    The census chooses most steps itself. A *request* is a step that an error or a job has asked for
+    instead, through the body's queue item. It can name the disk whose files it concerns.
 
-    1. The item names damaged files on working disks. The request is `Step.CHECK`, which verifies
-       the body's files on one disk, and is the only step that replaces damaged files.
-    2. The item was requested. The request is the item's own step and disk.
-    3. Otherwise there is no request.
-
-    The result is empty unless the request is a check. It then has the damaged files, and all files
-    on the disk to be checked.
+    Files are suspect only while `Step.CHECK` is requested, which verifies files and replaces the
+    damaged ones. The suspects are then the files that the item names as damaged, and all files on
+    the disk to be checked.
     """
+    # Take over the item's step and disk, unless the census itself has queued the item.
     if item.is_requested:
         state.requested, state.requested_disk = Step(item.kind), item.disk
+
+    # Damaged files on working disks override that request with a check.
     working_files = {
         piece: file
         for piece, file in state.files.items()
         if file.place in body_facts.COUNTED_PLACES
     }
-    damaged_names = (item.damaged_files or "").split()
-    damaged_files = working_files.keys() & {piece_of(name) for name in damaged_names}
+    damaged_file_names = (item.damaged_files or "").split()
+    damaged_files = working_files.keys() & {piece_of(name) for name in damaged_file_names}
     if damaged_files:
         # A request can name only one disk, so take the disk of the first damaged file.
         first_damaged_file = working_files[min(damaged_files)]
         state.requested, state.requested_disk = Step.CHECK, first_damaged_file.disk
+
+    # If this node has a single file, a queued check means that file, whichever disk the item names.
     if item.kind == Step.CHECK and len(state.files) == 1:
-        # With a single file here, a check must mean that file, whichever disk the item names.
         (only_file,) = state.files.values()
         state.requested_disk = only_file.disk
+
     if state.requested is not Step.CHECK:
         return set()
-    to_check = {piece for piece, file in working_files.items() if file.disk == state.requested_disk}
-    return damaged_files | to_check
+    files_to_check = {
+        piece for piece, file in working_files.items() if file.disk == state.requested_disk
+    }
+    return damaged_files | files_to_check
 
 
 def still_wanted(items: Sequence[HealingItem], view: View) -> dict[HealingItem, Decision]:

@@ -87,7 +87,6 @@ class Verdicts:
 
     def on(self, body: Body) -> Verdict:
         """Return the verdict for a body, from the cache if a similar body was seen before."""
-        # `body.facts` is all that is known about the body except its hash, size and time.
         # Caching is useless if the body has an item in the repair queue, because the item makes the
         # facts unique. It is also useless for erasure-coded bodies, because hardly any two of them
         # have their pieces in the same places.
@@ -101,6 +100,7 @@ class Verdicts:
             # The body may not fit on a node, or has too few holders. The decision may then depend
             # on the body's exact size, or on nodes beyond its holders.
             return self._new_verdict(body)
+        # `body.facts` includes neither the hash nor the size, so many bodies have equal facts.
         cache_key = (body.facts, likeness)
         verdict = self._cache.get(cache_key)
         if verdict is None:
@@ -116,9 +116,9 @@ class Verdicts:
         state = body_states.state_of(body, self._view)
         if new_request := _step_to_request(facts, state, self._requested):
             state.requested, state.requested_disk = new_request, self._disk
-        decision = _decide(state, region)
-        # `is_marked` means that a file of the body on this node is about to be deleted.
-        # `step_with_mark` then finishes that deletion, unless a check or a send is due first.
+        decision = _decide_and_note_protection(state, region)
+        # A node marks a spare file before deleting it, so a mark shows a deletion that is under way
+        # or has crashed. `step_with_mark` finishes that deletion, unless a check or a send is due.
         step = decision.step_with_mark() if facts.is_marked else decision.step
 
         # Count the body's files, and compare this node's files with the previous count.
@@ -137,7 +137,7 @@ class Verdicts:
                 old_count and new_count and _keeps_since_ms(old_count, new_count, decision, region)
             ),
             own_files=None if own_files_before == own_files_now else own_files_now,
-            # `wanted.is_protected` says whether the files that exist now are enough.
+            # `decision.wanted` is the body's target, and `is_protected` says whether it is met.
             is_loss=bool(lost_files)
             and state.use is Use.NEEDED
             and not decision.wanted.is_protected,
@@ -173,17 +173,18 @@ def _step_to_request(facts: Facts, state: BodyState, job_request: Step | None) -
     return None if state.requested else job_request
 
 
-def _decide(state: BodyState, region: RegionState) -> Decision:
+def _decide_and_note_protection(state: BodyState, region: RegionState) -> Decision:
     """Return the decision for a body, and set `state.was_protected` if the body is protected now.
 
-    The flag is an input of the decision. If it is set, a missing file is a repair, which must leave
-    some disk space free for clients. Otherwise the file completes a new write, and may use that
-    space. So an unsettled body is decided again if the flag has just been set.
+    `was_protected` says that the body is no longer a new write that waits for its first copies.
+    `Decision` reads this flag, because a new write may also use the disk space that is kept free
+    for clients.
     """
     decision = Decision(state, region)
     if state.was_protected or not decision.wanted.is_protected:
         return decision
     state.was_protected = True
+    # The flag has changed, so decide again if the body still needs a repair or a move.
     return decision if decision.is_settled else Decision(state, region)
 
 
@@ -198,7 +199,7 @@ def _new_count(facts: Facts, decision: Decision, region: RegionState) -> Count |
     # if nothing refers to it, or if its object has moved to an external store, for example.
     is_needed = state.use is Use.NEEDED
     if state.is_inline and state.nodes <= {region.own}:
-        # The body is in the database, and no other node has a whole copy of it.
+        # The body belongs in the database (`is_inline`), and no other node has a whole copy of it.
         return None
     if not is_needed and not state.held:
         return None
@@ -221,31 +222,31 @@ def _new_count(facts: Facts, decision: Decision, region: RegionState) -> Count |
 def _keeps_since_ms(old: Count, new: Count, decision: Decision, region: RegionState) -> bool:
     """Return whether a body's new count keeps the timestamp `since_ms` of the old count.
 
-    The timestamp says since when the body has been unused, or short of copies. It is used to tell
-    a new write, whose copies are still on their way, from a body that has long lacked copies. The
-    first of these rules that applies decides:
+    The timestamp says since when the body has been unused, or short of files. It tells a new write,
+    whose copies are still on their way, from a body that has long lacked copies.
 
-    1. The body has become needed or unneeded: the timestamp restarts.
-    2. The counted files are the same: the timestamp is kept.
-    3. The files have changed: the timestamp is kept only if the old count was already incomplete.
+    For example, a body should have three copies. If it goes from three copies to two, a shortage
+    begins, and the timestamp restarts. If it then loses or gains a copy, the timestamp is kept,
+    because it still says when that shortage began.
     """
     if old.is_needed != new.is_needed:
         return False
     # `Count.nodes` is a text with one word for each counted copy or piece.
     if old.nodes == new.nodes:
         return True
-    wanted_files = decision.wanted
-    if wanted_files.is_plain:
-        # The usual case: the body has only whole copies, at most one per node. The old count was
-        # incomplete if it had too few copies, including those on stopped nodes.
+
+    # The files have changed. Keep the timestamp only if the old count already fell short.
+    target = decision.wanted
+    if target.is_plain:
+        # Ordinary replication, with at most one whole copy per node: count the old copies,
+        # including those on stopped nodes.
         old_copy_count = len(old.nodes.split())
-        return old_copy_count < wanted_files.copy_count
-    if wanted_files.is_protected:
-        # The body has pieces or several copies on a node, and now has enough of them. The old count
-        # was incomplete if any repair or move was pending.
+        return old_copy_count < target.copy_count
+    # From here on, the body has erasure-coded pieces, or several copies on one node.
+    if target.is_protected:
+        # There are enough files now. The old count fell short if any repair or move was pending.
         return not old.is_settled
-    # The same kind of body, but with too few files now. The old count was incomplete if its files
-    # on running nodes were worth too few copies. For example, six pieces of which four are needed
-    # have a `strength` of three copies, because both survive two failed disks.
+    # There are too few files now. `strength` converts the old files on running nodes into copies:
+    # six pieces of which four are needed are worth three copies, as both survive two failed disks.
     old_worth_in_copies = strength(old.held, region.up, region)
-    return old_worth_in_copies < wanted_files.copy_count
+    return old_worth_in_copies < target.copy_count

@@ -45,7 +45,8 @@ from rs3gw.storage.models import Bucket, ObjectVersion
 FRESH_SECONDS = 3.0
 # How many buckets a headline names.
 BUCKETS_NAMED = 5
-# The outcomes of copying a version that the operator is told about:
+# The operator is told about every outcome of copying a version, except that the copy is verified or
+# that a client has replaced the version. The reported outcomes are:
 # - MISSING: The version could not be copied.
 # - WRONG: The copy has wrong bytes, and is not served.
 # - UNEXPLAINED: The version is not here, and it is unknown whether a client has deleted it.
@@ -407,7 +408,7 @@ def _when_done(scan: minio_catalog.State) -> Takeover:
 
 
 def _after_removal() -> Takeover:
-    """Return the state of a takeover whose removal job has deleted all that it may delete."""
+    """Return the state of a takeover whose removal job has deleted the settled versions' files."""
     return Takeover(
         Stage.REMOVED,
         "All of MinIO's objects are here, and the files of the verified ones are removed",
