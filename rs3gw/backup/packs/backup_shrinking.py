@@ -34,7 +34,7 @@ def shrink(packs: PackSet, name: HeadName, head: Head) -> None:
             later backup may have been made with that catalog.
     """
     # A step may fill only the room that the steps before it have freed. The first step compacts one
-    # pack anyway. For that, the caller lets it use the reserve of free space on a folder's disk.
+    # pack anyway. In a folder, the caller lets it use the disk space that backups leave free.
     freed_bytes = 0
     # Another backup would keep the old packs in use, so compacting would cost room and free none.
     while _is_only_backup(packs, name):

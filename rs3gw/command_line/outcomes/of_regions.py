@@ -183,6 +183,7 @@ def _promoted_region(facts: Facts) -> Outcome:
 
 def _drill_schedule(schedule: Facts) -> Outcome:
     """Return the outcome of `drill schedule`: the interval of the drills, or that none is set."""
+    # A fact is printed with the unit that its name implies, so `{interval_seconds}` is a duration.
     return Outcome(
         "A drill with {other_region} runs every {interval_seconds}."
         if schedule["interval_seconds"]

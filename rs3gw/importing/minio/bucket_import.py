@@ -122,7 +122,7 @@ def _should_start_job(spec: ImportRequest, job: CopyJob | None) -> bool:
 
 
 def _last_job_from_this_source(spec: ImportRequest, name: str) -> CopyJob | None:
-    """Return the bucket's last import job if it came from this MinIO, or else None.
+    """Return the bucket's last import job if that job read from this MinIO, or else None.
 
     Raises:
         Skipped: An import into this bucket from another source has not ended yet.
@@ -173,7 +173,7 @@ def _import_setting(  # noqa: PLR0913  (the import, the setting, and what it ref
     target_names: Mapping[MinioTarget, str],
     rules: AccessRules,
 ) -> None:
-    """Convert one setting of a bucket, and store it unless the setting was written here before.
+    """Convert and store one setting of a bucket, unless that setting was written here before.
 
     `minio_file` is the content of MinIO's file for the setting. In a dry run nothing is stored, and
     the bucket may not exist. The report shows the setting as follows:
@@ -207,7 +207,7 @@ def _import_setting(  # noqa: PLR0913  (the import, the setting, and what it ref
             restriction_of_anonymous(rules.restrictions, bucket_name) if is_policy else None
         )
         if not document:
-            # The conversion has left nothing to set.
+            # Nothing is left to set: the file was empty, or the converter has noted the reason.
             item.result = Result.SKIPPED
         elif bucket and registers.settings_of(bucket).last_write_hlc(setting):
             # The setting has a timestamp (`hlc`) of a write here, so the import leaves it alone.

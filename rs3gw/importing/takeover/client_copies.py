@@ -1,20 +1,21 @@
 """Finds and repairs the copies that S3 clients have made of wrongly imported objects.
 
 Release 0.5.0 could store wrong bytes when it imported the objects on a stopped MinIO's drives. The
-background job `recheck` repairs the imported versions, and records each result as a `TakenVersion`.
-But suppose that "a.jpg" was imported wrongly, and a client has since copied it to "b.jpg". This
-*copy* has the same wrong bytes. A move or a change of metadata makes such a copy too. So the job
-next calls `check_all`, which goes through all versions in this store:
+background job `recheck` repairs the imported versions, and saves each result as a *record*
+(`TakenVersion`). But suppose that "a.jpg" was imported wrongly, and a client has since copied it to
+"b.jpg". This copy has the same wrong bytes. A move or a change of metadata makes such a copy too.
+So the job next calls `check_all`, which goes through all versions in this store:
 
-1. Find: A copy keeps the entity tag (ETag) of its source. So "b.jpg" is found by its *suspect* tag,
-   the tag of an imported version that was wrong or could not be checked.
-2. Verify: The copy's bytes are read and checked.
-3. Repair: A wrong copy gets the bytes of an *original*, a version with the same tag on MinIO's
-   drives. If that fails, the copy is marked `WRONG_BYTES` and is no longer served. While MinIO's
-   files are there, each start of the node retries the repair.
+1. Find: A copy keeps the entity tag (ETag) of its source. The record of "a.jpg" makes that ETag
+   *suspect*, and so "b.jpg" is found.
+2. Verify: The bytes of "b.jpg" are read and checked against the ETag.
+3. Repair: If the bytes are wrong, they are fetched again from the *original*, which is "a.jpg" on
+   MinIO's drives. If that fails, "b.jpg" is marked `WRONG_BYTES` and is no longer served. While
+   MinIO's files are there, each start of the node retries the repair.
 
-Once MinIO's files are gone, not all suspect tags can be known. Step 1 then takes every unencrypted
-version that clients have written, provided that its tag must be the MD5 of its bytes.
+If MinIO's files are gone, a source that a client has deleted may have no record, so the suspect
+ETags are incomplete. Step 1 then also selects every unencrypted version that clients have written.
+This wider search is made only if all those ETags are known to be MD5s of the bytes.
 """
 
 from collections.abc import Container, Sequence
@@ -37,10 +38,11 @@ from rs3gw.storage.models import Bucket, BucketState, ObjectState, ObjectVersion
 # How many rows of the table of versions one step of the search examines.
 ROWS_PER_STEP = 500
 # How many of MinIO's versions are tried as the source of one repair. All versions with the same
-# entity tag have the same bytes, so a second or third is needed only if the first is damaged.
+# ETag have the same bytes, so a second or third is needed only if the first is damaged.
 ORIGINALS_MAX = 3
-# The records whose entity tags are suspect. `REPLACED` means that a client overwrote or deleted the
-# version before the job could check it. This is a lazy query, which each use runs anew.
+# The records whose ETags are suspect: the imported version was wrong (`REPAIRED`), is still wrong
+# (`WRONG`), or was overwritten or deleted by a client before it could be checked (`REPLACED`).
+# This is a lazy query, which each use runs anew.
 _suspect_records = TakenVersion.objects.filter(
     state__in=(TakenState.REPAIRED, TakenState.WRONG, TakenState.REPLACED), size_bytes__gt=0
 )
@@ -61,23 +63,25 @@ def check_all(turn: Turn[HealingJob], threads: JobThreads, *, has_files: bool) -
         True if the search has ended, and False if it needs another turn.
     """
     checks_all_unencrypted = not has_files and _must_all_etags_be_md5()
+    # Each bucket from MinIO has a `TakenBucket`. Its `earlier_import` is filled only if the bucket
+    # was imported without records, as in release 0.5.0. Without such a bucket, nothing is wrong.
     if not TakenBucket.objects.exclude(earlier_import={}).exists():
-        # No bucket from MinIO (`TakenBucket`) had an unverified import, so nothing can be wrong.
-        # `earlier_import` is filled only for an import without records, as in release 0.5.0.
         return True
     while (checks_all_unencrypted or _suspect_records.exists()) and turn.should_continue():
+        # Read the next page of versions, and look up which of its ETags are suspect.
         remaining = ObjectVersion.objects.filter(pk__gt=int(turn.job.cursor or 0)).order_by("pk")
         page = list(remaining.values_list("pk", "etag", "state")[:ROWS_PER_STEP])
         if not page:
             return True
         suspects_of_page = _suspect_records.filter(etag__in={etag for _, etag, _ in page})
         suspect_etags = set(suspects_of_page.values_list("etag", flat=True).distinct())
-        row_ids = [
+        # Load the full metadata (`Entry`) only of the versions that may need a check.
+        candidate_pks = [
             pk
             for pk, etag, state in page
             if state == ObjectState.LIVE and (checks_all_unencrypted or etag in suspect_etags)
         ]
-        entries = rows.read_entries(row_ids) if row_ids else []
+        entries = rows.read_entries(candidate_pks) if candidate_pks else []
         _check_copies(_possible_copies_among(entries, suspect_etags), threads)
         last_pk, _, _ = page[-1]
         turn.job.cursor = str(last_pk)
@@ -87,33 +91,31 @@ def check_all(turn: Turn[HealingJob], threads: JobThreads, *, has_files: bool) -
 
 
 def _check_copies(copies: list[StoredCopy], threads: JobThreads) -> None:
-    """Read these copies in parallel, and pass each copy that is not proven right to `_repair`.
-
-    A right copy that is still marked `WRONG_BYTES` goes to `_repair` too, which clears the mark.
-    Such marks are keys of the dictionary `headers.imported`.
-    """
+    """Read and verify the copies in parallel, and then repair or mark the doubtful copies."""
+    # `threads.transfer` is the state that all reads of the job share, and can interrupt them.
     verify = partial(stored_copies.is_verified, transfer=threads.transfer)
     # The lambda gives each copy's size, from which `run` decides how many to read at once.
     results = threads.parallel.run(verify, copies, lambda copy: copy.entry.size_bytes)
     # The repairs store new bytes, and may use only the room that is free now.
     threads.transfer.room_bytes = room_for_objects()
     for copy, is_right in zip(copies, results, strict=True):
+        # `headers.imported` is a dictionary of marks. A right copy may still be marked as wrong,
+        # and then needs that mark cleared.
         if not is_right or WRONG_BYTES in copy.entry.headers.imported:
-            _repair(copy, threads)
+            _repair_or_mark(copy, threads)
 
 
 def _must_all_etags_be_md5() -> bool:
-    """Return whether every unencrypted version here should have an MD5 as its entity tag.
+    """Return whether every unencrypted version here should have an MD5 as its ETag.
 
-    Only then does a mismatch prove that the takeover stored wrong bytes. An import over S3 keeps
-    entity tags of any form, and a client's copy of an imported object keeps them too.
+    Only then does a mismatch prove that the import from MinIO's drives has stored wrong bytes.
     """
-    # An import's `region` names the S3 server that it reads from, and is "" for MinIO's drives.
-    over_s3 = CopyJob.objects.filter(kind=CopyKind.IMPORT).exclude(region="")
-    # `can_prove_wrong` is False if the operator has declared MinIO's entity tags to be random. It
-    # is also False if MinIO had only one drive. Release 0.5.0 went wrong in combining the shards of
-    # several drives, so with one drive a mismatch must have another cause.
-    return stored_copies.can_prove_wrong() and not over_s3.exists()
+    # An import from an S3 server keeps ETags of any form, and clients' copies inherit them. An
+    # import's `region` names that server, and is "" for MinIO's drives.
+    imports_over_s3 = CopyJob.objects.filter(kind=CopyKind.IMPORT).exclude(region="")
+    # `can_prove_wrong` is False if the operator has declared MinIO's ETags to be random, or if
+    # MinIO had only one drive, which release 0.5.0 cannot have imported wrongly.
+    return stored_copies.can_prove_wrong() and not imports_over_s3.exists()
 
 
 def _possible_copies_among(
@@ -121,11 +123,13 @@ def _possible_copies_among(
 ) -> list[StoredCopy]:
     """Select the versions that a client may have made by copying a wrongly imported object.
 
-    Each entry is the metadata of one version. Of the versions that clients have written in this
-    region (this cluster), two kinds are returned:
+    Only versions that clients have written in this region (this cluster) are returned.
 
-    - A version with a suspect entity tag, together with the originals that can repair it.
-    - Any other unencrypted version, without originals. Only its MD5 can be checked.
+    Args:
+        entries: The metadata of the versions that `check_all` has selected. A version without a
+            suspect ETag is among them only in the wider search, when MinIO's files are gone.
+        suspect_etags: A version with such an ETag is returned with the originals that can repair
+            it. Any other version has no originals, and is returned only if it is unencrypted.
     """
     # `writes_held_for` is set while another region takes a bucket's writes. Such a bucket cannot
     # take a repair here.
@@ -133,12 +137,12 @@ def _possible_copies_among(
     buckets = writable_buckets.in_bulk({entry.bucket_id for entry in entries})
     copies = []
     for entry in entries:
-        marks, bucket = entry.headers.imported, buckets.get(entry.bucket_id)
+        import_marks, bucket = entry.headers.imported, buckets.get(entry.bucket_id)
         # The job has already checked the versions that the import itself has stored. The import
         # marks each of them with its version ID, whereas a client's S3 copy begins without marks.
-        is_stored_by_import = is_imported(entry) and marks.get("version") == entry.version_id
+        is_stored_by_import = is_imported(entry) and import_marks.get("version") == entry.version_id
         # Versions from other regions are skipped for security: a region could send a version with
-        # the entity tag of an object that it may not read, and the repair would fill in the bytes.
+        # the ETag of an object that it may not read, and the repair would fill in the bytes.
         # `headers.source` marks a version whose bytes were changed on the way from another region.
         is_written_here = entry.origin_region == settings.RS3GW_REGION and not entry.headers.source
         if bucket is None or is_stored_by_import or not is_written_here:
@@ -153,11 +157,11 @@ def _possible_copies_among(
 def _originals_of(entry: Entry) -> list[tuple[str, ListedVersion]]:
     """Return the originals that can repair an entry, each with the name of its bucket in MinIO.
 
-    These are the suspect versions with the entry's entity tag and size, at most `ORIGINALS_MAX`.
+    These are the suspect versions with the entry's ETag and size, at most `ORIGINALS_MAX`.
     """
     records = _suspect_records.filter(etag=entry.etag, size_bytes=entry.size_bytes)
-    # `_repair` stores records for clients' copies too. Skip the records in buckets that MinIO never
-    # had, because those cannot be on its drives.
+    # Clients' copies get records too. Skip the records in buckets that MinIO never had, because
+    # those versions cannot be on its drives.
     records_in_minio_buckets = records.filter(
         bucket__in=TakenBucket.objects.values("name")
     ).order_by("pk")
@@ -173,10 +177,10 @@ def _as_listed(record: TakenVersion) -> ListedVersion:
     )
 
 
-def _repair(copy: StoredCopy, threads: JobThreads) -> None:
-    """Repair a client's copy or mark it as wrong, and store the result as a `TakenVersion`.
+def _repair_or_mark(copy: StoredCopy, threads: JobThreads) -> None:
+    """Repair a client's copy or mark the copy as wrong, and save a record of the result.
 
-    `check_and_repair` sets and clears the mark `WRONG_BYTES`, and returns one of four states:
+    `check_and_repair` reads the copy again, sets or clears the mark `WRONG_BYTES`, and returns:
 
     - `REPAIRED`: The copy has got the verified bytes of an original, and is served.
     - `WRONG`: The copy is wrong and could not be repaired. It has the mark, and is not served.
@@ -196,7 +200,7 @@ def _repair(copy: StoredCopy, threads: JobThreads) -> None:
             copy.bucket.name, copy_audit.as_listed(copy.entry), state
         )
         taken_versions.save([record])
-        # Marking a copy as wrong gives the copy a new row, which the search finds again. The job's
-        # progress must not count that copy a second time.
+        # Setting the mark rewrites the copy as a new row of `ObjectVersion`, so the search meets
+        # the copy a second time. The job's progress must count the copy only once.
         is_counted_already = was_marked_wrong and state is TakenState.WRONG
         threads.count_checked([] if is_counted_already else [record])

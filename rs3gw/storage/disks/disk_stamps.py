@@ -2,7 +2,9 @@
 
 The database is called the *index*, because it lists the objects. A node with an old index would
 take the files of newer objects for garbage, and delete them. To detect that, each disk has a
-*stamp*: a small file with a *generation* number, which rises after the disk's files have changed.
+*stamp*: a small file with a *generation* number. After a disk's files have changed, the disk gets a
+stamp with a higher generation, which is normally the present Unix time.
+
 The index records which generation each disk should have. If it expects 100, a stamp can say:
 
 - 100 (`Age.SAME`): All is well.
@@ -11,21 +13,20 @@ The index records which generation each disk should have. If it expects 100, a s
   index does not know are protected from deletion. If no other node can supply the missing objects,
   the node also becomes *unconfirmed*: it deletes and sends nothing until a person confirms it.
 
-A stamp and the index cannot be written atomically, so the index really accepts a range of
-generations for each disk. That range is an `Expected`, with these bounds:
+A stamp and the index cannot be written atomically, so the index really expects a range, `Expected`.
+A stamp matches if `written <= generation <= max(issued, noticed)`. A disk goes from 100 to 105 in
+three steps, and its stamp matches after each of them:
 
-- `written`, the lower bound, is raised after a stamp is written.
-- `issued`, the upper bound, is raised before a stamp is written.
-- `noticed` extends the upper bound to a newer stamp to which the node has already reacted.
+1. The index sets `issued` to 105, and so accepts 100 to 105.
+2. The disk gets the stamp 105.
+3. The index sets `written` to 105, and so accepts only 105.
 
-The entry points are:
+`noticed` is normally 0. After the node has reacted to a newer stamp, `noticed` holds that stamp's
+generation, so that the node does not react again.
 
-- Background work calls `compare` to check the disks, and then `renew_changed` to stamp them.
-- It does the same with `compare_data_directory` and `renew_data_directory` for the node's data
-  directory, which can have files of objects too. A `Folder` is a disk or the data directory.
-- `ages`, `age_of_data_directory` and `has_newer_disk` only read, for a start or a recovery.
-- `accept` and `note_restore` announce an intended mismatch: an added disk or a restored index.
-- `renew` stamps a disk before a backup of the index is written to that disk.
+Background work calls `compare` to check the disks, and then `renew_changed` to stamp them. The
+node's data directory can have files of objects too, and is stamped like a disk, by
+`compare_data_directory` and `renew_data_directory`. A `Folder` is a disk or the data directory.
 """
 
 import json
@@ -74,7 +75,7 @@ class Expectations(dict[str, Expected]):
 
 
 def expectations() -> Expectations:
-    """Read from the database which generation each disk should have."""
+    """Read from the index which generation each disk should have."""
     return Expectations(
         {
             disk_id: Expected(written, issued, noticed, contents)
@@ -116,7 +117,7 @@ def _read_stamps(disks: Iterable[Disk], wait: Wait) -> dict[Disk, Stamp]:
     return stamps
 
 
-def _present_disks() -> list[Disk]:
+def _listable_disks() -> list[Disk]:
     """Return the disks whose files can be listed now."""
     return [disk for disk in disk_list.all_disks() if disk.can_be_listed]
 
@@ -130,7 +131,8 @@ def compare(wait: Wait = Wait.BRIEFLY) -> list[Disk]:
     Returns:
         The disks whose stamps could be read, whether or not they matched.
     """
-    stamps = _read_stamps(_present_disks(), wait)
+    stamps = _read_stamps(_listable_disks(), wait)
+    # Without any stamp to compare, the index need not be read.
     expected = _cached_expectations() if stamps else Expectations()
     disk_ages = (expected[disk.id].age_of(stamp.generation) for disk, stamp in stamps.items())
     if any(age is not Age.SAME for age in disk_ages):
@@ -142,16 +144,16 @@ def compare(wait: Wait = Wait.BRIEFLY) -> list[Disk]:
 
 
 def ages(*, leave_out: Collection[str]) -> dict[str, tuple[Age, bool]]:
-    """Compare the disks with the index, without reacting.
+    """Return for each disk whether it is older than the index, newer, or a match; change nothing.
 
     Args:
         leave_out: The paths of disks that must not be read.
 
     Returns:
-        By the disk's path: its age compared with the index, and whether its stamp was written by
-        a node that was alone in its region.
+        A pair for each disk's path: the result of the comparison, and the stamp's `is_alone`.
+        `is_alone` is True if the node had no peer in its region when it wrote the stamp.
     """
-    disks = (disk for disk in _present_disks() if disk.path not in leave_out)
+    disks = (disk for disk in _listable_disks() if disk.path not in leave_out)
     stamps = _read_stamps(disks, Wait.BRIEFLY)
     expected = expectations()
     return {
@@ -163,7 +165,7 @@ def ages(*, leave_out: Collection[str]) -> dict[str, tuple[Age, bool]]:
 def has_newer_disk() -> bool:
     """Return whether any disk is newer than the index."""
     expected = expectations()
-    stamps = _read_stamps(_present_disks(), Wait.FULLY)
+    stamps = _read_stamps(_listable_disks(), Wait.FULLY)
     return any(
         expected[disk.id].age_of(stamp.generation) is Age.NEWER for disk, stamp in stamps.items()
     )
@@ -190,19 +192,18 @@ def _handle_mismatches(stamps: Mapping[Disk, Stamp]) -> None:
         if age is Age.NEWER:
             # Protect the files that the index does not know from being deleted as garbage.
             blind_periods.record_used_disk(disk.id)
-        # A disk that is marked as not indexed is scanned again.
+        # Treat the disk as if it had just returned from an absence, which starts a new scan.
         disk_list.update_disk(disk.id, is_indexed=False, returned_ms=clock.now_ms())
         _adopt_stamp(disk.id, stamps[disk])
 
 
-def _mark_unconfirmed(newer: Sequence[Disk]) -> None:
+def _mark_unconfirmed(newer_disks: Sequence[Disk]) -> None:
     """Mark this node as unconfirmed because of these newer disks, unless a mark exists already."""
     if node_confirmation.has_unconfirmed_mark():
         return
-    reason = describe_newer_disks([disk.path for disk in newer])
-    # The actor is this node's writer ID. The lost, newer index has already numbered changes under
-    # that ID, so other regions would skip this index's next changes as old. `shared_actor` notes
-    # that the node needs a new ID.
+    reason = describe_newer_disks([disk.path for disk in newer_disks])
+    # A node numbers its changes under its writer ID (`actor`). An old index would use some numbers
+    # again, and other regions would skip those changes. `shared_actor` asks for a new writer ID.
     node_confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=identity.load().actor)
     logger.error("this node deletes and sends nothing until it is confirmed. %s", reason)
 
@@ -219,8 +220,8 @@ def _adopt_stamp(folder_id: str, stamp: Stamp) -> None:
     """Record a folder's present stamp in the index, so that the stamp counts as a match."""
     previous = expectations()[folder_id]
     noticed = max(previous.noticed, stamp.generation)
-    # `written` makes this generation no longer older, and `noticed` makes it no longer newer.
-    # The fingerprint (`contents`) is left empty, so the folder is due for a new stamp.
+    # Move the accepted range so that it includes this generation. `issued` stays, because it counts
+    # only this index's own stamps. Saving no fingerprint makes the folder due for a new stamp.
     _save_expected(
         {folder_id: Expected(written=stamp.generation, issued=previous.issued, noticed=noticed)}
     )
@@ -229,7 +230,7 @@ def _adopt_stamp(folder_id: str, stamp: Stamp) -> None:
 def age_of_data_directory() -> Age:
     """Return whether the data directory is older than the index, newer, or a match.
 
-    The database is read without the cache. The cache's own connection would change the database's
+    The index is read without the cache. The cache's own connection would change the database's
     files when it closes, and `rs3gw check` must change nothing.
     """
     return _age_of(data_folder(), expectations())
@@ -241,14 +242,14 @@ def _age_of(folder: Folder, expected: Expectations) -> Age:
 
 
 def compare_data_directory(read_again: Callable[[], None]) -> None:
-    """Notice that the data directory or the database was replaced by a copy from another time.
+    """Notice that the data directory or the index was replaced by a copy from another time.
 
     The only reaction is a new scan of the directory. Files that the index does not know are already
     protected from deletion by `blind_periods`.
 
     Args:
-        read_again: Is called after a mismatch, and must schedule a scan of the directory's files.
-            The database adopts the stamp only afterwards, so a crash cannot lose the scan.
+        read_again: Schedules a scan of the directory's files, and is called after a mismatch.
+            The index adopts the stamp only afterwards, so a crash cannot lose the scan.
     """
     folder = data_folder()
     if _age_of(folder, _cached_expectations()) is Age.SAME:
@@ -269,16 +270,18 @@ def _log_mismatch(path: str, age: Age) -> None:
 def note_restore(*, restored: int, found: int) -> None:
     """Record that the index was restored from a backup, so that no disk counts as newer.
 
-    A restored index has no expected generations for single disks, so one row for `ANY_DISK` covers
-    them all. That row accepts every generation that is on the disks now, in a stamp or as the
-    number of a backup of the index (see `renew`).
+    After a deliberate restore, the disks are expected to be ahead of the index. A restored index
+    has no `DiskStamp` rows, so this saves one row for `ANY_DISK`. That row accepts every generation
+    from 0 up to the highest that is on the disks now.
+
+    The disks also hold backups of the index, which are numbered with generations (see `renew`).
 
     Args:
-        restored: The generation that the restored index has reached. A generation is normally a
-            Unix time, so this can be the time of the backup.
-        found: The number of the newest backup of the index on the disks.
+        restored: The generation up to which the restored index is complete, such as the Unix time
+            of its backup. It is saved as `issued`, like the index's own last stamp.
+        found: The generation of the newest backup on the disks. It is accepted like a stamp's.
     """
-    stamps = _read_stamps(_present_disks(), Wait.FULLY).values()
+    stamps = _read_stamps(_listable_disks(), Wait.FULLY).values()
     noticed = max([found, *(stamp.generation for stamp in stamps)])
     _save_expected({ANY_DISK: Expected(issued=restored, noticed=noticed)})
 
@@ -318,15 +321,16 @@ _has_had_object_files = cached_while_quiet(disk_totals.has_rows)
 
 def _needs_stamp_now(folder_id: str) -> bool:
     """Return whether a folder has changed, and its last stamp is at least `PAUSE_SECONDS` old."""
-    # A generation is normally the Unix time of its stamp, so it gives the age.
-    age_seconds = clock.now() - _cached_expectations()[folder_id].issued
-    # The age is negative if the clock was set back, and that must not hold up the next stamp.
-    is_recent = 0 <= age_seconds < PAUSE_SECONDS
+    # A generation is normally the Unix time of its stamp, so it tells when that was written.
+    seconds_since_stamp = clock.now() - _cached_expectations()[folder_id].issued
+    # The result is negative if the clock was set back, and that must not hold up the next stamp.
+    is_recent = 0 <= seconds_since_stamp < PAUSE_SECONDS
     return not is_recent and _has_changed(folder_id)
 
 
 def _has_changed(folder_id: str) -> bool:
     """Return whether a folder's fingerprint has changed since its last stamp."""
+    # `contents` is the fingerprint that was saved with the last stamp.
     return _cached_expectations()[folder_id].contents != _fingerprint(folder_id)
 
 
@@ -335,8 +339,7 @@ def _fingerprint(folder_id: str) -> str:
     """Return a fingerprint that changes whenever a folder needs a new stamp.
 
     The fingerprint changes when the folder gains or loses a file. It also changes when the node
-    gets its first peer or loses its last, because a stamp records that in `is_alone`. The index
-    keeps the fingerprint from the time of the last stamp in `Expected.contents`.
+    gets its first peer or loses its last, because a stamp records that in `is_alone`.
     """
     return f"{disk_totals.change_mark(folder_id)} {has_other_members()}"
 
@@ -376,7 +379,7 @@ def _stamp_disks(disks: Sequence[Disk], above: int, wait: Wait) -> int:
 
 
 def _stamp_folders(folders: Sequence[Folder], above: int, wait: Wait) -> int:
-    """Write a stamp with the next generation number into these folders, and into the database.
+    """Write a stamp with the next generation number into these folders, and into the index.
 
     The number is the present Unix time, raised if necessary to exceed `above` and every generation
     that the index knows. Return that number, or 0 if no folder could be written.
@@ -386,9 +389,8 @@ def _stamp_folders(folders: Sequence[Folder], above: int, wait: Wait) -> int:
     expected = expectations()
     highest_known = max([above, *(row.highest for row in expected.values())])
     generation = max(highest_known + 1, int(clock.now()))
-    contents = {folder.id: _fingerprint(folder.id) for folder in folders}
-    # Record the number as issued, write the stamps, and then record it as written. In this order, a
-    # crash between any two steps leaves no mismatch.
+    fingerprints = {folder.id: _fingerprint(folder.id) for folder in folders}
+    # The three steps of the module's docstring follow: save `issued`, stamp, and save `written`.
     _save_expected(
         {folder.id: replace(expected[folder.id], issued=generation) for folder in folders}
     )
@@ -398,7 +400,7 @@ def _stamp_folders(folders: Sequence[Folder], above: int, wait: Wait) -> int:
         if _write(folder, stamp, wait):
             # `noticed` is reset, because the new generation is higher.
             written_rows[folder.id] = Expected(
-                written=generation, issued=generation, contents=contents[folder.id]
+                written=generation, issued=generation, contents=fingerprints[folder.id]
             )
     _save_expected(written_rows)
     return generation if written_rows else 0
