@@ -44,7 +44,8 @@ from rs3gw.storage.models import ObjectVersion
 class RestoredBodies:
     """Stores the bodies of one restore.
 
-    The caller must restore all database rows first, and then pass the bodies sorted by hash.
+    The caller must restore all database rows first. It should then pass the bodies sorted by hash,
+    because `SurvivingFiles` caches the directory listings of one hash prefix at a time.
     """
 
     def __init__(self, node_id: str) -> None:
@@ -53,7 +54,7 @@ class RestoredBodies:
         self._surviving_files = SurvivingFiles()
 
     def is_on_disks(self, sha256: str) -> bool:
-        """Return whether the disks still have this body intact, so that it need not be stored.
+        """Return whether the disks still have a body intact, so that it need not be stored.
 
         One intact copy is enough. So are `k` intact pieces, but only if the operator has set a
         protection goal (how many disks or nodes may fail). Nothing would repair pieces otherwise.
@@ -157,7 +158,7 @@ class _BodyWriter:
     def __init__(
         self, plan: Plan | None, node_id: str, sha256: str, damaged: Mapping[Piece, str]
     ) -> None:
-        self._plan, self._node_id, self._damaged_files = plan, node_id, damaged
+        self._plan, self._node_id, self._disk_by_old_file = plan, node_id, damaged
         # A `file_bytes` of 0 means that the size of the files is not known yet.
         self._write_options = Terms(name=sha256, file_bytes=0)
         self._gatherer = Gatherer()
@@ -199,13 +200,13 @@ class _BodyWriter:
             StorageFull: Too few files are left to read the body, which takes `k` pieces or a copy.
         """
         if self._cutter is None:
-            # This is the first segment: choose the body's files, and create them.
+            # This is the first segment: choose and create the files. 0 bytes means an unknown size.
             self._cutter = cutter = Cutter(
                 self._choose_files(), self._write_options.name, expected_bytes=0
             )
             segment = cutter.cut(chunks, final_sha256)
             written = segment_writes.begin(
-                segment, cutter.files, self._write_options, self._damaged_files
+                segment, cutter.files, self._write_options, self._disk_by_old_file
             )
         else:
             segment = self._cutter.cut(chunks, final_sha256)

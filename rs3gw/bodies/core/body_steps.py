@@ -2,7 +2,9 @@
 
 A *body* is the stored bytes of an object. The nodes of the region (the cluster) keep it as files:
 whole copies, or pieces of an erasure code of which any `k` restore the body. The type `Piece` names
-a file of either kind. Whole copies have k = 1, and `WHOLE` is a node's first whole copy.
+a file of either kind. Whole copies have k = 1, and `WHOLE` is a node's first whole copy. The files
+with the same k are one *form* of the body. A body has two forms while it is being converted, for
+example from whole copies to pieces.
 
 Each node repairs only its own files. It compares the files that exist with the *wanted* files,
 which are those that the placement map asks for. It makes the wanted files that it lacks, and drops
@@ -14,8 +16,8 @@ nodes A and B, and the map changes to A and C:
 3. B has A and C confirm their copies, and deletes its own (`DROP`). All is well again (`KEEP`).
 
 Such a body is *plain*: it has and needs at most one whole copy on each node, and no other files.
-Other bodies take more care, because their files on one node must be on different *devices* (groups
-of disks that fail together).
+Other bodies take more care, because a node's files of one form must be on different *devices*
+(groups of disks that fail together).
 
 The census, a background task that visits all bodies, puts the chosen step into the repair queue.
 The queue's workers decide again just before they act. This module does no I/O. Start reading at
@@ -65,6 +67,8 @@ class Decision:
 
             - `files`: this node's files, also those on failed disks.
             - `nodes`: the nodes that have a whole copy.
+            - `order`: the nodes that may take the body, best first. Each body has its own order.
+            - `is_small`: whether the body belongs in the database, and has yet to be fetched there.
             - `use`: `NEEDED`, `UNUSED` or `KEPT`. A kept body is still referred to, but needs no
               files on the nodes, for example because it has moved to an external store.
             - `requested`: a step that an error or a background job has asked for, or None.
@@ -77,7 +81,9 @@ class Decision:
         wanted: The files that should exist.
 
             - `files`: the wanted files by node. `own` are those of this node.
-            - `are_coded`: whether the wanted files are pieces, and not whole copies.
+            - `are_coded`: whether `files` are pieces, and not whole copies.
+            - `pieces`: the pieces by node, if the body is to be erasure-coded. While they cannot be
+              made, `files` may name whole copies instead.
         room: Which disks and nodes have room for further files of the body.
     """
 
@@ -91,33 +97,29 @@ class Decision:
 
     @cached_property
     def step(self) -> Step:
-        """The next step that this node takes for the body.
-
-        `KEEP` means that all is well. `WATCH` means that the body is not in its final place, but
-        that this node can do nothing about that now.
-        """
+        """The next step that this node takes for the body."""
         if self.body.requested is Step.CHECK and self._can_check:
             return Step.CHECK
         if self.body.use is Use.UNUSED:
             return self._step_when_unused()
         if self.body.is_inline and self.body.place is Place.DATABASE:
-            # The body's bytes are in this node's database, and it has no files here to look after.
+            # This node has the body's bytes in its database (*inline*), and no file to look after.
             return Step.KEEP
         if self._own_state.is_leaving:
             return self._step_when_leaving()
         if self._own_state.is_under_maintenance and self.present.has_file_in(Place.FAILED_DISK):
             # During maintenance a disk may be pulled for a while, so its files are not rebuilt yet.
             return Step.WATCH
-        if self.is_settled and not self.body.requested and not self._may_have_work:
-            # This shortcut for the most common case saves computing the wanted files.
+        if self.is_settled and not self.body.requested and not self._is_small_or_on_draining_disk:
+            # The most common case: the files are on the right nodes, and nothing else is due.
             return Step.KEEP
         return self._step_when_used()
 
     def step_with_mark(self) -> Step:
         """Return the next step for a body that has a file marked for dropping.
 
-        A node marks its spare files before it deletes them (see `may_drop`), so a mark shows that a
-        drop is under way or has crashed. Only a drop removes the mark. So the step is `DROP`,
+        A drop marks the spare files before it deletes them, and removes the marks at its end. So a
+        mark shows a drop that is under way, or that crashed and must run again. The step is `DROP`,
         unless a check or a send is due or this node has no file left.
         """
         is_urgent = self.step in (Step.CHECK, Step.SEND)
@@ -139,7 +141,7 @@ class Decision:
     def _step_when_leaving(self) -> Step:
         """Return the next step on a leaving node, which fetches and drops nothing.
 
-        The node sends a body only if that step was `requested`, and never decides to by itself.
+        The node sends a body only when the job that empties the node has `requested` that.
         """
         if self.body.requested is Step.SEND and self._must_send:
             return Step.SEND
@@ -150,38 +152,36 @@ class Decision:
     def _step_when_used(self) -> Step:
         """Return the first step that is due for a needed or kept body, in the order of urgency.
 
-        If no step is due and the body is not settled, the result is `WATCH`. An example is a body
-        that lacks only a file that another node must make.
+        If no step is due, the result is `WATCH`. An example is a body that lacks only a file that
+        another node must make.
         """
         present, wanted = self.present, self.wanted
-        # Spare files can go only if the wanted files alone would give the full protection
+        # Spare files can go only if the wanted files alone would give the configured redundancy
         # (`are_enough`), and if their nodes can be asked to confirm them.
-        can_give_up_spare = (
-            bool(self.spare) and wanted.are_enough(wanted.files) and self._can_nodes_confirm
+        can_replace_spare_files = (
+            bool(self.spare)
+            and wanted.are_enough(wanted.files)
+            and self._can_wanted_files_be_confirmed
         )
         # A file on a failed disk stays listed until the body does not depend on that file any more:
-        # the other files protect the body fully, or the body is only kept and so needs no files.
+        # the files on running nodes give the configured redundancy, or the body needs no files.
         may_forget = bool(present.failed) and (wanted.is_protected or self.body.use is Use.KEPT)
         steps_by_urgency = (
             (Step.STAT, self.body.requested is Step.STAT and bool(present.here)),
             (Step.FETCH, bool(self.to_make)),
             # All wanted files are known to exist, each on a separate disk.
-            (Step.DROP, can_give_up_spare and wanted.are_present),
+            (Step.DROP, can_replace_spare_files and wanted.are_present),
             (Step.MOVE, self.to_move is not None),
             (Step.FORGET, may_forget),
             # Some wanted files are missing, but their nodes have room to make them.
-            (Step.WAIT, can_give_up_spare and wanted.can_complete(wanted.files)),
+            (Step.WAIT, can_replace_spare_files and wanted.can_complete(wanted.files)),
             (Step.KEEP, self.is_settled),
         )
         return next((step for step, is_due in steps_by_urgency if is_due), Step.WATCH)
 
     @property
-    def _may_have_work(self) -> bool:
-        """Whether a settled body may still need a fetch or a move.
-
-        A small body belongs in the database of every node, and may have to be fetched into this
-        node's. A file on a draining disk has to move.
-        """
+    def _is_small_or_on_draining_disk(self) -> bool:
+        """Whether the body must be fetched into the database, or has a file on a draining disk."""
         return self.body.is_small or self.present.has_file_in(Place.DRAINING_DISK)
 
     def disk_for(self, step: Step) -> str:
@@ -190,8 +190,8 @@ class Decision:
         Each disk has its own worker thread for repairs, so the result also selects the thread.
         """
         # Unless the step concerns a certain file, any file will do, preferably on a working disk.
-        own_pieces = self.present.here or self.present.failed
-        piece = self._requested_piece or min(own_pieces, default=None)
+        own_files = self.present.here or self.present.failed
+        piece = self._requested_piece or min(own_files, default=None)
         if step is Step.MOVE and self.to_move:
             piece = self.to_move
         elif step is Step.DROP and self.spare:
@@ -204,12 +204,13 @@ class Decision:
 
     @cached_property
     def is_settled(self) -> bool:
-        """Whether the body needs no repair now.
+        """Whether the body's files are on the right nodes, so that the census need not retry it.
 
-        The census skips a settled body until the placement map or a node's table of files changes.
+        A settled body may still need one simple step on this node, such as a `DELETE` or a `MOVE`.
+        The repair queue takes care of that step.
         """
         # A plain body's copy can move off a draining disk to any other disk. Any other file may
-        # have to wait for a disk that has no file of the same code, so the census must look again.
+        # have to wait for a disk that has no file of the same form, so the census must look again.
         waits_for_drain = not self.wanted.is_plain and self.present.has_file_in(Place.DRAINING_DISK)
         if waits_for_drain or self.present.failed:
             return False
@@ -264,7 +265,6 @@ class Decision:
         # If the body's use is `KEPT`, the other nodes may have deleted their pieces. The remaining
         # pieces then cannot restore the body, and are not worth sending.
         is_useless = self.body.use is Use.KEPT and self.present.is_lost and not self.present.failed
-        # `body.order` lists the nodes that may take the body.
         has_receiver = bool(self.body.order)
         return has_file and has_receiver and not is_useless
 
@@ -294,15 +294,16 @@ class Decision:
         if not self._own_state.is_known and not present.failed:
             return []
         if wanted.are_coded:
-            # Nodes that are nearly full make their pieces one after the other (`is_own_turn`).
-            # Coding is useful if all pieces can be made, or if even some improve the protection.
+            # Nearly full nodes take turns (`is_own_turn`). Otherwise each might fill up with pieces
+            # of different bodies, and no body would get all its pieces.
+            # Coding is useful if all pieces can be made, or if even some improve the redundancy.
             should_code_now = wanted.is_own_turn and wanted.is_coding_useful
             if not should_code_now:
                 return []
-        # Make the files of only one code at a time, and at most one file for each usable device.
+        # Make the files of only one form at a time, and at most one file for each usable device.
         missing = [piece for piece in missing if piece.k == missing[0].k]
-        free, devices_with_spare_files = self.devices_for(missing[0])
-        return missing[: len(free) + len(devices_with_spare_files)]
+        free_devices, devices_with_spare_files = self.devices_for(missing[0])
+        return missing[: len(free_devices) + len(devices_with_spare_files)]
 
     def _should_fetch_copy(self, missing: Collection[Piece]) -> bool:
         """Return whether this node should fetch a whole copy of a plain body or of a lost body.
@@ -341,8 +342,7 @@ class Decision:
         """The missing pieces of other nodes that this node computes together with its own.
 
         That way only one node has to read and encode the body. This applies only while the body is
-        converted from whole copies or from another code. The other node must be up and have ample
-        room, which means that the pieces fit without the space that is kept for clients' writes.
+        converted from another form, and only to nodes that are up and have plenty of room.
         """
         if not self._is_conversion:
             return {}
@@ -358,9 +358,9 @@ class Decision:
 
     @property
     def _is_conversion(self) -> bool:
-        """Whether this node is about to make pieces from whole copies or from another code."""
+        """Whether this node is about to make pieces while the body has files of another form."""
         is_coding = self.step is Step.FETCH and self.wanted.are_coded
-        # `codes` has the k of each code of which a file exists, with 1 for whole copies.
+        # `codes` has the k of each existing form.
         return is_coding and self.present.codes != {self._region.k}
 
     @property
@@ -375,15 +375,13 @@ class Decision:
             # These are the nodes that have not made all their pieces yet.
             candidates = wanted.late_coders
         elif self.step is Step.DROP and self.gives_up_form:
-            # These are the nodes that have whole copies, or pieces of another code.
             candidates = self.present.nodes_with_other_form(region.k)
         else:
             return False
-        # `body.order` ranks the nodes differently for each body, so they share the work. Nodes with
-        # a whole copy come first, because they can read the body from their own disk.
+        # Nodes with a whole copy come first, because they can read the body from their own disk.
         order = sorted(self.body.order, key=lambda node: node not in self.body.nodes)
-        in_line = (node for node in order if node in candidates and node in region.up)
-        return next(in_line, region.own) != region.own
+        nodes_in_line = (node for node in order if node in candidates and node in region.up)
+        return next(nodes_in_line, region.own) != region.own
 
     # Moving files
 
@@ -411,29 +409,29 @@ class Decision:
         """Return the devices of this node that have room for a file, as two sets.
 
         Returns:
-            The devices that have no other file of the same code, and the devices whose only other
-            files of that code are spare files, which will be dropped.
+            Two sets of device numbers. The first has the devices without another file of the same
+            form. The second has the devices on which all such files are spare, and will be dropped.
         """
         here, wanted = self.present.here, self.wanted
-        device_by_sibling = {
+        device_by_file_of_same_form = {
             other: file.device
             for other, file in here.items()
             if other.k == piece.k and other != piece
         }
         devices_with_room = self.room.own_devices(piece.k)
-        free = devices_with_room.difference(device_by_sibling.values())
+        free_devices = devices_with_room.difference(device_by_file_of_same_form.values())
         # A spare file may still protect the body until it is dropped. So its device is offered only
         # for a new file, and not for the move of a file that is `here` already. The nodes must also
         # have room for all wanted files.
         if piece in here or not wanted.can_complete(wanted.files):
-            return free, set()
+            return free_devices, set()
         devices_with_wanted_files = {
-            device for other, device in device_by_sibling.items() if other in wanted.own
+            device for other, device in device_by_file_of_same_form.items() if other in wanted.own
         }
-        return free, devices_with_room - free - devices_with_wanted_files
+        return free_devices, devices_with_room - free_devices - devices_with_wanted_files
 
     def _shares_device(self, piece: Piece) -> bool:
-        """Return whether a wanted file shares its device with another wanted file of its code."""
+        """Return whether a wanted file shares its device with another wanted file of its form."""
         here = self.present.here
         if len(here) == 1 or piece not in self.wanted.own:
             return False
@@ -445,27 +443,26 @@ class Decision:
     @cached_property
     def spare(self) -> list[Piece]:
         """This node's files that are not wanted, and can be dropped once the wanted files exist."""
-        # Whole copies may be wanted only until the body can be coded. `wanted.pieces` has the
-        # pieces for that later time, and they stay too.
+        # Even while whole copies are wanted, the pieces that are to replace them are not spare.
         future_pieces = self.wanted.pieces.get(self._region.own, ())
         return sorted(self.present.here.keys() - {*self.wanted.own, *future_pieces})
 
     @property
     def gives_up_form(self) -> bool:
-        """Whether this node has whole copies or another code's pieces, which wanted pieces replace.
+        """Whether this node has files of an old form, which the wanted pieces replace.
 
         Before such files are dropped, the new pieces must be proven to restore the body.
         """
         return self.wanted.are_coded and any(p.k != self._region.k for p in self.body.files)
 
     @property
-    def _can_nodes_confirm(self) -> bool:
+    def _can_wanted_files_be_confirmed(self) -> bool:
         """Whether this node and all nodes with wanted files are up, and their tables are known."""
         states = map(self._region.members.get, (self._region.own, *self.wanted.files))
         return all(state and state.is_up and state.is_known for state in states)
 
     def is_proven_by(self, confirmed: Mapping[str, Collection[Piece]]) -> bool:
-        """Return whether the confirmed files include all wanted files, and protect the body fully.
+        """Return whether the confirmed files include all wanted files, and give full redundancy.
 
         Args:
             confirmed: By the node's name, the files that the node has found on separate disks.

@@ -7,10 +7,10 @@ piece of an erasure code, such as 3 MB for `k` = 4. The type `Piece` stands for 
 Before `body_steps` and `wanted_files` plan new files in the background, they ask a `FileRoom`
 whether the files fit. Two rules limit that:
 
-- Each file of a body needs a *device* of its own. A device is a disk, or a group of a node's disks
-  that fail together. Wherever the code counts disks, such a group counts as one disk.
-- Background work normally leaves a few percent of the space free, the *headroom*, so that clients
-  can still write.
+- Files of a body that have the same `k` need separate *devices*. A device is a disk, or a group of
+  a node's disks that fail together. Wherever the code counts disks, such a group counts as one.
+- Repairs and moves leave a few percent of the space free, the *headroom*, so that clients can still
+  write. For example, a device of 1000 GB with 60 GB free and 5 % headroom takes 10 GB of repairs.
 
 The module only computes from the values that it is given, and reads no disk.
 """
@@ -49,16 +49,16 @@ class FileRoom:
     def kept_share(self, k: int) -> float:
         """Return the headroom that a new file must keep free, as a fraction of the total space.
 
-        The headroom is:
+        The headroom is 5 % for a whole copy. It is only 2.5 % for a piece, because pieces free
+        space in the end, when they replace whole copies. In two cases it is 0:
 
-        - none if the body has never had all its files, because only repairs and moves leave any;
-        - none if an error or a job has reported a file as lacking, and requested to fetch it;
-        - otherwise 5 % for a whole copy, and 2.5 % for a piece. Pieces get more room because they
-          free space in the end, when they replace whole copies.
+        - The file completes a client's recent write, which is what the headroom is kept for.
+        - An error or a job has reported the file as missing, and requested a fetch.
         """
-        never_had_all_files = not self._body.was_protected
+        # `was_protected` is False while a newly written body still awaits some of its files.
+        is_new_write = not self._body.was_protected
         is_fetch_requested = self._body.requested is Step.FETCH
-        if never_had_all_files or is_fetch_requested:
+        if is_new_write or is_fetch_requested:
             return 0.0
         return client_share(k)
 
@@ -88,11 +88,11 @@ class FileRoom:
             return existing_file_count
         if node == self._region.own:
             own_files = self._present.here.items()
-            devices_with_file = {file.device for piece, file in own_files if piece in wanted}
-            return len(devices_with_file | self.own_devices(k))
+            devices_with_wanted_file = {file.device for piece, file in own_files if piece in wanted}
+            return len(devices_with_wanted_file | self.own_devices(k))
         # For another node, divide its usable bytes by the size of a file, which is 1/k of the body.
-        # The node can hold no more than one file on each working disk.
         new_file_count = self.usable_bytes(k, node_state.room) * k // max(1, self._body.size_bytes)
+        # The node can hold no more than one file on each working disk.
         total_file_count = min(node_state.working_disks, existing_file_count + new_file_count)
         return max(existing_file_count, total_file_count)
 
@@ -104,12 +104,11 @@ class FileRoom:
     def is_ample(self, node: str, wanted: Sequence[Piece]) -> bool:
         """Return whether a node has plenty of room: for all `wanted` files and the full headroom.
 
-        When a body is erasure-coded, a node with plenty of room need not wait for its turn to make
-        its pieces, and another node may make them for it. The test is stricter than `keeps`: it
-        ignores the exceptions in `kept_share`, and counts every wanted file as a new file.
+        The repair asks this before it lets several nodes get their pieces of a body at once. The
+        test is cautious: it counts every wanted file as a new file, and always leaves 5 % free.
         """
-        # `Room.rebuild_bytes` is the free space minus the full headroom of 5 %.
         file_bytes = self._body.size_bytes // wanted[0].k
+        # `Room.rebuild_bytes` is the free space minus the full headroom of 5 %.
         if node != self._region.own:
             return len(wanted) * file_bytes < self._region.members[node].room.rebuild_bytes
         rooms = self._region.devices.values()

@@ -40,7 +40,7 @@ from rs3gw.storage.errors import BodyMismatch
 # The files that each node has confirmed, by the node's name.
 Confirmed = dict[str, set[Piece]]
 
-# A node sends this request when the pieces that it has read from the nodes restore wrong bytes.
+# If a body's pieces restore wrong bytes, this request asks the other nodes to check their pieces.
 #: Has this node check its pieces of the body with this SHA-256 and size: they did not give it.
 CHECK_PIECES = Endpoint(
     "POST", "/_cluster/pieces/check", request=json_of(tuple[str, Count]), answer=json_of(bool)
@@ -176,7 +176,7 @@ def _read_back_and_verify(body: Body, decision: Decision) -> bool:
 
 
 def _pieces_restore_body(body: Body, stored: Sequence[StoredPiece]) -> bool:
-    """Return whether these pieces' data has the body's hash, and their parity fits the data.
+    """Return whether the data in these pieces has the body's hash, and their parity matches.
 
     A body is encoded in consecutive *stripes*, and each piece has one *block* of each stripe.
 

@@ -4,7 +4,7 @@ An import of MinIO's users must give nobody more rights than MinIO did, and a fi
 not know might have limited somebody's access. So `find_restrictions` reports each such field as a
 `Restriction`: a reason to import some access keys turned off. For example, an unknown field in the
 group "staff" gives a restriction with `Scope.GROUP` and the name "staff", which turns off the keys
-of that group's members. Keys that the server itself refused get a restriction too.
+of that group's members. Keys that the exporting server refused get a restriction too.
 
 The parameter `files` holds the parsed JSON files of `mc admin cluster iam export`, by their names
 without `.json`. Each file maps names to records, as in `files["groups"]["staff"]`:
@@ -77,7 +77,7 @@ def _service_account_restrictions(
     - `groups`: the groups that the user was in when the account was made.
     - `claims`: the fields of the token that MinIO has issued for the account.
 
-    `is_certain=True` means that the server did refuse the account, not only that it may have.
+    `is_certain=True` means that MinIO or Silo did refuse the account, not only that it may have.
     """
     parent = record["parent"]
     message_start = f"The service account {name} has"
@@ -112,7 +112,6 @@ def _service_account_restrictions(
     if silo_revocations.is_key_revoked(claims, files["users"].get(parent, {})):
         reason = f"Silo refused the service account {name}, which a deleted user {parent} had made."
         yield Restriction(Scope.KEY, name, reason, is_certain=True)
-    # An account that Silo refused for certain needs no further restriction.
     elif is_of_silo(record) and _has_empty_policy(record):
         reason = (
             f"{message_start} an empty policy of its own, with which Silo may deny every request."
