@@ -148,7 +148,8 @@ def _last_restore_ms() -> float:
     mark = node_confirmation.unconfirmed_mark()
     node_restored_ms = 1000 * mark.since if mark else 0
     # Case 2: A restore was confirmed, which removes the mark. All nodes learn the time of that
-    # confirmation as `begun_ms`. It is not recorded if running nodes can supply the later logouts.
+    # confirmation as `begun_ms`. No time is recorded if the restored node returns to a
+    # region that still runs, because the other nodes then send it the logouts that it lacks.
     confirmed_ms = region_instance.own().begun_ms
     # Case 3: The whole region was restored as a single node. Such a restore removes the other nodes
     # from the cluster, so the time of those removals is the time of the restore.

@@ -97,7 +97,7 @@ class WriteAnswer(TypedDict):
 
 
 def _are_whole_copies(segment_pieces: Sequence[Piece]) -> bool:
-    """Return whether the files of a segment are whole copies. They all have the same `k`."""
+    """Return whether a segment's files, which all have the same `k`, are whole copies."""
     return segment_pieces[0].k == 1
 
 
@@ -202,7 +202,7 @@ def _decode_segment(head: Mapping[str, Any], payload: memoryview) -> SegmentWrit
     )
     ending = _decode_ending(head["end"], offset + size_bytes) if head["end"] else None
     data = {piece: [block] for piece, block in zip(segment_pieces, blocks, strict=True)}
-    # This stays None for a body's first segment, because no temporary files exist yet.
+    # For a body's first segment `files_json` is None, because no temporary files exist yet.
     temporary_files = files_json
     if files_json:
         temporary_files = {piece: parse_file(files_json[str(piece)]) for piece in segment_pieces}

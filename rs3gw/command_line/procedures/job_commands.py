@@ -2,18 +2,21 @@
 
 The commands are clients of the REST API, which has two kinds of background jobs:
 
-- A *region job* copies to or compares with other regions (clusters). It is under `JOBS`, and any
-  node can act on it.
-- A *node job* is a repair (under `HEALING_JOBS`) or a comparison between nodes (under
-  `COMPARISONS`). Only one node has it. These commands name it `KIND:ID`, such as `scrub:3`.
+- A *region job* belongs to the whole region (cluster), and any node can act on it. It copies to or
+  compares with other regions. Its path is under `JOBS`, and its name is like `backfill:photos`.
+- A *node job* belongs to one node. It is a repair (under `HEALING_JOBS`) or a comparison between
+  nodes (under `COMPARISONS`). These commands name it `KIND:NUMBER`, such as `scrub:3`.
 
-`list_jobs` shows both kinds in one list. `_subcommand` builds the subcommands, which must find the
-job first. For example, `rs3gw jobs pause scrub:3` chooses a node, looks for `scrub:3` among that
-node's jobs, and posts to `HEALING_JOBS` + `3/pause/`. Any name not found is taken for a region job.
+`list_jobs` shows both kinds in one list. `_build_subcommand` makes the four subcommands, which all
+work in the same way. For example, `rs3gw jobs pause scrub:3` does this:
 
-`invocation` stands for the running command. It sends the requests, and prints the result for its
-`Reader`: a person (in a format from `VIEWS`), a script on a node, or a script that uses `--url`.
-Once `node_choice` has chosen a node, all later requests for node jobs go to that node.
+1. It chooses a node with `node_choice`. All later requests for node jobs go to that node.
+2. It looks for `scrub:3` among that node's unfinished jobs.
+3. It posts to `HEALING_JOBS` + `3/pause/`. A name that was not found is tried as a region job.
+
+The module `invocation` sends the requests and prints the result. A person at a terminal gets a
+format from `VIEWS`. Scripts get one of two formats, because both were released and must stay: one
+for a script that runs on a node, and one for a script that calls the node with `--url`.
 """
 
 from collections.abc import Iterator
@@ -49,19 +52,19 @@ def list_jobs() -> None:
     # fields, so it gets node jobs only if it asks for them with `--node`.
     is_script_with_url = invocation.reader() is Reader.SCRIPT_WITH_URL
     if node_choice.given_node() or not is_script_with_url:
-        # True means "show all nodes", as with `--node all`. Before `lists_region` returns False, it
-        # chooses the one node to show.
+        # `lists_region` returns True if all nodes are to be shown, as with `--node all`. Otherwise
+        # it chooses the one node to show, and returns False.
         if node_choice.lists_region():
-            answers = _jobs_of_each_node()
+            answers = _unfinished_jobs_of_each_node()
             jobs += node_answers.rows_of(answers)
         else:
-            jobs += [job for _, job in _jobs_of_chosen_node()]
+            jobs += [job for _, job in _unfinished_jobs_of_chosen_node()]
     invocation.show(jobs, lambda rows: printing.table(rows, COLUMNS.split()), VIEWS["jobs"])
     # Say which nodes did not answer, and so are missing from the list.
     node_answers.tell_unknown(answers)
 
 
-def _jobs_of_each_node() -> list[Answer]:
+def _unfinished_jobs_of_each_node() -> list[Answer]:
     """Return one `Answer` for each node, with the node's unfinished repairs and comparisons.
 
     An `Answer` has three fields: the node's name, its jobs, and `unknown`, a sentence that says why
@@ -97,14 +100,14 @@ def _nodes_that_may_have(name: str) -> list[str]:
 
     These are the nodes that list the job, and the nodes that did not answer.
     """
-    answers = _jobs_of_each_node()
+    answers = _unfinished_jobs_of_each_node()
     nodes = owners.possible_owners(answers, lambda jobs: any(job["name"] == name for job in jobs))
-    # If no node has the job, it may be a region job, on which any node can act. So take the node
-    # that has answered this command's first request.
+    # If no node has the job, the name will be tried as a region job, and any node will do for that.
+    # `answering` is the node that has answered this command's request for the list of nodes.
     return nodes or [node_choice.region().answering]
 
 
-def _jobs_of_chosen_node() -> Iterator[tuple[str, dict[str, Any]]]:
+def _unfinished_jobs_of_chosen_node() -> Iterator[tuple[str, dict[str, Any]]]:
     """Yield the REST path and the fields of each unfinished job of the chosen node."""
     try:
         for path in (HEALING_JOBS, COMPARISONS):
@@ -131,7 +134,7 @@ def _choose_node_and_find_job(name: str) -> str:
     """Choose the node for the job `name`, and return the job's REST path on that node.
 
     The result is "" if that node has no such unfinished job. It is also "", and no node is
-    chosen, if the name does not have the form `KIND:ID`.
+    chosen, if the name does not have the form `KIND:NUMBER`.
     """
     _, _, job_id = name.partition(":")
     if not job_id.isdigit():
@@ -140,15 +143,17 @@ def _choose_node_and_find_job(name: str) -> str:
     # address is a load balancer, `choose` calls the lambda to find the node. If the lambda returns
     # several nodes, the command fails and asks the user for `--node`.
     node_choice.choose(lambda: _nodes_that_may_have(name))
-    return next((path for path, job in _jobs_of_chosen_node() if job["name"] == name), "")
+    return next(
+        (path for path, job in _unfinished_jobs_of_chosen_node() if job["name"] == name), ""
+    )
 
 
-def _subcommand(action: str, help_text: str) -> Procedure:
+def _build_subcommand(action: str, help_text: str) -> Procedure:
     """Return the subcommand `rs3gw jobs ACTION NAME`, where the action is `pause`, for example."""
 
     def run(name: str) -> None:
         node_job_path = _choose_node_and_find_job(name)
-        # A finished node job is not found either, and so is taken for a region job too.
+        # Any name that is not an unfinished node job's is tried as a region job.
         path = node_job_path or f"{JOBS}{quote(name, safe='')}/"
         # `looking_for` turns "not found" into an error that points to `rs3gw jobs`.
         with invocation.looking_for(name, listed_by="jobs"):
@@ -156,8 +161,8 @@ def _subcommand(action: str, help_text: str) -> Procedure:
                 job = invocation.api().send("GET", path)
             else:
                 job = invocation.api().send("POST", f"{path}{action}/", body={})
-        # The action can also be written as an option, as in `rs3gw jobs --pause NAME`. A script on
-        # a node that uses this form gets the list of all jobs as output, and not only this job.
+        # `STEP_AS_OPTION` is true for the spelling `rs3gw jobs --pause NAME`. A script on a node
+        # that uses this spelling gets the list of all jobs, and every other caller only this job.
         is_action_an_option = click.get_current_context().meta[STEP_AS_OPTION]
         if is_action_an_option and invocation.reader() is Reader.SCRIPT_ON_NODE:
             # `list_jobs` is a `Procedure`; this calls the function that was decorated.
@@ -166,14 +171,15 @@ def _subcommand(action: str, help_text: str) -> Procedure:
             shown = _with_table_fields(job) if node_job_path else job
             invocation.show(shown, printing.field_lines, VIEWS["jobs show"])
 
+    # `procedure` takes the command's help text from the docstring.
     run.__doc__ = help_text
     return procedure(f"jobs {action}", click.Argument(["name"]), NODE)(run)
 
 
 COMMANDS = (
     list_jobs,
-    _subcommand("show", "Show a job."),
-    _subcommand("pause", "Pause a job."),
-    _subcommand("resume", "Resume a job."),
-    _subcommand("cancel", "Cancel a job."),
+    _build_subcommand("show", "Show a job."),
+    _build_subcommand("pause", "Pause a job."),
+    _build_subcommand("resume", "Resume a job."),
+    _build_subcommand("cancel", "Cancel a job."),
 )

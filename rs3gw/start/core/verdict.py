@@ -17,8 +17,19 @@ pure function `decide`. The command then carries out the returned `Verdict`. The
 An *unconfirmed* node deletes and sends nothing until an operator confirms that it replaces the
 original. docs/reference/starts.md has the full table.
 
-The verdict also depends on which command is starting. That is `evidence.way`, such as `Way.WORK`
-for `rs3gw worker`. `way.serves` is true for the commands that run the node's web process.
+Most rules of `decide` test one of three facts:
+
+- `evidence.way` is the command that is starting, such as `Way.WORK` for `rs3gw worker`. A command
+  that `serves` runs the node's web process. A command that `initialises` may create a node.
+- `evidence.is_new` says that the data directory has no identity.json, the file that names the node.
+- `evidence.database.contents` says whose rows the database has:
+
+      OWN         This data directory's, which is the normal case.
+      FORMER      This data directory's, but in a database that the node has since replaced.
+      FOREIGN     Another data directory's.
+      EMPTY       Nobody's.
+      DAMAGED     The database is corrupt.
+      UNKNOWN     The database could not be used, or was not opened.
 """
 
 import shlex
@@ -89,7 +100,7 @@ class Doubt:
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """What a start does, and why.
+    """The action that a starting node takes, and the reason for it.
 
     Attributes:
         reason: A message for the operator. A refusal names what was found, and a command to run.
@@ -114,7 +125,7 @@ def decide(evidence: Evidence) -> Verdict:
         _identity_conflict,
         _folders_in_use,
         _unusable_data_directory,
-        _restore,
+        _restore_command,
         _worker_before_its_node,
         _join_by_token,
         _missing_cluster_secret,
@@ -196,7 +207,7 @@ def _unusable_data_directory(evidence: Evidence) -> Verdict | None:
     return None if data_dir.can_map else _refuse(why_unmappable(data_dir.path))
 
 
-def _restore(evidence: Evidence) -> Verdict | None:
+def _restore_command(evidence: Evidence) -> Verdict | None:
     """Let a restore begin. The restore itself compares the folders with its backup."""
     if evidence.way is Way.RESTORE:
         return Verdict(Action.RECOVER, "No node runs on these folders, so a restore may begin.")
@@ -214,10 +225,7 @@ def _worker_before_its_node(evidence: Evidence) -> Verdict | None:
     if evidence.peers is Peers.AWAITED:
         return Verdict(Action.WAIT, NOT_JOINED, wait_seconds=JOIN_SECONDS_MAX)
     database = evidence.database
-    # `is_new` says that the data directory has no identity.json yet, the file that names the node.
-    # `contents` says whose rows the database has. Normally they are this data directory's (`OWN`),
-    # and not another's (`FOREIGN`). `FORMER` is a database that this data directory used before,
-    # and `UNKNOWN` one that cannot be used. `tables` compares the schema with this release's.
+    # `tables` says whether the schema is older or newer than this release's.
     is_prepared = (
         not evidence.is_new
         and database.contents not in {Contents.EMPTY, Contents.FORMER, Contents.UNKNOWN}
@@ -273,30 +281,32 @@ def _unusable_database(evidence: Evidence) -> Verdict | None:
 
 
 def _lost_or_outdated_index(evidence: Evidence) -> Verdict | None:
-    """Recover or refuse if the database is lost, or is older than the index on the drives.
+    """Recover or refuse if the database is lost, or is older than its backup on the drives.
 
-    A lone node can keep a backup of its index on its drives. If the node ran with a database that
-    is behind that backup, it would overwrite the backup. An unconfirmed node overwrites no backup,
-    which allows two exceptions.
+    A lone node can keep a backup of its index on its drives. If the node ran with a lost or old
+    database, it would overwrite that backup. An unconfirmed node overwrites no backup, so the rule
+    is less strict for such a node.
     """
     database, history = evidence.database, evidence.history
-    # First, a node that can never be confirmed, as in a rehearsed restore, may have any database.
+    # `stays_unconfirmed` says that the node can never be confirmed, because it only rehearses a
+    # restore or has RS3GW_STAY_UNCONFIRMED. Its database is no danger to the backup.
     if history.stays_unconfirmed:
         return None
-    # Second, an unconfirmed node may have an old database of its own; the operator is warned before
-    # confirming. The node either `is_marked` as unconfirmed already, or is about to be marked,
-    # because `copy_reason` proves that its data directory is a copy.
-    allows_old_database = database.contents is Contents.OWN and bool(
+    # A node is also unconfirmed if it `is_marked` already, or if `copy_reason` has proof that it is
+    # a copy. Its own database may then be old; the operator is warned before confirming.
+    is_unconfirmed_with_own_database = database.contents is Contents.OWN and bool(
         history.is_marked or history.copy_reason
     )
-    # The node's own database is gone, and the data directory says that the drives have a backup.
-    # That counts even if no backup is found now, because those drives may not be mounted.
+    # `expects_backups` is the data directory's record that the drives have a backup. That record
+    # counts even if no backup is found now, because those drives may not be mounted.
     lost_database_had_backup = database.contents is not Contents.OWN and database.expects_backups
-    # `newer_index` is not empty if the drives have a newer index than the database.
-    is_behind = not allows_old_database and bool(database.newer_index or lost_database_had_backup)
-    if _may_recover_automatically(evidence, is_behind=is_behind):
+    # `newer_index` is not empty if a backup was found that is newer than the database.
+    is_lost_or_old = not is_unconfirmed_with_own_database and bool(
+        database.newer_index or lost_database_had_backup
+    )
+    if _may_recover_automatically(evidence, is_lost_or_old=is_lost_or_old):
         return Verdict(Action.RECOVER, "The index is lost or old, and the drives have a backup.")
-    if not is_behind:
+    if not is_lost_or_old:
         return None
     return _refuse_lost_index(evidence)
 
@@ -304,8 +314,8 @@ def _lost_or_outdated_index(evidence: Evidence) -> Verdict | None:
 def _refuse_lost_index(evidence: Evidence) -> Verdict:
     """Return the refusal for a database that lacks what the backup on the drives has."""
     database = evidence.database
-    # Each value of `Contents` is a text that completes the sentence "The database ...". The text of
-    # `OWN` would name no problem, and a `FORMER` database is described like a `FOREIGN` one.
+    # The members of `Contents` are strings that complete "The database ...", such as "is empty".
+    # Two are reworded here: `OWN` would name no problem, and `FORMER` borrows `FOREIGN`'s text.
     wording_overrides = {Contents.OWN: "is older than the disks", Contents.FORMER: Contents.FOREIGN}
     database_state = wording_overrides.get(database.contents, database.contents)
     found = "It has kept a backup of its index on its disks: mount them."
@@ -320,7 +330,7 @@ def _refuse_lost_index(evidence: Evidence) -> Verdict:
     )
 
 
-def _may_recover_automatically(evidence: Evidence, *, is_behind: bool) -> bool:
+def _may_recover_automatically(evidence: Evidence, *, is_lost_or_old: bool) -> bool:
     """Return whether the start may recover the index from the drives without an operator's order.
 
     Only `rs3gw server` (`Way.SERVE_DRIVES`) with SQLite does that, and only if a drive has a
@@ -328,10 +338,10 @@ def _may_recover_automatically(evidence: Evidence, *, is_behind: bool) -> bool:
 
     - The data directory has no node.
     - A previous recovery was interrupted.
-    - The database is behind, and is neither `FOREIGN` nor `FORMER`.
+    - The database is lost or old, and is neither `FOREIGN` nor `FORMER`.
 
     Args:
-        is_behind: Whether the drives have, or should have, a newer index than the database.
+        is_lost_or_old: Whether the drives have, or should have, a newer backup.
     """
     has_backup = any(drive.has_backup for drive in evidence.drives)
     can_recover = evidence.way is Way.SERVE_DRIVES and evidence.database.is_sqlite and has_backup
@@ -339,7 +349,7 @@ def _may_recover_automatically(evidence: Evidence, *, is_behind: bool) -> bool:
         return False
     if evidence.is_new or evidence.history.was_interrupted:
         return True
-    return is_behind and evidence.database.contents not in {Contents.FOREIGN, Contents.FORMER}
+    return is_lost_or_old and evidence.database.contents not in {Contents.FOREIGN, Contents.FORMER}
 
 
 def _new_node(evidence: Evidence) -> Verdict | None:
@@ -350,6 +360,7 @@ def _new_node(evidence: Evidence) -> Verdict | None:
     if not evidence.is_new or database.contents is Contents.OWN:
         return None
     # `Peers.UNKNOWN` means a member of a cluster: it has peers, and only their state is unknown.
+    # `Peers.AWAITED` means a node that is about to join a cluster.
     will_have_peers = evidence.peers in {Peers.UNKNOWN, Peers.AWAITED}
     if database.contents is not Contents.EMPTY:
         return _refuse(
@@ -360,21 +371,25 @@ def _new_node(evidence: Evidence) -> Verdict | None:
         )
     if reason := _why_no_new_node(evidence, is_member=will_have_peers):
         return _refuse(reason)
+    # `migrate` gets here only if the database is in the data directory. It then creates the node's
+    # secret key and tables, and nothing else.
     may_create = evidence.way.initialises or evidence.way is Way.MIGRATE
     if not may_create:
         return _refuse(f"{data_dir.path} has no node. This creates one:\n  rs3gw init-node")
-    unexamined = next((drive for drive in evidence.drives if drive.is_unknown), None)
+    unexamined_drive = next((drive for drive in evidence.drives if drive.is_unknown), None)
     # `takes_over` says that the node is to take over the drives of a stopped MinIO.
-    if unexamined and not will_have_peers and not evidence.settings.takes_over:
+    if unexamined_drive and not will_have_peers and not evidence.settings.takes_over:
         # The drive that could not be examined may hold all that is left of an earlier node. A web
         # process waits for a drive that hangs (`SILENT`). In all other cases the start is refused.
         # A new member, or a node that takes over from MinIO, is created in spite of such a drive.
-        is_worth_waiting = unexamined.reach is Reach.SILENT and evidence.way.serves
+        is_worth_waiting = unexamined_drive.reach is Reach.SILENT and evidence.way.serves
         return Verdict(
-            Action.WAIT if is_worth_waiting else Action.REFUSE, new_nodes.why_unknown(unexamined)
+            Action.WAIT if is_worth_waiting else Action.REFUSE,
+            new_nodes.why_unknown(unexamined_drive),
         )
     if evidence.settings.takes_over:
         return Verdict(Action.TAKE_OVER, "A new node is created beside MinIO's files.")
+    # Even a new node can begin unconfirmed, for example with RS3GW_STAY_UNCONFIRMED.
     return Verdict(Action.CREATE, "A new node is created.", _doubt(evidence))
 
 
@@ -385,7 +400,8 @@ def _why_no_new_node(evidence: Evidence, *, is_member: bool) -> str:
         is_member: Whether the new node is going to join other nodes.
     """
     settings, data_dir = evidence.settings, evidence.data_dir
-    # `has_key` says that the node's secret key is set, or is stored in the data directory.
+    # `has_key` says that the node's secret key is set, or is stored in the data directory. A new
+    # node generates a missing key, but only if RS3GW_DATABASE_URL is not set (`is_named`).
     if not settings.has_key and evidence.database.is_named:
         return NO_KEY
     # `unsafe_folder` is a refusal for a folder that MinIO would show as a bucket, and could erase.
@@ -432,14 +448,14 @@ def _missing_key_or_wrong_database(evidence: Evidence) -> Verdict | None:
     path, contents = evidence.data_dir.path, evidence.database.contents
     # Only a member of a cluster (`Peers.UNKNOWN`) can replace an empty or a former database, by
     # fetching the index from its peers.
-    has_no_peers = evidence.peers is not Peers.UNKNOWN
+    is_lone_node = evidence.peers is not Peers.UNKNOWN
     if not evidence.settings.has_key and evidence.way is not Way.MIGRATE:
         return _refuse(NO_KEY)
-    if contents is Contents.FOREIGN or (contents is Contents.FORMER and has_no_peers):
+    if contents is Contents.FOREIGN or (contents is Contents.FORMER and is_lone_node):
         found = f"This database and the data directory {path} do not belong together."
     elif contents is Contents.DAMAGED:
         found = f"The database of the node in {path} is damaged."
-    elif contents is Contents.EMPTY and has_no_peers and _should_have_index(evidence):
+    elif contents is Contents.EMPTY and is_lone_node and _is_empty_database_a_loss(evidence):
         found = f"The node in {path} has run before, but its database is empty."
     else:
         return None
@@ -451,8 +467,8 @@ def _missing_key_or_wrong_database(evidence: Evidence) -> Verdict | None:
     )
 
 
-def _should_have_index(evidence: Evidence) -> bool:
-    """Return whether the node should have rows in its database, so that an empty one is a loss.
+def _is_empty_database_a_loss(evidence: Evidence) -> bool:
+    """Return whether an empty database would mean that the node has lost its index.
 
     This is false if no start of the node has ever been completed. It is also false for a node that
     can never be confirmed: such a node deletes and sends nothing, so an empty index does no harm.
@@ -473,7 +489,8 @@ def _existing_node(evidence: Evidence) -> Verdict:
             )
         # This verdict carries no doubt. The verdict that follows the migration marks the node.
         return Verdict(Action.UPGRADE, "The tables are migrated to this release.")
-    if database.contents is Contents.EMPTY and not _should_have_index(evidence):
+    # An empty database is no loss if, for example, the first start of the node was interrupted.
+    if database.contents is Contents.EMPTY and not _is_empty_database_a_loss(evidence):
         return Verdict(Action.CREATE, "The node has a name already, and gets its tables.", doubt)
     # Only a member with an empty or a former database meets this condition. The rule
     # `_missing_key_or_wrong_database` has refused the other nodes.
