@@ -2,24 +2,24 @@
 
 Such a change is more protection against failures, a new node, or the draining (emptying) of a disk.
 A change must not begin unless it can finish, so its callers first ask `lack_of_room`. This module
-collects the stored sizes and the nodes' free space, and `core.change_room` does the arithmetic.
+measures the stored data and the nodes' space, and `change_room` does the arithmetic.
 
-A *body* is the stored bytes of an object. Its *form* is either whole copies (`k` = 1), or the
-pieces of an erasure code of which any `k` restore the body. Only *large* bodies are erasure-coded.
+For example, a cluster is to change from whole copies of each *body* (an object's bytes) to an
+erasure code. Only large bodies get coded; small bodies stay copies. The caller passes `PlanInputs`:
+the nodes and the wanted protection. Their `piece_plan()`, always called `plan` here, says which
+nodes store bodies, and with how many copies or which code. `lack_of_room` then checks:
 
-A change is described by `PlanInputs`: the nodes and the wanted protection. From these follows a
-*plan* for storing the bodies. `inputs.piece_plan()` tells the nodes and the form, and
-`inputs.plan()` also tells which bodies belong on which nodes.
+1. Are there enough drives and nodes to keep the pieces of a body apart?
+2. Will all bodies fit in the end? This depends on each drive's *capacity*: the bytes of bodies that
+   it stores now, plus its free bytes, minus a margin for the writes of clients.
+3. Is there enough *free* space now to write a body's pieces before its copies are deleted?
 
-For example, a cluster is to change from whole copies to an erasure code. `lack_of_room` checks:
+A *disk* is a folder in which a node stores bodies. Disks that share hardware fail together, and so
+count as one *drive*. Space is measured in three steps:
 
-1. Are there enough disks and nodes to keep the pieces of a body apart?
-2. Will all bodies fit in the end? This depends on the disks' *capacity*: the bytes of bodies that
-   they store now, plus the free bytes that background work may fill.
-3. Is there enough *free* space to write a body's pieces before its copies are deleted?
-
-The measurements come as a `Room`, the free and the total bytes of a node or disk. They go to
-`change_room` as a `Machine` for each node, which has one number of bytes for each drive.
+    Room       a node's `free_bytes` and `total_bytes`, as the node reports them
+    Machine    a node's bytes divided among its drives: `disks` has one number for each drive
+    Space      for all nodes, a `Machine` of capacities (check 2) and one of free bytes (check 3)
 """
 
 from collections import Counter
@@ -50,10 +50,9 @@ NewRooms = Mapping[str, Room] | None
 
 
 def stored() -> Stored:
-    """Return how many bodies are stored and where, separately for small and for large bodies.
+    """Return the number and total size of the stored bodies, separately for small and large bodies.
 
-    Both parts map a *group* to its *load*. A group is all bodies whose files lie on the same nodes
-    in the same form, and its load is the number and the total size of those bodies.
+    The totals are per *group*: all bodies that have the same copies or pieces on the same nodes.
     """
     large = copy_counts.large_groups()
     small = copy_tally.minus(copy_counts.groups(), large)
@@ -74,24 +73,25 @@ def lack_of_room(
         disk_id: A disk of this node that is to be drained, and so does not count; "" for none.
     """
     plan, stored_bodies = after.piece_plan(), stored()
-    large_fraction = copy_counts.large_share()
+    large_bytes_fraction = copy_counts.large_share()
     needed_bytes = stored_bytes = move_previews.total_load().size_bytes
     if not stored_bytes:
         return ""
-    # First, there must be enough disks and nodes to keep the files of a body apart. The needs of
+    # First, there must be enough drives and nodes to keep the files of a body apart. The needs of
     # the erasure code count only if there are large bodies.
-    missing_disks, missing_nodes = piece_room.lack(plan, is_coded=bool(large_fraction))
+    missing_disks, missing_nodes = piece_room.lack(plan, is_coded=bool(large_bytes_fraction))
     if too_few_message := plan_texts.lack(plan, missing_disks, missing_nodes):
         return too_few_message
     # Second, all bodies must fit once the change is complete.
+    # `to_write` counts the copies and pieces that the change must create, and not just move.
     if before and stored_bodies.to_write(plan).bodies > 0:
-        # The change creates copies or pieces, and does not just move them. So require room for the
-        # data to grow too, but by no more than the cluster could have grown without the change.
+        # Such a change must also leave room for the data to grow by `change_room.GROWTH_SHARE`, or
+        # by less if the cluster is nearly full even without the change.
         needed_bytes = change_room.needed_bytes(
             stored_bytes, _cluster_capacity_bytes(before, rooms)
         )
     space = _measure_space(after, rooms, disk_id)
-    capacity_bytes = change_room.room_bytes(plan, space, large_fraction)
+    capacity_bytes = change_room.room_bytes(plan, space, large_bytes_fraction)
     if capacity_bytes < needed_bytes:
         growth_bytes = needed_bytes - stored_bytes
         for_new = f", and {format_bytes(growth_bytes)} more for new ones" if growth_bytes else ""
@@ -131,7 +131,7 @@ def has_room_for_stored_bodies(inputs: PlanInputs) -> bool:
 def spare_bytes() -> int:
     """Return how many more bytes of bodies fit under the present plan.
 
-    The space that rebuilds leave for the writes of clients does not count.
+    The margin for the writes of clients does not count as spare.
     """
     capacity_bytes = _cluster_capacity_bytes(body_holders.current_inputs())
     stored_bytes = move_previews.total_load().size_bytes
@@ -139,7 +139,7 @@ def spare_bytes() -> int:
 
 
 def nodes_too_full_to_begin(inputs: PlanInputs) -> list[str]:
-    """Return the nodes that are too full to hold a body in its old and its new form at once."""
+    """Return the nodes that are too full to hold a body's old and new files at once."""
     return change_room.nodes_too_full_to_begin(
         inputs.piece_plan(), _measure_space(inputs), stored()
     )
@@ -147,44 +147,48 @@ def nodes_too_full_to_begin(inputs: PlanInputs) -> list[str]:
 
 def _cluster_capacity_bytes(inputs: PlanInputs, joining_rooms: NewRooms = None) -> int:
     """Return how many bytes of bodies fit in all under the plan for these inputs."""
-    plan, large_fraction = inputs.piece_plan(), copy_counts.large_share()
-    return change_room.room_bytes(plan, _measure_space(inputs, joining_rooms), large_fraction)
+    plan, large_bytes_fraction = inputs.piece_plan(), copy_counts.large_share()
+    return change_room.room_bytes(plan, _measure_space(inputs, joining_rooms), large_bytes_fraction)
 
 
 def _measure_space(
     inputs: PlanInputs, joining_rooms: NewRooms = None, drained_disk_id: str = ""
 ) -> Space:
-    """Return each node's capacity, free space and part of the data under the plan for `inputs`."""
+    """Return each node's capacity, free space and part of the data under the plan for `inputs`.
+
+    The drained disk is left out of the capacity only.
+    """
     plan = inputs.piece_plan()
-    k = goal_costs.large_form(plan).k
+    # `k` is the number of files that restore a large body: 1 for copies, more for an erasure code.
+    planned_k = goal_costs.large_form(plan).k
     node_rooms = _rooms_by_node(plan, joining_rooms)
 
-    def free_for_new_form(room: Room) -> int:
-        # Both figures are the free bytes minus a margin for the writes of clients. The margin is
-        # smaller for erasure coding, because coding frees space in the end.
-        return room.rebuild_bytes if k == 1 else room.coding_bytes
+    def free_for_new_files(room: Room) -> int:
+        """Return the free bytes minus the margin for the writes of clients."""
+        # `coding_bytes` has the smaller margin, because erasure coding frees space in the end.
+        return room.rebuild_bytes if planned_k == 1 else room.coding_bytes
 
     free_by_node = {
-        name: replace(room, free_bytes=free_for_new_form(room)) for name, room in node_rooms.items()
+        name: replace(room, free_bytes=free_for_new_files(room))
+        for name, room in node_rooms.items()
     }
-    # Disks (storage folders) on one drive (the hardware) fail together, and so count as one.
     own_drive_rooms = member_room.own_devices().values()
-    free_on_own_drives = [free_for_new_form(room) for room in own_drive_rooms]
+    free_on_own_drives = [free_for_new_files(room) for room in own_drive_rooms]
     capacities = usable(plan, down=(), disk_id=drained_disk_id, new=joining_rooms)
     return Space(
         # The capacity of each drive, which decides whether all bodies fit in the end.
-        usable=[_without_leftovers(machine, k) for machine in capacities],
+        usable=[_without_leftover_files(machine, planned_k) for machine in capacities],
         # The free bytes of each drive, which decide whether the change can begin.
-        free=_free_bytes_per_drive(plan, free_by_node, free_on_own_drives),
+        free=_divide_among_drives(plan, free_by_node, free_on_own_drives),
         # The bytes that the plan puts on each node, for each byte of all bodies.
         shares=move_previews.shares_of(inputs.plan()),
     )
 
 
-def _free_bytes_per_drive(
+def _divide_among_drives(
     plan: PiecePlan, node_rooms: dict[str, Room], own_drive_bytes: Collection[int]
 ) -> list[Machine]:
-    """Return the nodes of a plan, each with its free bytes divided among its drives.
+    """Return the nodes of a plan, each with its `Room.free_bytes` divided among its drives.
 
     A node reports only the sum for all its drives, so the division is an estimate.
 
@@ -197,22 +201,23 @@ def _free_bytes_per_drive(
     return piece_room.with_disks(estimated, identity.load().node_id, own_drive_bytes)
 
 
-def _without_leftovers(machine: Machine, planned_k: int) -> Machine:
-    """Return a node with its capacity reduced by the files that an abandoned change has left there.
+def _without_leftover_files(machine: Machine, planned_k: int) -> Machine:
+    """Return a node with its capacity reduced by the files that the plan has no use for.
 
-    This applies only to a *waiting* node: a new node that gets no bodies until the cluster has
-    found room for the change that includes the node. Such a node may have files of another form
-    than `planned_k`, and those take space until the new change is complete. All disks of the node
-    are reduced by the same fraction.
+    For example, a node joins, and the cluster begins to convert its bodies to another erasure code.
+    The conversion runs out of space, so the cluster goes back to a plan without that node. The node
+    is then one of the `waiting_nodes`, which get no bodies, but it may still have pieces. Those
+    whose `k` differs from `planned_k` take space until the planned change is complete.
+
+    All drives of the node shrink by the same fraction. A node that is not waiting is unchanged.
     """
     name = machine.node_id
     if name not in body_holders.current_inputs().waiting_nodes:
         return machine
-    # `counts_in` tells for each form how many files of one body each node has. A file of the form
-    # `other_k` has 1/`other_k` of its body's size.
+    # `counts_in` gives {k: {node: files per body}}. Each such file has 1/k of its body's size.
     leftover_bytes = sum(
-        load.size_bytes * files_by_node.get(name, 0) // other_k
-        for group, load in copy_counts.large_groups().items()
+        totals.size_bytes * files_by_node.get(name, 0) // other_k
+        for group, totals in copy_counts.large_groups().items()
         for other_k, files_by_node in holdings.counts_in(group).items()
         if other_k != planned_k
     )
@@ -223,14 +228,15 @@ def _without_leftovers(machine: Machine, planned_k: int) -> Machine:
 def _rooms_by_node(plan: PiecePlan, joining_rooms: NewRooms) -> dict[str, Room]:
     """Return the space of each node of a plan, from `joining_rooms` or else as reported.
 
-    A node that has announced its disks, but has not reported its free space yet, counts as full.
-    A node that has done neither counts as having unlimited space.
+    A node with drives that has not reported its free space yet counts as full. A node that has
+    announced no drives either counts as having unlimited space.
     """
     rooms = {}
     for machine in plan.machines:
         joining_room = (joining_rooms or {}).get(machine.node_id)
         room = joining_room or member_room.room_of(machine.node_id)
-        # `room_of` gives `UNLIMITED` for a node that has not reported.
+        # In a plan, `machine.disks` has the total size of each drive that the node has announced.
+        # `room_of` gives `UNLIMITED` for a node that has not reported its free space.
         if machine.disks and room == UNLIMITED:
             room = Room(free_bytes=0, total_bytes=sum(machine.disks))
         rooms[machine.node_id] = room
@@ -240,11 +246,10 @@ def _rooms_by_node(plan: PiecePlan, joining_rooms: NewRooms) -> dict[str, Room]:
 def usable(
     plan: PiecePlan, down: Collection[str], disk_id: str, new: NewRooms = None
 ) -> list[Machine]:
-    """Return each node with the capacity of its disks for bodies.
+    """Return each node with the capacity of each of its drives.
 
-    The capacity is the bytes of bodies that a disk stores now, plus `Room.rebuild_bytes`: the free
-    bytes minus a margin for the writes of clients. This node's disks are measured one by one. For
-    another node only the total is known.
+    This node's drives are measured one by one. For another node, the total is known, and its
+    division among the drives is estimated.
 
     Args:
         down: The nodes to leave out of the result.
@@ -254,32 +259,38 @@ def usable(
     groups = copy_counts.groups()
     node_rooms = _rooms_by_node(plan, new)
     rooms_if_empty = {}
-    # `working_disks` has the number of working disks by the node's name.
+    # The keys of `working_disks` are the names of the nodes.
     for name in plan.working_disks.keys() - down:
+        # `rebuild_bytes` is the free bytes minus the margin for the writes of clients.
         capacity_bytes = node_rooms[name].rebuild_bytes + copy_tally.bytes_on(groups, name)
-        # Describe the node as empty, so that `_free_bytes_per_drive` divides its whole capacity.
+        # A node's capacity is what would be free if the node stored no bodies.
         rooms_if_empty[name] = Room(free_bytes=capacity_bytes, total_bytes=capacity_bytes)
-    own_drives = _own_drive_capacities(disk_id)
-    # A node that stores its bodies at an S3 endpoint has unlimited space, whatever its drives.
-    is_unlimited = member_room.own_room() == UNLIMITED
-    return _free_bytes_per_drive(plan, rooms_if_empty, () if is_unlimited else own_drives)
+    own_drive_capacities = _own_drive_capacities(disk_id)
+    # This node may be set up to keep its bodies in an external S3 store. Its drives then set no
+    # limit, so their measured capacities are not used.
+    uses_external_store = member_room.own_room() == UNLIMITED
+    return _divide_among_drives(
+        plan, rooms_if_empty, () if uses_external_store else own_drive_capacities
+    )
 
 
 def _own_drive_capacities(drained_disk_id: str) -> list[int]:
     """Return the capacity for bodies of each of this node's drives, leaving one disk out.
 
-    A disk is a folder in which the node stores bodies. Several disks may share a file system, which
-    `disk.device` identifies, and whose free space must count only once. Several file systems may in
-    turn share a drive (the hardware).
+    A drive may have several file systems, and a file system several disks. The free space of a file
+    system, which `disk.device` identifies, must count only once.
     """
     in_use = (d for d in disk_list.all_disks() if d.is_working and d.use == DiskUse.IN_USE)
-    staying = [disk for disk in in_use if disk.id != drained_disk_id]
+    staying_disks = [disk for disk in in_use if disk.id != drained_disk_id]
     # Begin with the free bytes of each file system that stays. Then add the bodies of all disks on
     # it, even of a disk that is left out, because moving those away frees their space there.
-    capacity = Counter({disk.device: member_room.room_on(disk).rebuild_bytes for disk in staying})
+    capacity_by_file_system = Counter(
+        {disk.device: member_room.room_on(disk).rebuild_bytes for disk in staying_disks}
+    )
     for disk in disk_list.all_disks():
-        if disk.is_working and disk.device in capacity:
-            capacity[disk.device] += body_locations.contents_of(disk.id).size_bytes
+        if disk.is_working and disk.device in capacity_by_file_system:
+            capacity_by_file_system[disk.device] += body_locations.contents_of(disk.id).size_bytes
     return [
-        sum_by_file_system(disks, lambda disk: capacity[disk.device]) for disks in by_drive(staying)
+        sum_by_file_system(disks, lambda disk: capacity_by_file_system[disk.device])
+        for disks in by_drive(staying_disks)
     ]

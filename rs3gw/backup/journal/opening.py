@@ -44,8 +44,8 @@ from rs3gw.storage.disks import disk_list
 from rs3gw.storage.disks.body_folders import disk_folder
 
 logger = logging.getLogger(__name__)
-# More changes than a node can make in a second. `position_after` also uses this number as a safety
-# gap, because a database is never this many changes ahead of its journal.
+# More changes than a node can make in a second. It is also more changes than ever wait to be
+# journaled, so `position_after` uses the same number as a safety gap.
 POSITIONS_PER_SECOND = 2**24
 
 
@@ -99,6 +99,7 @@ def give_up_backups() -> None:
 
     Call this if the database may not be the one that those backups and their journal belong to,
     or if the backups will not be kept current. The triggers stay; call `end` to remove them.
+    If no backup is recorded, nothing changes.
     """
     # `index_copies` is the node's record of its backups. `copies` has them by the ID of their disk.
     backup_state = index_copies.load()
@@ -147,9 +148,9 @@ def resume(state: JournalState) -> None:
         # The disks have changes beyond the database's newest note.
         stop_at_older_database(state)
         return
-    # Normally, continue at the newest note up to `end_on_disks`. If the disks with the newest
-    # records are missing, all those notes may have been deleted as already journaled. Then continue
-    # at the database's newest note, which no disk has reached, so no disk becomes a holder.
+    # Normally, continue at the newest note up to `end_on_disks`. There may be no such note (0):
+    # notes are deleted once they are journaled, and the disks that got them may now be missing.
+    # Then continue at the database's newest note. No disk has reached it, so none becomes a holder.
     position = notes.last_position(highest=end_on_disks) or notes.last_position()
 
     # Step 2: Make a holder of each disk that has, or can be given, all records up to `position`.
@@ -165,8 +166,8 @@ def resume(state: JournalState) -> None:
         chains = Chains(backup_position, records_of_all_disks)
         is_complete = _copy_missing_records(disk, journal, chains, position)
         if is_complete:
-            # A new value of `cut`, whatever its text, makes each process begin a new segment on
-            # this disk.
+            # `cut` is an arbitrary marker text. Whenever it changes, each process begins a new
+            # segment on this disk.
             holders[disk.id] = Holder(since=backup_position, cut=f"start {clock.now_ms()}")
     # A position of 0 means that the database has no note at all, so there is nothing to continue.
     state.reset(Phase.ON if position else Phase.OFF, position)

@@ -27,10 +27,12 @@ def from_member(sha256: str, size_bytes: int) -> bool:
         and planners.code_for(size_bytes) == 1
         # This node does not have the body yet.
         and not stored_bodies.is_here(sha256, size_bytes)
+        # The cluster does not already have the body safely as erasure-coded pieces.
         and not (
-            # No copy is needed if the body already has erasure-coded pieces in the cluster,
+            # The body has pieces.
             coded_counts.groups_of(body_as_list)
-            # and can be restored from nodes that are up and are not suspected of having lost files.
+            # The body is as safe as 1 whole copy, which means that it can be restored. Only nodes
+            # that are up, and are not suspected of having lost files, count.
             and coded_counts.are_as_safe_as(body_as_list, 1)
         )
         # Without room, this node applies the write without the body. The next member that has room

@@ -83,7 +83,7 @@ _ADD_VERSION = (
 _ADD_FOLDER = "INSERT INTO unread_folders VALUES (?, ?, ?)"
 _NEXT_FOLDERS = "SELECT rowid, * FROM unread_folders ORDER BY rowid DESC LIMIT ?"
 # The keys that `update_old_catalog` reads again: those with an unreadable version, and those with
-# a remark (a note for the operator) of the given kind.
+# a `LEFTOVER` remark, which tells the operator that a few drives still have a deleted version.
 _MISJUDGED_KEYS = (
     "SELECT bucket, key FROM remarks WHERE kind = ? "
     "UNION SELECT bucket, key FROM versions WHERE version_id = ''"
@@ -199,8 +199,8 @@ def update_old_catalog(volume: Volume, say: Callable[[str], None]) -> None:
             for bucket, key in keys:
                 folder = os.fsencode(xl_meta.folder_of(key))
                 # The catalog does not say which set has the key, so queue the folder on all sets.
-                places = ((number, bucket, folder) for number in range(len(volume.sets)))
-                database.executemany(_ADD_FOLDER, places)
+                queue_rows = ((number, bucket, folder) for number in range(len(volume.sets)))
+                database.executemany(_ADD_FOLDER, queue_rows)
         say(f"reading again what 0.5.0 took for deleted or damaged; keys: {len(keys):,}")
         _read_queued_folders(database, volume, say)
     _publish_draft()
@@ -246,7 +246,7 @@ def _read_queued_folders(
     # A draft from `update_old_catalog` still has the old format number, and is up to date only now.
     state.format = minio_catalog.FORMAT
     # If too many drives of a set are missing, the scan may have overlooked whole objects. In that
-    # case, record which drives were missing.
+    # case, record the missing drives as `hiding_drives`: drives that may hide objects.
     state.hiding_drives = sorted(volume.absent) if volume.may_hide_objects else []
     with database:
         minio_catalog.write_state(database, state)
@@ -277,7 +277,7 @@ def _publish_draft() -> None:
 
 
 def _open_draft(volume: Volume, before: traces.Traces) -> sqlite3.Connection:
-    """Return the draft of an interrupted scan of the same drives, or else a new one."""
+    """Return the draft of an interrupted scan of the same drives, or else a new draft."""
     file = _draft_path()
     database = sqlite3.connect(file)
     with suppress(sqlite3.Error, ValueError, msgspec.DecodeError):
@@ -337,7 +337,7 @@ def _folders_and_links(drive: str) -> list[str]:
 
 @dataclass(slots=True)
 class _Rows:
-    """What one process has found in its share of a batch of folders.
+    """The catalog rows that one process has found in its share of a batch of folders.
 
     Attributes:
         versions: The rows for `_ADD_VERSION`.

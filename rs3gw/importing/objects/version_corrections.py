@@ -10,14 +10,13 @@ After objects were copied from MinIO's drives, a job verifies the copies and cal
 All three *rewrite* the version's `Entry`, its metadata: they store it again with the same ID, date,
 tags, access list and locks. Replication carries the rewrite to the other nodes and regions.
 
-For example, a key has the versions v1, v2 and v3, and v2 is wrong. A write makes its version the
-current one, whatever its timestamp, so rewriting only v2 would hide v3. Therefore `_rewrite` writes
-the corrected v2 and then the unchanged v3, in one transaction.
+Suppose a key has the versions v1, v2 and v3, and v2 is wrong. The rewrite keeps their order:
 
-Timestamps (`hlc`) decide between concurrent writes, of which the later wins. Suppose that a client
-has meanwhile written v4 on a node that could not be reached. So that v4 still wins, v2 and v3 get
-their old timestamps plus one, and not the present time. That also gives the right bytes to a read
-of the bucket as of an earlier time.
+- A write supersedes the writes that its node already knows, so rewriting only v2 would make v2 the
+  current version. Therefore the corrected v2 and then the unchanged v3 are written together.
+- Between concurrent writes, the later timestamp (`hlc`) wins. A client may have written v4 on a
+  node that could not be reached. So that v4 still wins, v2 and v3 get their old timestamps plus
+  one, and not the present time. A read of the bucket as of a past time then gets the right bytes.
 """
 
 from collections.abc import Callable, Mapping
@@ -40,7 +39,7 @@ from rs3gw.storage.models import Bucket
 def fetch_again(
     source: Source, listed: ListedVersion, bucket: Bucket, stored: Entry, transfer: Transfer
 ) -> None:
-    """Replace the bytes of a stored version with those of the version `listed` at the source.
+    """Replace the bytes of a stored version with the bytes of the original at the source.
 
     The stored version keeps its metadata and encryption, and loses its additional S3 checksums,
     such as a CRC32. If a client has meanwhile deleted or overwritten the version, the version is
@@ -53,8 +52,8 @@ def fetch_again(
         transfer: Limits the bandwidth and the disk space that the fetch may use, and can abort it.
     """
 
-    # `import_version` downloads the bytes and calls `save_download`. That function calls
-    # `_rewrite`, which reads the version's entry anew and changes it with `with_fetched_bytes`.
+    # The order of calls is: `import_version` (at the end) downloads the bytes, `save_download`
+    # starts the rewrite, and `with_fetched_bytes` changes the entry inside the transaction.
     def save_download(_: SourceObject, fetched: Entry, inline: bytes | None) -> None:
         """Rewrite the stored version with the fetched bytes.
 
