@@ -9,9 +9,12 @@ then finishes in one of two ways:
 - Otherwise it calls `await_confirmation`. The node is then *unconfirmed*: it serves reads, but
   deletes nothing and sends nothing to other servers until an operator confirms it.
 
-The disks may have object files that the restored database does not know, and these must not be
-deleted as garbage. A *blind period* is the time span from which a disk may have such files. Both
-ways end with `unknown_report.plan_search`, which schedules a search for these files.
+Either way, the disks may have object files that the restored database does not know, and these must
+not be deleted as garbage. For example, a file from 10:05 is unknown to a database that ends at
+10:00. The node records such a time span as a *blind period* of the disk, and
+`unknown_report.plan_search` schedules a search for the files from that period.
+
+In imported names, the "index" is the database, and a "copy" is a backup of it on one disk.
 """
 
 from cluster import selectors as cluster
@@ -40,8 +43,8 @@ def continue_journal(end: int) -> None:
     # Jump far ahead of any position that the lost database has reached. That database is then
     # recognised as older if it is ever put back.
     next_position = opening.position_after(end)
-    # Empty the queue, and insert a placeholder at each of the two positions. The journal resumes
-    # reading at the first, and the IDs of new notes count on from the second.
+    # Replace all notes by two empty ones. The journal resumes reading after the note at `end`, and
+    # the note at `next_position` makes the IDs of new notes count on from there.
     notes.set_positions(end, next_position)
 
 
@@ -59,15 +62,16 @@ def go_on(state: State, link: JournalLink) -> None:
         # Drop the cached listings of what the backup on this disk contains.
         copy_writing.delete_catalogs(disk.id)
         if disk.id in state.copies:
-            # Keep this disk's backup trusted: its entry must agree with the disk on when the disk
-            # last came back after an absence.
+            # `returned_ms` is when the disk last came back after an absence. A backup is trusted
+            # only while its entry has the same value as the disk. The recovery has just created
+            # this entry, without that value.
             state.copies[disk.id].returned_ms = disk.returned_ms
         elif disk.has_marker and disk.id not in link.working_disks:
             # The disk has been in use (`has_marker`), but did not work when the backup was made. It
             # may have unknown files of any age, so its blind period is all of the past.
             blind_periods.record_used_disk(disk.id)
-    # Record that the database (the "index") is complete up to now, so the recovery adds no blind
-    # period. Only the periods that were open at the time of the backup carry over.
+    # Record that the database is complete up to now, so the recovery adds no blind period.
+    # Only the periods that were open at the time of the backup carry over.
     blind_periods.record_whole_index(link.blind_periods)
     index_copies.save(state)
     # Before its next write, the journal must find out from the disks where it ends.
@@ -88,22 +92,28 @@ def await_confirmation(state: State, doubt: str, last_position: int) -> None:
         last_position: The journal's highest position on any disk. The database is set to this
             position, so that the next start does not find the journal newer than the database.
     """
-    # These rows say which generation number each disk should have, and are as old as the backup.
+    # To detect an outdated database, the node writes a rising number (a stamp) to each disk, and
+    # keeps the expected numbers in these rows. The restored rows are outdated, so the disks would
+    # look newer than the database. `note_recovery` below writes their replacement.
     DiskStamp.objects.all().delete()
     # Empty the journal's queue of notes, and let their IDs count on from this position.
     notes.set_positions(last_position)
-    # From now on, no backup that is on the disks counts as newer than the database.
+    # From now on, no stamp or backup that is on the disks counts as newer than the database.
     newer_index.note_recovery()
     index_copies.save(state)
     reason = f"It was recovered from its disks, and may lack its last changes. {doubt}"
     node_confirmation.mark_unconfirmed(reason=reason)
     _forget_former_nodes_if_alone()
-    # Because the node is now marked as restored, this records all of the past as a blind period.
+    # This must follow `mark_unconfirmed`, whose mark says that the database was restored. The
+    # blind period is then all of the past.
     unknown_report.plan_search()
 
 
 def _forget_former_nodes_if_alone() -> None:
-    """If the cluster has no other nodes now, forget its former nodes and their addresses."""
+    """If the cluster has no other nodes now, forget its former nodes and their addresses.
+
+    A former node that comes back is then refused, like any removed node.
+    """
     # The cached list of nodes may be from before the restore.
     cluster.invalidate_cache()
     if not cluster.has_other_members():

@@ -16,13 +16,22 @@ Suppose that a body belongs on nodes A and B, and that this node, A, has lost it
 4. `_Changes.save` writes all this. Workers carry out the item later.
 5. When the body is counted again, A has its copy. The step is now "keep", and the item is removed.
 
-This module chooses no steps. It chooses only an item's job, disk, priority and due time. For that
-it reads `body.facts`, which is what the database said before this count, and the verdict's
-`decision`, which has three parts:
+The steps that matter here are:
 
-- `decision.body`: the body's present state;
-- `decision.present`: the files that exist;
-- `decision.wanted`: the files that should exist.
+- fetch: download or compute a file that this node lacks;
+- check: read a file to find damage;
+- move: take a file to another disk of this node;
+- send: hand the files to other nodes, because this node leaves the region;
+- drop: remove a spare file of a body that is in use;
+- wait: postpone a drop until other nodes have fetched their files;
+- delete: remove the files of an unused body.
+
+This module chooses no steps. It chooses only an item's disk and priority (`_Changes.queue`), its
+job (`_Changes._choose_job`) and its due time (`_delay_seconds`). It has two inputs for that:
+
+- `body.facts` is what the database said before this count, including the body's old item.
+- The verdict's `decision` describes the present: the body's state (`decision.body`), the files that
+  exist (`decision.present`), and the files that should exist (`decision.wanted`).
 """
 
 import secrets
@@ -63,9 +72,10 @@ REPORTED_CHANGES_MAX = 250_000
 # probably still bringing the body, its index entry, or the report of its copies.
 HEAD_START_SECONDS = 10.0
 # For how many seconds a node waits when another node is first in line to erasure-code a body, or to
-# read the body's pieces back as a check. After that the node does the work itself.
+# verify the new pieces before a drop. After that the node does the work itself.
 OTHERS_TURN_SECONDS = 30.0
 
+# The SQL statements for `_Changes.count`.
 # A row of `RegionBody` is the count of one body: which nodes have which of its files.
 _COUNT_COLUMNS = ("size_bytes", "since_ms", *Count._fields)
 _SAVE_COUNT = (
@@ -86,6 +96,8 @@ _ADD_TO_GROUP = (
 _DELETE_GROUP = "DELETE FROM replication_copygroup WHERE nodes = %s AND bodies = 0"
 # A row of `BodyReport` has changes of this node's own files, which the other members read.
 _TRIM_REPORTS = "DELETE FROM replication_bodyreport WHERE position < %s"
+
+# The SQL statements for `_Changes.queue`.
 # `HealingItem` is the repair queue, and an item's `kind` is its step. `is_requested` means that an
 # error (such as a failed read) or a job has asked for the step, and not the census itself.
 # This condition matches an item only if it is still as the census has read it. An error may have
@@ -101,7 +113,7 @@ _RETRY_ITEM = (
     "UPDATE replication_healingitem SET next_attempt_at = %s WHERE id = %s AND attempts > 0"
 )
 # Makes an item due that has never been tried, and that is delayed beyond a given time.
-_END_WAIT = (
+_END_DELAY = (
     "UPDATE replication_healingitem SET next_attempt_at = %s "
     "WHERE id = %s AND attempts = 0 AND next_attempt_at > %s"
 )
@@ -110,14 +122,13 @@ _INSERT_ITEM = (
     "live_copies, next_attempt_at, created_at, damaged_files, attempts, last_error) "
     "VALUES (%s, %s, %s, %s, %s, %s, %s, %s, %s, %s, 0, '') ON CONFLICT (sha256) DO NOTHING"
 )
-# A *drop* is the step that removes a spare file of a body in use. It first *marks* the file, so
-# that no other node relies on the file. This statement removes all marks of one body. Its two
-# parameters are the bounds between which the names of all files of that body sort.
+# A drop first *marks* its file, so that no other node relies on the file. This statement removes
+# all marks of one body. The names of the body's files sort between the two parameters.
 UNMARK = "DELETE FROM replication_dropmark WHERE sha256 BETWEEN %s AND %s"
 # The next two statements close the record of a damaged body: as repaired, or as no longer needed.
 _OPEN_DAMAGE = "WHERE sha256 = %s AND repaired_at IS NULL"
-_REPAIRED = f"UPDATE replication_damagedbody SET repaired_at = %s {_OPEN_DAMAGE}"  # noqa: S608
-_NOT_NEEDED = f"UPDATE replication_damagedbody SET is_needed = FALSE {_OPEN_DAMAGE}"  # noqa: S608
+_CLOSE_DAMAGE_AS_REPAIRED = f"UPDATE replication_damagedbody SET repaired_at = %s {_OPEN_DAMAGE}"  # noqa: S608
+_CLOSE_DAMAGE_AS_UNNEEDED = f"UPDATE replication_damagedbody SET is_needed = FALSE {_OPEN_DAMAGE}"  # noqa: S608
 
 
 class _ItemFields(NamedTuple):
@@ -174,15 +185,15 @@ class _Changes:
         self._now, self._now_ms = clock.utcnow(), clock.now_ms()
         # For each SQL statement, the rows of parameters to run it with. The statements run in the
         # order of these keys, and an item must be deleted before its successor is inserted.
-        self._rows: dict[str, list[tuple[Any, ...]]] = defaultdict(list, {_DELETE_ITEM: []})
+        self._sql_params: dict[str, list[tuple[Any, ...]]] = defaultdict(list, {_DELETE_ITEM: []})
         # The sizes of the needed bodies that join, and that leave, each group of nodes. The key is
         # the group's node names, separated by spaces.
-        self._joining: dict[str, list[int]] = defaultdict(list)
-        self._leaving: dict[str, list[int]] = defaultdict(list)
+        self._joining_sizes: dict[str, list[int]] = defaultdict(list)
+        self._leaving_sizes: dict[str, list[int]] = defaultdict(list)
         # For each job, the number and the size of the bodies that it has finished.
         self._done_by_job: dict[int, Load] = defaultdict(Load)
         # This node's changed files by the body's hash, and whether it has lost a needed file.
-        self._report: dict[str, holdings.Report] = {}
+        self._own_file_changes: dict[str, holdings.Report] = {}
         self._reports_loss = False
         # For each body whose count is removed, the time at which its object was deleted. With these
         # times, `deleted_bodies` later tells leftover files from lost data.
@@ -202,20 +213,22 @@ class _Changes:
             # `since_ms` says since when the body has been in its present condition, such as unused
             # or short of copies.
             since_ms = body.since_ms if verdict.keeps_time else self._now_ms
-            self._rows[_SAVE_COUNT].append((body.sha256, body.size_bytes, since_ms, *new))
+            self._sql_params[_SAVE_COUNT].append((body.sha256, body.size_bytes, since_ms, *new))
         else:
-            self._rows[_DELETE_COUNT].append((body.sha256,))
+            self._sql_params[_DELETE_COUNT].append((body.sha256,))
             # `had_object` says that an object has referred to the body at some time.
             if old and old.had_object:
                 # A body that was already unneeded lost its object when the old count began.
                 self._deleted_ms[body.sha256] = self._now_ms if old.is_needed else body.since_ms
         if old and old.is_needed:
-            self._leaving[old.nodes].append(body.counted_bytes)
+            self._leaving_sizes[old.nodes].append(body.counted_bytes)
         if new and new.is_needed:
-            self._joining[new.nodes].append(body.size_bytes)
+            self._joining_sizes[new.nodes].append(body.size_bytes)
         # `own_files` is None unless this node's files of the body have changed.
         if verdict.own_files is not None:
-            self._report[body.sha256] = holdings.to_report(body.size_bytes, verdict.own_files)
+            self._own_file_changes[body.sha256] = holdings.to_report(
+                body.size_bytes, verdict.own_files
+            )
             self._reports_loss |= verdict.is_loss
 
     def queue(self, body: Body, verdict: Verdict, for_job: int) -> None:
@@ -231,18 +244,18 @@ class _Changes:
         decision, step, old_item = verdict.decision, verdict.step, body.facts.item
         # A drop's mark is obsolete once this node has no usable file of the body (`present.here`).
         if body.facts.is_marked and not decision.present.here:
-            self._rows[UNMARK].append(pieces.name_range(body.sha256))
+            self._sql_params[UNMARK].append(pieces.name_range(body.sha256))
 
-        step_job = self._job_of_step(body, decision, step, for_job)
-        # A wait postpones a drop until other nodes have fetched their files. That is no work, so a
-        # wait gets an item only to keep its job from taking the body for done.
+        step_job = self._choose_job(body, decision, step, for_job)
+        # A wait is no work. It gets an item only to keep its job from taking the body for done.
         is_wait_without_job = step is Step.WAIT and step_job == NO_JOB
         needs_item = step not in STEPS_WITHOUT_WORK and not is_wait_without_job
 
-        # The body is done for each job that has dealt with it, except the job that keeps an item.
-        jobs_so_far = {for_job, old_item.job if old_item else NO_JOB}
-        job_with_item = step_job if needs_item else NO_JOB
-        for job in jobs_so_far - {NO_JOB, job_with_item}:
+        # Add the body to the progress of each job that has dealt with it and keeps no item for it.
+        # For example, a refill is done with a body when its fetch has turned into "keep".
+        involved_jobs = {for_job, old_item.job if old_item else NO_JOB}
+        unfinished_job = step_job if needs_item else NO_JOB
+        for job in involved_jobs - {NO_JOB, unfinished_job}:
             self._done_by_job[job] = self._done_by_job[job].plus(Load(1, body.size_bytes))
         if not old_item and not needs_item:
             return
@@ -272,45 +285,49 @@ class _Changes:
         if needs_item:
             due_at = self._now + timedelta(seconds=_delay_seconds(body, decision, step, step_job))
             first_columns = body.sha256, body.size_bytes, step.value, is_requested
-            # Only a check, which reads files to find damage, inherits the list of damaged files.
+            # Only a check inherits the list of damaged files.
             damaged_files = old_item.damaged_files if old_item and step is Step.CHECK else None
-            self._rows[_INSERT_ITEM].append(
+            self._sql_params[_INSERT_ITEM].append(
                 (*first_columns, disk, step_job, priority, due_at, self._now, damaged_files)
             )
 
-    def _job_of_step(self, body: Body, decision: Decision, step: Step, for_job: int) -> int:
+    def _choose_job(self, body: Body, decision: Decision, step: Step, for_job: int) -> int:
         """Return the ID of the job that a body's next step belongs to, or `NO_JOB`.
 
-        Most steps belong to the open job that exists for their kind of work:
+        A step belongs to the first of these jobs that exists:
 
-        - A send, which hands a file to another node, belongs to the `DRAIN` job of a leaving node.
-        - A move, which takes a file to another disk, belongs to the `UNLOAD` job that empties the
-          step's disk.
-        - Another step, such as a fetch, belongs to the `REFILL` job that restores the files of the
-          step's disk after a failure.
+        1. The open job for the step's kind of work:
 
-        Without such a job, a step falls back on `for_job` (a send does not), and then on the job of
-        the body's old item. The code first deals with the exceptions to these rules.
+           - for a send, the `DRAIN` job of this leaving node;
+           - for a move, the `UNLOAD` job that empties the step's disk;
+           - for other steps, the `REFILL` job that restores the files of the step's failed disk.
+
+        2. `for_job`, unless the step is a send.
+        3. The job of the body's old item (`inherited_job`), with two exceptions:
+
+           - The job of a move passes to no other step, because the move may have been cancelled.
+           - A paused or ended job carries out no items, so it loses the fetches that cannot wait.
+
+        Three steps never join a job. They skip 1 and 2, and can only stay in the inherited job:
+
+        - a delete or a check, which stays only if the old item had the same step;
+        - a requested fetch of a body of which this node has no whole copy.
         """
         old_item = body.facts.item
         inherited_job = old_item.job if old_item else NO_JOB
         if old_item and old_item.kind == Step.MOVE and step is not Step.MOVE:
-            # Another step does not inherit the job of a move, which may have been cancelled.
             inherited_job = NO_JOB
-        # A delete (of an unused body) or a check never joins a job. It only stays in the job under
-        # which the same step was queued already.
         if step in (Step.DELETE, Step.CHECK):
             return inherited_job if old_item and old_item.kind == step else NO_JOB
-        # The items of a paused or ended job are not carried out, so some fetches must leave it.
         is_job_stopped = inherited_job != NO_JOB and inherited_job not in self._running_jobs
         if old_item and is_job_stopped and _must_leave_stopped_job(old_item, decision, step):
             inherited_job = NO_JOB
-        # A requested fetch joins no new job either, if this node has no whole copy (`NOWHERE`).
+        # `place` says where this node has a whole copy.
         is_requested_fetch = step is Step.FETCH and decision.body.requested is Step.FETCH
         if is_requested_fetch and decision.body.place is Place.NOWHERE:
             return inherited_job
 
-        # The normal rules follow. `view.jobs` has the ID of each open job by its kind and its disk.
+        # `view.jobs` has the ID of each open job by its kind and its disk.
         if step is Step.SEND:
             return self._view.jobs.get((JobKind.DRAIN, ""), inherited_job)
         job_kind = JobKind.UNLOAD if step is Step.MOVE else JobKind.REFILL
@@ -326,17 +343,20 @@ class _Changes:
     def _update_item(self, body: Body, decision: Decision, fields: _ItemFields) -> None:
         """Update a queue item whose step stays the same, and make the item due sooner if useful.
 
-        A failed item is retried at once if a node has got new files of the body, or if the body has
-        damaged files and nothing uses it any more. A delayed fetch stops waiting if the reason for
-        the delay has gone, or if the body has lost a copy.
+        The item becomes due now in these cases:
+
+        - It has failed, and a node has got new files of the body since the last count.
+        - It has failed, lists damaged files, and nothing uses the body any more. The list comes
+          from a check, and the check of an unused body ends even if the damage remains.
+        - It is a delayed fetch, and the reason for the delay has gone or the body has lost a copy.
         """
         item = body.facts.item
         assert item is not None
         if fields != (item.disk, item.job, item.live_copies):
-            self._rows[_UPDATE_ITEM].append((*fields, *_as_read(item)))
+            self._sql_params[_UPDATE_ITEM].append((*fields, *_unchanged_parameters(item)))
         is_damaged_and_unused = item.damaged_files and decision.body.use is Use.UNUSED
         if _has_new_files(body, decision) or is_damaged_and_unused:
-            self._rows[_RETRY_ITEM].append((self._now, item.id))
+            self._sql_params[_RETRY_ITEM].append((self._now, item.id))
 
         # The rest ends the long delay that `_delay_seconds` may have given to a fetch. There is no
         # such delay for a fetch that has been taken up (it has a `disk`), nor for a *plain* body:
@@ -349,7 +369,7 @@ class _Changes:
         if has_lost_copy or not has_reason_to_wait:
             # Make the item due now, unless it is due within `HEAD_START_SECONDS` anyway.
             soon = self._now + timedelta(seconds=HEAD_START_SECONDS)
-            self._rows[_END_WAIT].append((self._now, item.id, soon))
+            self._sql_params[_END_DELAY].append((self._now, item.id, soon))
 
     def _delete_item(self, body: Body, decision: Decision, step: Step) -> None:
         """Remove a body's queue item, because the body's next step has changed to `step`.
@@ -360,44 +380,47 @@ class _Changes:
         """
         item = body.facts.item
         assert item is not None
-        self._rows[_DELETE_ITEM].append(_as_read(item))
+        self._sql_params[_DELETE_ITEM].append(_unchanged_parameters(item))
         # `place` says where this node has a whole copy. The `COUNTED_PLACES` are the database and
         # the working disks.
         if item.kind == Step.FETCH and decision.body.place in COUNTED_PLACES:
-            self._rows[_REPAIRED].append((self._now, body.sha256))
+            self._sql_params[_CLOSE_DAMAGE_AS_REPAIRED].append((self._now, body.sha256))
         elif item.kind == Step.FETCH and step is not Step.CHECK:
-            self._rows[_NOT_NEEDED].append((body.sha256,))
+            self._sql_params[_CLOSE_DAMAGE_AS_UNNEEDED].append((body.sha256,))
 
     def save(self) -> None:
         """Write all collected changes in one transaction; do nothing if there are none."""
-        for nodes in sorted(self._joining.keys() | self._leaving.keys()):
+        for nodes in sorted(self._joining_sizes.keys() | self._leaving_sizes.keys()):
             # The four totals of the joining bodies, minus those of the leaving bodies.
             change = map(
-                sub, _totals(self._joining[nodes]), _totals(self._leaving[nodes]), strict=True
+                sub,
+                _group_totals(self._joining_sizes[nodes]),
+                _group_totals(self._leaving_sizes[nodes]),
+                strict=True,
             )
-            self._rows[_ADD_TO_GROUP].append((nodes, *change))
-            self._rows[_DELETE_GROUP].append((nodes,))
-        if self._done_by_job or any(self._rows.values()):
+            self._sql_params[_ADD_TO_GROUP].append((nodes, *change))
+            self._sql_params[_DELETE_GROUP].append((nodes,))
+        if self._done_by_job or any(self._sql_params.values()):
             # `commit.run` calls the function in a database transaction.
             commit.run(self._write)
 
     def _write(self) -> None:
         """Execute the collected statements, and append a report of this node's changed files."""
-        for statement, rows in self._rows.items():
+        for statement, rows in self._sql_params.items():
             database.execute_many(statement, rows)
         deleted_bodies.remember(self._deleted_ms)
         for job, load in self._done_by_job.items():
             body_queue.add_to_job(job, "done", load.bodies, load.size_bytes)
-        if self._report:
+        if self._own_file_changes:
             # A report's `position` is the number of all changes that this node has reported so far.
             # `loss_position` is the position of the last report with a lost file. The random token
             # lets a reader notice that a restored database has used a position again.
             position, _, loss_position = member_tables.newest_report()
-            position += len(self._report)
+            position += len(self._own_file_changes)
             BodyReport.objects.create(
                 position=position,
                 token=secrets.token_hex(8),
-                sizes=self._report,
+                sizes=self._own_file_changes,
                 loss_position=position if self._reports_loss else loss_position,
             )
             # `given_up` has the members that failed long ago. They read the reports if they return.
@@ -406,7 +429,7 @@ class _Changes:
             database.execute(_TRIM_REPORTS, (position - kept,))
 
 
-def _as_read(item: Item) -> tuple[int, str, bool]:
+def _unchanged_parameters(item: Item) -> tuple[int, str, bool]:
     """Return the values with which the condition `_UNCHANGED` matches a queue item."""
     return item.id, item.kind, item.is_requested
 
@@ -434,7 +457,7 @@ def _must_leave_stopped_job(item: Item, decision: Decision, step: Step) -> bool:
     return step is Step.FETCH and (item.kind != step or is_at_risk)
 
 
-def _totals(sizes: Sequence[int]) -> tuple[int, int, int, int]:
+def _group_totals(sizes: Sequence[int]) -> tuple[int, int, int, int]:
     """Sum up bodies of the given sizes for the totals of a group of nodes.
 
     Returns:
@@ -466,7 +489,8 @@ def _delay_seconds(body: Body, decision: Decision, step: Step, job: int) -> floa
     # `is_left_to_another` means that another node is first in line for the same work. A marked
     # body does not wait, because its drop has begun already.
     if decision.is_left_to_another and not body.facts.is_marked:
-        # A drop need not wait if the body's pieces have been verified already.
+        # For a drop, that work is to read back the new pieces that replace the dropped files.
+        # `checked_codes` lists the bodies for which this has been done already.
         if step is Step.DROP and checked_codes.among([body.sha256]):
             return 0.0
         return OTHERS_TURN_SECONDS

@@ -87,12 +87,12 @@ def next_items(turn: int) -> list[HealingItem]:
     """
     # This list is never empty, because it always has `NO_JOB`.
     jobs = body_queue.running_jobs()
-    due = partial(body_queue.due, ItemKind.FETCH, WORKER)
+    due_items = partial(body_queue.due, ItemKind.FETCH, WORKER)
     if turn % 2 == 1:
         job = jobs[turn // 2 % len(jobs)]
-        if items := due(jobs=[job]):
+        if items := due_items(jobs=[job]):
             return items
-    return due()
+    return due_items()
 
 
 def has_overdue_writes() -> bool:
@@ -151,19 +151,19 @@ def run(items: Sequence[HealingItem], finish: Callable[[Sequence[HealingItem]], 
     # Take as many items as fit into the limit on undropped bytes together, but at least one.
     running_totals = list(accumulate(item.size_bytes for item in items))
     fitting_count = max(1, bisect(running_totals, _undropped_bytes_max()))
-    # `first_to_prove` cuts the list to what another node reads from a hard disk within seconds, and
-    # `Batch` to what suits the bandwidth limit. With `gives_way=False`, more urgent items do not
-    # interrupt the batch, because its work could not be resumed.
+    # Two more limits shorten the list: `first_to_prove` to what a hard disk reads within seconds,
+    # and `Batch` to what suits the bandwidth limit. With `gives_way=False`, more urgent items do
+    # not interrupt the batch, because its work could not be resumed.
     batch = Batch(first_to_prove(items[:fitting_count]), gives_way=False)
     with body_locks(batch.items) as locked_items:
         # The region may have changed since the items were queued. `still_wanted` returns a fresh
         # `Decision` for each item that is still to be fetched, and postpones the other items.
-        current_state = body_states.current_view()
-        items_to_fetch = body_states.still_wanted(locked_items, current_state)
+        region_view = body_states.current_view()
+        items_to_fetch = body_states.still_wanted(locked_items, region_view)
         items_to_code = {
             item: decision
             for item, decision in items_to_fetch.items()
-            if is_needed(decision, current_state.region)
+            if is_needed(decision, region_view.region)
         }
         # Hand the items that need no coding back to `fetches`, by clearing their column `disk`.
         items_to_download = items_to_fetch.keys() - items_to_code.keys()

@@ -76,7 +76,7 @@ def send_bodies(
         client: The connection to the peer.
         offered: The bodies. Small ones, which are stored in the database, are not sent from here.
         pacing: Has the bandwidth limit, and `must_end`, which says when the transfer has to stop.
-        coding: How the bytes are encoded on the way.
+        coding: How the bytes are encoded for the transfer. This is not erasure coding.
         are_new: Whether the bodies were just written. They are then sent without an offer, and only
             the bodies that the peer has not stored after that are offered.
         carried: The batch of events that refers to these bodies, to be sent along with them. If
@@ -116,7 +116,7 @@ def _claim_key(client: PeerClient, pacing: Pacing) -> tuple[str, bool]:
 
 
 def _with_repeated_offers(client: PeerClient, files: Sequence[Body], pacing: Pacing) -> Pacing:
-    """Return a pacing that also repeats the offer of these bodies every `RENEW_SECONDS`.
+    """Return a pacing that also repeats the offer of `files` every `RENEW_SECONDS`.
 
     The repeated offer makes the peer keep the first bodies until the last body has arrived. It is
     started from `must_end`, because a transfer calls that function regularly.
@@ -150,7 +150,7 @@ def _split_into_offers(files: Sequence[Body]) -> list[tuple[Sequence[Body], tupl
     Groups of 5, 7 and 2 bytes get (0, 9), (5, 2) and (12, 0). The peer needs these sizes to choose
     receivers that have room for the whole transfer.
     """
-    groups = _groups(files, OFFERED_MAX)
+    groups = _split_by_count(files, OFFERED_MAX)
     totals = [sum(size_bytes for _, size_bytes in group) for group in groups]
     return [(group, (sum(totals[:i]), sum(totals[i + 1 :]))) for i, group in enumerate(groups)]
 
@@ -159,7 +159,7 @@ def _ask_for_wanted(
     client: PeerClient, group: Sequence[Body], bytes_before_and_after: tuple[int, int]
 ) -> WantedBodies:
     """Send the offer for one group from `_split_into_offers`, and return the peer's answer."""
-    # With an empty `take`, the peer is free to name other receivers for all bodies.
+    # `take` lists the bodies that the peer must store itself. Here it may name any receivers.
     question = OfferedBodies(bodies=list(group), take=[])
     if any(bytes_before_and_after):
         question["other_bytes"] = bytes_before_and_after
@@ -254,7 +254,7 @@ def _plan_pushes(
 def offer(
     client: PeerClient, offered: Sequence[Body], must_take: Collection[str] = ()
 ) -> WantedBodies:
-    """Ask a peer which of these bodies it wants, without sending any.
+    """Ask a peer which of the offered bodies it wants, without sending any.
 
     Unlike `send_bodies`, this is used within the region, to learn where a large transfer resumes.
 
@@ -275,6 +275,6 @@ def _distinct_files(offered: Sequence[Body]) -> list[Body]:
     ]
 
 
-def _groups(offered: Sequence[Body], count_max: int) -> list[Sequence[Body]]:
+def _split_by_count(offered: Sequence[Body], count_max: int) -> list[Sequence[Body]]:
     """Split bodies into consecutive groups of at most `count_max`."""
     return [offered[first : first + count_max] for first in range(0, len(offered), count_max)]

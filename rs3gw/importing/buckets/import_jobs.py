@@ -63,13 +63,13 @@ HELD = "held_deletes"
 def start(
     *, bucket: str, region: str, options: Options, author: str = "", restart: bool = False
 ) -> CopyJob:
-    """Start to import a bucket; a node of the region picks the job up within seconds.
+    """Start to import a bucket; a node of this region picks the job up within seconds.
 
     The bucket is created if it is missing. An existing bucket need not be empty.
 
     Args:
         bucket: The bucket in this region. The bucket at the source is `options.source`.
-        region: The name of the S3 region; "" for an import from MinIO's drives.
+        region: The name of the source's S3 region; "" for an import from MinIO's drives.
         author: Who has asked for the import.
         restart: If the bucket has an open import, make it go through its source again.
 
@@ -106,7 +106,7 @@ def _record_verification_status(bucket: str, options: Options) -> Options:
     does that as it copies, and the caller of `start` has then set `options.verifies_all`. For an
     import that release 0.5.0 began, `takeover.recheck` does it later.
 
-    The status is recorded in two places:
+    `verifies_all` concerns only this import. The status of the whole bucket is recorded twice:
 
     - The bucket's `TakenBucket` row, for the node that runs `takeover.recheck`. A bucket without a
       row counts as unchecked.
