@@ -1,4 +1,4 @@
-"""Starts a node: examines its folders and database, decides what to do, and does it.
+"""Starts a node: examines its folders and database, then decides and acts on the findings.
 
 Every `rs3gw` command that needs a node calls `start`. The argument `way` says which command that
 is, such as `Way.SERVE` or `Way.MIGRATE`; `way.serves` is true for those that run the server.
@@ -51,7 +51,7 @@ class StartRefused(Rs3gwError):
 
 
 class Runner(Protocol):
-    """Runs work that uses the database or threads, and returns its result."""
+    """Runs work that uses the database or threads, and returns the work's result."""
 
     def __call__[Result](self, work: Callable[[], Result], /) -> Result: ...
 
@@ -114,8 +114,8 @@ def _start(way: Way, say: Say, run: Runner) -> Started:
         # The outcome asks for another round, as after an upgrade or a failed recovery.
         if verdict.action is Action.RECOVER:
             # The recovery has failed, or the process would have restarted above. Only the command
-            # `rs3gw server` recovers automatically. Go on as `serve --init`, which does not, so
-            # that the next round does not try again.
+            # `rs3gw server` recovers automatically. `Way.CREATE_AND_SERVE`, the way of
+            # `rs3gw serve --init`, does not, so the next round will not try again.
             way = Way.CREATE_AND_SERVE
     raise StartRefused(
         "The folders of this node cannot all be locked. Another process may keep starting on them, "
@@ -187,7 +187,7 @@ def _add_database_state(evidence: Evidence, *, is_quiet: bool) -> Evidence:
 
 
 def _lock_folders_if_needed(evidence: Evidence) -> bool:
-    """Lock the node's folders if the command needs that, and return whether the start may go on.
+    """Lock the node's folders if the command needs locks; return whether the start may go on.
 
     True does not always mean that locks were taken. False means that another process has locked a
     folder since the evidence was gathered, so the caller must gather the evidence again.

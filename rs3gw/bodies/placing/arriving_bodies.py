@@ -12,8 +12,13 @@ An S3 upload goes like this:
 3. The caller calls `NewBody.install` to move the files into place, or `discard` to delete them.
 
 The difficulty is that the hash may decide which nodes get the files, but is often not known before
-the last byte. In that case, step 1 writes a *spool*, a temporary whole copy, and step 3 makes the
-final files from the spool.
+the last byte. So a body takes one of three routes:
+
+- *In memory.* The body fits into one segment. Step 1 sends nothing, and step 3 writes all files.
+- *Direct.* The nodes are known from the start, as with three copies on three nodes. Step 1 writes
+  the final files.
+- *Spooled.* The hash must choose the nodes, as with two copies on three nodes. Step 1 writes a
+  *spool*, a temporary whole copy, and step 3 makes the final files from the spool.
 
 Bodies from other regions and from backups take the same steps, but start at `receive_stored`.
 `restore` does all three steps for such a body.
@@ -58,7 +63,7 @@ SPOOL_READ_BYTES = 2**20
 # While a body's hash is not known, its nodes and disks are chosen by a provisional name, which is
 # computed from this many of its first bytes. So equal bodies still get the same nodes and disks.
 NAMING_BYTES = 16 * 1024
-# The arrivals that count against `IN_MEMORY_MAX`.
+# The arrivals, at most `IN_MEMORY_MAX`, that may keep a segment in memory.
 _buffering_arrivals: WeakSet[Arrival] = WeakSet()
 process_state.on_reset(_buffering_arrivals.clear)
 
@@ -72,7 +77,7 @@ def receive(
     expected_bytes: int = 0,
     expected_sha256: str = "",
 ) -> StagedBody:
-    """Read a client's upload, and return it as a staged body whose `install` stores it.
+    """Read a client's upload, and return a staged body that is ready for `install`.
 
     `blobs.stage` reads the bytes, computes their digests and encrypts them. By itself, it keeps the
     body on this node. That suffices for an inline body, and in a region that stores each body as a
@@ -90,16 +95,16 @@ def receive(
     Raises:
         RegionFull: The region has no room for the body's copies or pieces.
     """
-    stage = partial(
+    read_and_hash = partial(
         blobs.stage, chunks, algorithms=algorithms, key=key, expected_bytes=expected_bytes
     )
     is_known_inline = expected_bytes != 0 and key is None and body_reads.is_inline(expected_bytes)
     if is_known_inline or _keeps_one_local_file():
-        return stage()
+        return read_and_hash()
     if key is not None and expected_bytes:
         expected_bytes = encrypted_bodies.encrypted_size(expected_bytes)
     # The announced hash is that of the plain bytes, so it does not name an encrypted body.
-    return Arrival(need, expected_bytes, "" if key else expected_sha256).stage(stage)
+    return Arrival(need, expected_bytes, "" if key else expected_sha256).stage(read_and_hash)
 
 
 def receive_stored(body: Body, chunks: Iterable[bytes], *, is_accepted: bool) -> StagedBody:
@@ -113,11 +118,11 @@ def receive_stored(body: Body, chunks: Iterable[bytes], *, is_accepted: bool) ->
             lack of room.
     """
     sha256, size_bytes = body
-    stage = partial(blobs.stage_raw, chunks, expected_bytes=size_bytes)
+    read_and_hash = partial(blobs.stage_raw, chunks, expected_bytes=size_bytes)
     if (size_bytes and body_reads.is_inline(size_bytes)) or _keeps_one_local_file():
-        return stage()
+        return read_and_hash()
     need = partial(planners.need_without_client, is_accepted=is_accepted)
-    return Arrival(need, size_bytes, sha256).stage(stage)
+    return Arrival(need, size_bytes, sha256).stage(read_and_hash)
 
 
 def restore(body: Body, chunks: Iterable[bytes], *, is_accepted: bool = True) -> None:
@@ -146,13 +151,15 @@ def restore_absent(bodies: Collection[Body], *, is_accepted: bool = True) -> Non
     # Keep the garbage collector from deleting this node's files before the new version exists.
     for sha256, _ in bodies:
         blobs.reset_age(sha256)
-    large = [(sha256, size) for sha256, size in bodies if not body_reads.is_inline(size)]
-    for sha256, size_bytes in stored_bodies.absent_from_region(large):
+    non_inline_bodies = [
+        (sha256, size) for sha256, size in bodies if not body_reads.is_inline(size)
+    ]
+    for sha256, size_bytes in stored_bodies.absent_from_region(non_inline_bodies):
         chunks = body_reads.read_body_range(sha256, size_bytes, 0, size_bytes)
         restore((sha256, size_bytes), chunks, is_accepted=is_accepted)
 
 
-def _needs_placer(body: Body) -> bool:
+def _needs_plan(body: Body) -> bool:
     """Return whether a body needs more than a row in the database or a single file on this node."""
     _, size_bytes = body
     return not body_reads.is_inline(size_bytes) and not _keeps_one_local_file()
@@ -163,16 +170,17 @@ def _is_in_region(body: Body) -> bool:
     return not stored_bodies.absent_from_region([body])
 
 
-# A `FinalForm` tells a transfer between regions how to store a body as all its copies or pieces,
-# and not as one copy on this node: for which bodies (`applies`), by which function (`stage`), and
-# whether the body is there already (`is_stored`).
-# This one is for the bodies that another region sends ahead of their objects.
+# The code that transfers bodies between regions is given one of the next two constants. For each
+# body that `applies` selects, it calls `stage` to receive the body as all its copies or pieces.
+# `is_stored` tells it whether the body is there already.
+
+# For the bodies that another region sends ahead of their objects.
 PUSHED_BY_REGION = span_streams.FinalForm(
-    applies=_needs_placer, stage=partial(receive_stored, is_accepted=False), is_stored=_is_in_region
+    applies=_needs_plan, stage=partial(receive_stored, is_accepted=False), is_stored=_is_in_region
 )
-# This one is for the lost bodies that this node fetches back from another region.
+# For the lost bodies that this node fetches back from another region.
 PULLED_FROM_REGION = span_streams.FinalForm(
-    applies=_needs_placer,
+    applies=_needs_plan,
     stage=partial(receive_stored, is_accepted=True),
     # Only a copy on this node counts, because the repair queue fetches from another region only
     # after it has failed to get the body from the other nodes of its own region.
@@ -182,37 +190,32 @@ PULLED_FROM_REGION = span_streams.FinalForm(
 
 def _keeps_one_local_file() -> bool:
     """Return whether every body is kept as just one file on this node, and needs no plan."""
-    # `pieces` is the region's protection against failures, for whole copies too. It is None unless
-    # the operator has set how many disks and nodes may fail. `copies` is those disks plus one.
+    # `protection` is None unless the operator has set how many disks and nodes may fail. To survive
+    # the failure of N disks, `protection.copies` is N + 1.
     protection = body_holders.current_plan().pieces
     own_id = identity.load().node_id
     if protection and protection.copies > 1 and protection.disk_counts.get(own_id, 0) > 1:
         # The body gets files on several disks of this node.
         return False
-    # Otherwise the body is a single file here if no other node accepts new bodies.
+    # `taker_ids` lists the nodes that accept new bodies. No other node may be among them.
     return write_room.taker_ids() in ([], [own_id])
 
 
 class Arrival:
     """Handles the bytes of one body, from the first chunk until all its files are stored.
 
-    Call `stage` to read the body. The `NewBody` that it returns calls `place` and `close`.
+    `stage` reads the body (step 1). The `NewBody` that it returns calls `place` (step 3) and
+    `close`.
 
-    The bytes so far are in one of these places, and the last segment is in `_gatherer.rest`:
+    Three helpers do the work:
 
-        Place                     `_stream`   `_local_spool`   When
-        memory only               None        None             the body fits in one segment so far
-        the final files           set         None             `_can_skip_spool` is True
-        a spool on this node      set         set              `_can_skip_spool` is False
-        a spool on another node   set         None             the same, but this node takes no copy
-
-    A spool on another node is treated like a final file: it is finished, and then read back.
-
-    A *plan* (type `Files`) lists the files that each node should get, such as `{"node-1": [WHOLE]}`
-    for one whole copy. A `WritePlanner` makes plans, and a `FileStream` carries one plan out. The
-    `Placer` creates both, and works around failures: `placer.learn(stream)` records which files
-    were stored or have failed, and `placer.next_files` then returns the plan to try next.
-    `placer.own` is this node's ID.
+    - A `WritePlanner` makes a *plan* (type `Files`): the files that each node should get, such as
+      `{"node-1": [WHOLE]}` for one whole copy.
+    - A `FileStream` writes the files of one plan, segment by segment. A file that fails drops out
+      of the stream. Its `shares` have the state of the write, one for each node.
+    - The `Placer` creates both, and works around failures. `placer.learn(stream)` records which
+      files were stored or have failed, and `placer.next_files` then returns the plan to try next.
+      `placer.own` is this node's ID.
     """
 
     def __init__(self, need: Callable[[], Need], expected_bytes: int, expected_sha256: str) -> None:
@@ -225,8 +228,11 @@ class Arrival:
         self.placer = Placer(need())
         # Collects chunks into segments. Its `rest` is the bytes that it has not passed on yet.
         self._gatherer = Gatherer()
+        # Writes the final files or the spool. It is None until the first segment is sent.
         self._stream: FileStream | None = None
-        self._local_spool: _SpoolReader | None = None
+        # Set only if `_stream` writes a spool on this node. If this node has no room, the spool is
+        # on another node, and is treated like a final file: it is finished, and then read back.
+        self._spool_reader: _SpoolReader | None = None
 
     @property
     def size_bytes(self) -> int:
@@ -237,18 +243,18 @@ class Arrival:
         """Read the whole body, and return it as a staged body.
 
         Args:
-            stage: A function of `blobs` that reads the body and computes its digests. It passes the
-                bytes to store to its argument `sink`.
+            stage: `blobs.stage` or `blobs.stage_raw`, bound to the sender's bytes. It computes the
+                digests, and passes `sink` an iterator over the bytes, unless the body is inline.
         """
         try:
-            staged = stage(sink=self._receive)
+            staged = stage(sink=self._consume_chunks)
         except BaseException:
             self.close()
             raise
         # A body that has turned out to be inline is complete as it is, and needs no files.
         return staged if staged.inline is not None else NewBody(staged, self)
 
-    def _receive(self, chunks: Iterator[bytes]) -> None:
+    def _consume_chunks(self, chunks: Iterator[bytes]) -> None:
         """Gather the arriving chunks into segments, and send each full segment.
 
         The bytes of the last segment stay in the gatherer until `place` is called.
@@ -266,13 +272,13 @@ class Arrival:
             del chunk
 
     def _send_segment(self, chunks: Sequence[Block]) -> None:
-        """Write one segment to the body's files or to its spool; the first segment creates them."""
+        """Write one segment to the final files or the spool, and start the stream if necessary."""
         if self._stream is None:
             self._start_stream(chunks)
         else:
             self._send_later_segment(self._stream, chunks)
-        if self._local_spool:
-            self._local_spool.note_written(chunks)
+        if self._spool_reader:
+            self._spool_reader.note_written(chunks)
 
     def _send_later_segment(self, stream: FileStream, chunks: Sequence[Block]) -> None:
         """Write a segment after the first; raise an error if too few files can still be written.
@@ -290,11 +296,11 @@ class Arrival:
         if stream.file_count() >= stream.k:
             return
         self.placer.learn(stream)
-        spool = self._local_spool
+        spool = self._spool_reader
         if spool is None:
             raise self._cannot_store_error()
         # The spool's disk has filled up or failed. Begin anew with the bytes that the spool has.
-        self._local_spool = None
+        self._spool_reader = None
         with spool.file:
             # Each chunk that is read back from the spool is sent as a segment of its own.
             spooled_segments = ([chunk] for chunk in spool.read())
@@ -303,89 +309,93 @@ class Arrival:
                 self._send_segment(segment)
 
     def _start_stream(self, chunks: Sequence[Block]) -> None:
-        """Choose the body's files or a spool, and write the first segment to them.
+        """Open a stream to the final files or to a spool, and write the first segment.
 
         The first segment is still in memory, so other nodes and disks are tried if some fail. An
         error is raised if no attempt succeeds.
         """
         name = self._expected_sha256 or _provisional_name(chunks, self._expected_bytes)
         for _ in range(ROUNDS_MAX):
-            planner = self._planner(name)
+            planner = self._new_planner(name)
             files = self.placer.next_files(planner)
             if not files:
                 break
-            # The stream will write either the body's final files, or else a spool.
-            is_final = self._can_skip_spool(files, planner)
-            if not is_final:
+            skips_spool = self._can_skip_spool(files, planner)
+            if not skips_spool:
                 files = self._plan_spool(planner)
             if not files:
                 break
-            # The spool of an erasure-coded body (`k` > 1) is deleted before the client gets its
-            # answer, unless the write is asynchronous (`need.waits` is False). `Purpose.SPOOL`
-            # tells the disk that such a short-lived file needs no fsync.
-            is_short_lived = not is_final and self.placer.need.waits and planner.k > 1
+            # A spool needs no fsync (`Purpose.SPOOL`) if it is gone before the client is answered.
+            # That is so if the client waits for the final files, and those are pieces (`k` > 1).
+            is_short_lived_spool = not skips_spool and self.placer.need.waits and planner.k > 1
             self._stream = stream = self.placer.open_stream(
                 files,
                 planner,
                 # How many files may be abandoned because their disks are slow.
-                may_lose=planner.may_lose(files) if is_final else 0,
-                purpose=Purpose.SPOOL if is_short_lived else Purpose.WRITE,
+                may_lose=planner.may_lose(files) if skips_spool else 0,
+                purpose=Purpose.SPOOL if is_short_lived_spool else Purpose.WRITE,
                 # Whether `name` is the real hash.
                 is_named=bool(self._expected_sha256),
-                # The sender's bytes cannot be read a second time. So the stream must not give up
-                # on a slow node if the body could not be restored without that node's files.
+                # The sender's bytes arrive only once, so the stream must wait for a slow node
+                # whose files are needed to restore the body.
                 can_read_again=False,
             )
-            if self._try_first_segment(stream, chunks, name, is_final=is_final):
-                self._local_spool = None if is_final else _SpoolReader.of(stream, self.placer.own)
+            if self._try_first_segment(stream, chunks, name, skips_spool=skips_spool):
+                self._spool_reader = (
+                    None if skips_spool else _SpoolReader.of(stream, self.placer.own)
+                )
                 return
             stream.abort()
         raise self._cannot_store_error()
 
     def _try_first_segment(
-        self, stream: FileStream, chunks: Sequence[Block], name: str, *, is_final: bool
+        self, stream: FileStream, chunks: Sequence[Block], name: str, *, skips_spool: bool
     ) -> bool:
         """Send the first segment, and return whether the write can go on with this stream.
 
-        The answer is False if files have failed, and either the rest would not suffice to confirm
-        the write to the client (`is_safe`), or a new plan would give more files. It is also False
-        if erasure coding fails, after which the placer plans whole copies.
+        The answer is False, so that the caller tries a new plan, in these cases:
 
-        Args:
-            is_final: Whether the stream writes the body's final files, and not a spool.
+        - Erasure coding has failed. The next plan has whole copies.
+        - The spool has failed.
+        - Some final files have failed, and either the surviving files are too few to acknowledge
+          the write (`is_safe`), or a new plan would have more files.
         """
         try:
             stream.send(chunks)
         except CodeBroken as error:
             self.placer.give_up_coding(error)
             return False
-        # A stream has one *share* for each node. `share.asked` is the files that the node was asked
-        # to write, and `share.pieces` is those that it is still writing. So here none has failed.
+        # Has no file failed? `asked` is the files that a node was asked to write, and `pieces` is
+        # the files that it is still writing.
         if all(len(share.pieces) == len(share.asked) for share in stream.shares):
             return True
         self.placer.learn(stream)
-        if not is_final:
+        if not skips_spool:
             # A spool is a single file, so nothing is left of this stream.
             return False
-        planner = self._planner(name)
-        # Compare the files that are still being written with those of a new plan.
-        still_written = {share.node_id: share.pieces for share in stream.shares if share.pieces}
+        planner = self._new_planner(name)
+        surviving_files = {share.node_id: share.pieces for share in stream.shares if share.pieces}
         new_plan = self.placer.next_files(planner)
-        # Only files of the same code, that is, with the same `k`, are comparable.
-        new_count = sum(piece.k == stream.k for pieces in new_plan.values() for piece in pieces)
-        has_better_plan = new_count > stream.file_count()
-        return planner.is_safe(file_sets.as_held(still_written)) and not has_better_plan
+        # A new plan may switch between pieces and whole copies. Count only the stream's kind.
+        new_plan_file_count = sum(
+            piece.k == stream.k for pieces in new_plan.values() for piece in pieces
+        )
+        has_better_plan = new_plan_file_count > stream.file_count()
+        # `as_held` describes the files as if they were stored already.
+        return planner.is_safe(file_sets.as_held(surviving_files)) and not has_better_plan
 
-    def _planner(self, name: str) -> WritePlanner:
+    def _new_planner(self, name: str) -> WritePlanner:
         """Return a planner for the expected size, or for the size so far if that is larger."""
         return self.placer.planner(name, max(self._expected_bytes, self.size_bytes))
 
     def _can_skip_spool(self, files: Files, planner: WritePlanner) -> bool:
-        """Return whether the body can go straight into these files, without a spool.
+        """Return whether the body can go straight into the planned files, without a spool.
 
-        This arrival must be allowed to keep a segment in memory (see `IN_MEMORY_MAX`), and the hash
-        must be known or have no effect on the plan. If the plan is just one copy on this node, the
-        answer is False: that copy is written as a spool, which then becomes the final file.
+        A spool is needed in three cases:
+
+        - This arrival may not keep a segment in memory (see `IN_MEMORY_MAX`).
+        - The plan is just one copy on this node. The spool then becomes that copy.
+        - The plan depends on the hash, which is not known yet.
         """
         if self not in _buffering_arrivals or files == write_plans.only_here(self.placer.own):
             return False
@@ -406,35 +416,40 @@ class Arrival:
         return {}
 
     def _cannot_store_error(self) -> Exception:
-        """Return the error that says why the body cannot be stored, for the caller to raise.
+        """Return the error for a body that cannot be stored because nodes or disks have failed.
 
         Raises:
-            RegionFull: The cause is that the region has no room for the body.
+            RegionFull: Not even a plan can be made, because the region has no room for the body.
         """
         # If the hash is not known, any name of the same form serves to find the cause.
-        planner = self._planner(self._expected_sha256 or "0" * 64)
-        # This call raises `RegionFull` if lack of room is the cause.
+        planner = self._new_planner(self._expected_sha256 or "0" * 64)
+        # The plan is not used. The call is made only to raise `RegionFull`.
         self.placer.next_files(planner)
         return self.placer.refusal(planner)
 
     def place(self, sha256: str) -> None:
         """Complete the files of the fully received body, and store any that are still missing.
 
-        `Placer.complete` stores the missing files, for which it reads the body back through `read`.
-        It raises an error if the region is full, or if too few nodes or disks work.
+        First, the stream is dealt with according to what it has written:
+
+        - There is no stream, because the whole body is still in memory: nothing is to be done.
+        - The final files, or a spool on another node: the stream is finished.
+        - A spool on this node: the stream is finished only if the spool is to stay as this node's
+          copy. Otherwise the spool is just read back, and the last segment comes from memory.
+
+        Then `Placer.complete` writes the missing files, with the bytes from `read`. It raises an
+        error if the region is full, or if too few nodes or disks work.
         """
         body, placer = (sha256, self.size_bytes), self.placer
-        # Without a stream, the whole body is still in memory, and `complete` writes all its files.
         if self._stream is not None:
             # The region's nodes may have changed during a long upload.
             placer.need = self._get_need()
-            # A spool that is not to become a final file stays unfinished, and is only read back.
-            if not self._local_spool or self._wants_copy_here(body):
+            if not self._spool_reader or self._should_keep_spool_as_copy(body):
                 self._finish(self._stream, sha256)
         placer.complete(body, partial(self.read, sha256))
 
-    def _wants_copy_here(self, body: Body) -> bool:
-        """Return whether the plan has a whole copy on this node, which the spool then becomes."""
+    def _should_keep_spool_as_copy(self, body: Body) -> bool:
+        """Return whether the plan for the real hash has a whole copy on this node."""
         files = self.placer.next_files(self.placer.planner(*body))
         return WHOLE in files.get(self.placer.own, ())
 
@@ -460,12 +475,12 @@ class Arrival:
         Raises:
             BodyMissing: The bytes cannot be read back.
         """
-        if self._stream is not None and self._local_spool is None:
+        if self._stream is not None and self._spool_reader is None:
             self._finish(self._stream, sha256)
             yield from self.placer.read_stored((sha256, self.size_bytes))
             return
-        if self._local_spool is not None:
-            yield from self._local_spool.read()
+        if self._spool_reader is not None:
+            yield from self._spool_reader.read()
         yield from map(_as_bytes, self._gatherer.rest)
 
     def close(self) -> None:
@@ -474,12 +489,12 @@ class Arrival:
         self._gatherer.rest = []
         if self._stream is not None:
             self._stream.abort()
-        if self._local_spool is not None:
-            self._local_spool.file.close()
+        if self._spool_reader is not None:
+            self._spool_reader.file.close()
 
 
 def _as_bytes(part: Block) -> bytes:
-    """Return a block as `bytes`, without a copy if it is a view of a whole `bytes` object."""
+    """Return a block as `bytes`; a view of a whole `bytes` object is not copied."""
     whole = part.obj if isinstance(part, memoryview) else part
     return whole if isinstance(whole, bytes) and len(whole) == len(part) else bytes(part)
 
@@ -501,11 +516,11 @@ class _SpoolReader:
     """
 
     def __init__(self, file: BodyFile) -> None:
-        self.file, self._size_bytes, self._sum = file, 0, 0
+        self.file, self._size_bytes, self._expected_checksum = file, 0, 0
 
     @classmethod
     def of(cls, stream: FileStream, own_id: str) -> _SpoolReader | None:
-        """Open the spool that a stream writes; return None if it is not on a disk of this node."""
+        """Return a reader of a stream's spool; None unless the spool is on this node's disks."""
         [share] = stream.shares
         if share.node_id != own_id or not share.temporary:
             return None
@@ -518,10 +533,10 @@ class _SpoolReader:
             raise StorageFull.because("The body cannot be written", error) from error
 
     def note_written(self, chunks: Iterable[Block]) -> None:
-        """Add chunks that were written to the spool to its expected size and checksum."""
+        """Update the spool's expected size and checksum with newly written chunks."""
         for chunk in chunks:
             self._size_bytes += len(chunk)
-            self._sum = block_sums.crc(chunk, self._sum)
+            self._expected_checksum = block_sums.crc(chunk, self._expected_checksum)
 
     def read(self) -> Iterator[bytes]:
         """Yield the bytes of the spool; raise `BodyMissing` if they are unreadable or wrong.
@@ -538,7 +553,7 @@ class _SpoolReader:
                 yield chunk
         except OSError as error:
             raise BodyMissing from error
-        if checksum != self._sum:
+        if checksum != self._expected_checksum:
             raise BodyMissing
 
     def _read_at(self, start: int, size_bytes: int) -> bytes:
@@ -573,7 +588,7 @@ class NewBody(StagedBody):
 
     @property
     def rule(self) -> CopyRule:
-        """On how many nodes and failure zones the body must be before its write is confirmed."""
+        """How many nodes and failure zones must have the body before the write is acknowledged."""
         return self._arrival.placer.need.rule
 
     @property
@@ -595,6 +610,7 @@ class NewBody(StagedBody):
                 self._arrival.place(self.sha256_hex)
                 self._is_placed = True
             finally:
+                # This deletes only temporary files, and none that were moved into place.
                 self.discard()
                 if not self._is_placed:
                     # Some files may be in place, and need rows for the garbage collector.

@@ -111,14 +111,14 @@ def absent_from_region(bodies: Collection[Body], seconds_max: float = math.inf) 
     for batch in batches(to_ask_about):
         readable_hashes |= _keep_and_find_readable(batch, seconds_max)
     # That request can miss pieces: it leaves out a node that answers too late, and a piece that a
-    # node's database does not list yet. So the nodes are searched more thoroughly for the remaining
-    # erasure-coded bodies, but only for the bodies that an object already uses.
+    # node's database does not list yet. So `shareable_among` searches the nodes more thoroughly.
+    # It looks only for erasure-coded bodies that an object already uses.
     hashes_found_by_search = coded_counts.shareable_among(_without(to_ask_about, readable_hashes))
     return _without(not_here, readable_hashes | hashes_found_by_search)
 
 
 def _without(bodies: Sequence[Body], hashes: Collection[str]) -> list[Body]:
-    """Return the bodies that have none of these hashes."""
+    """Return the bodies whose hash is not in `hashes`."""
     return [(sha256, size_bytes) for sha256, size_bytes in bodies if sha256 not in hashes]
 
 
@@ -142,7 +142,7 @@ def is_here(sha256: str, size_bytes: int) -> bool:
 
 
 def _keep_and_find_readable(bodies: Sequence[Body], seconds_max: float) -> set[str]:
-    """Ask the region's nodes to keep some bodies; return the hashes of those that are readable."""
+    """Ask the region's nodes to keep some bodies; return the hashes of the readable bodies."""
     # `code_for` gives the number of pieces that restore a body of that size; 1 means whole copies.
     is_any_coded = any(planners.code_for(size_bytes) > 1 for _, size_bytes in bodies)
     # A single node without erasure coding has only whole copies, which `is_here` has looked for.

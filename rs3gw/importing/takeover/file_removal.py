@@ -53,7 +53,7 @@ _WAITING_FOR_PROTECTION, _REMOVING, _RECORDING_LEFTOVERS = range(3)
 
 
 def start(author: str) -> HealingJob:
-    """Start the removal job and return it. If an unfinished job exists, that job continues.
+    """Start the removal job, or continue an unfinished removal job, and return the job.
 
     Args:
         author: The name of the user who starts the job.
@@ -88,10 +88,11 @@ def work(turn: Turn[HealingJob]) -> None:
     while turn.should_continue():
         previous_round_began_at = round_began_at
         round_began_at = clock.utcnow()
-        if job.phase != _RECORDING_LEFTOVERS and _has_check_run(previous_round_began_at):
+        if job.phase != _RECORDING_LEFTOVERS and _has_check_run_since(previous_round_began_at):
             # The copies that the check has fetched again need their protection too, so the job
-            # begins again. The second walk retries the keys whose deletion has failed, so their
-            # count (`damaged_bodies`) is reset.
+            # begins again. This repeats in every round until the check has ended, so nothing is
+            # deleted meanwhile. The second walk retries the keys whose deletion has failed, so
+            # their count (`damaged_bodies`) is reset.
             job.phase, job.cursor, job.damaged_bodies = _WAITING_FOR_PROTECTION, "", 0
         # Without an obstacle the text is "", which clears the job's error.
         obstacle = removal_plan.why_not_now()
@@ -111,7 +112,7 @@ def work(turn: Turn[HealingJob]) -> None:
         turn.save()
 
 
-def _has_check_run(since: datetime) -> bool:
+def _has_check_run_since(since: datetime) -> bool:
     """Return whether a check of the copies is unfinished, or has ended after `since`."""
     checks = HealingJob.objects.filter(kind=JobKind.RECHECK)
     return checks.filter(Q(state__in=OPEN_STATES) | Q(finished_at__gte=since)).exists()
