@@ -197,7 +197,7 @@ def is_any_for_all(sections: Iterable[Section[Any]]) -> bool:
     """Return whether any section needs this tick's gossip to reach all members; False on error."""
     try:
         return any(section.is_for_all() for section in sections)
-    except Exception:  # noqa: BLE001  (gossip must go on, and `produce_all` logs the failure)
+    except Exception:  # noqa: BLE001  (gossip must go on, if only to a few members)
         return False
 
 
@@ -236,7 +236,7 @@ def receive_all(sections: Iterable[Section[Any]], sender: str, sent: Mapping[str
 
 
 def _receive_or_log(section: Section[Any], sender: str, sent: object) -> None:
-    """Let a section receive its value, and log any error; raise only an `OperationalError`."""
+    """Pass a received value to its section; raise an `OperationalError`, and log other errors."""
     try:
         section.receive(sender, sent)
     except OperationalError:

@@ -76,7 +76,7 @@ def _poll_while_awaited() -> None:
 
 
 def advance(credential: Credential, answers: Mapping[str, Report | None]) -> str:
-    """Create one credential, stop awaiting it, or keep waiting, as the nodes' answers require.
+    """Create a credential, stop awaiting it, or keep waiting, as the nodes' answers require.
 
     `choose` turns the answers into an outcome, and may name a node as the credential's `creator`:
 

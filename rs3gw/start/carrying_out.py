@@ -1,8 +1,12 @@
 """Does the work of starting a node: creates, migrates, recovers or opens its data.
 
-This is the last step of a start. `starting` has collected facts about the node's folders and
-database (the `Evidence`), and has decided from them what to do (the `Verdict`). It now calls
-`carry_out`, which acts on the verdict's `Action`:
+The module `starting` collects facts about the node's folders and database (the `Evidence`), decides
+from them what to do (the `Verdict`), and then calls `carry_out`. For example, the first
+`rs3gw serve --init` on an empty machine makes the data directory, creates the tables, *opens* the
+node (sets up its identity and clock, and checks its disks), and creates the first admin and S3
+access key. A later start finds all of that in place, and only has to open the node.
+
+The verdict's `Action` says what the node needs:
 
     CREATE      Make the data directory and the tables, and then open the node.
     TAKE_OVER   The same, for a new node on the drives of a stopped MinIO server.
@@ -11,11 +15,10 @@ database (the `Evidence`), and has decided from them what to do (the `Verdict`).
     RECOVER     Only restore the index (the database of objects) from its backup on the disks.
     any other   Open the existing node. This is the ordinary start.
 
-To *open* a node is to make it ready for work; see `_open_node`.
-
 The verdict also has a `doubt` if the node's data may be a copy, or was restored from a backup. The
 original node might then still be running. So the node is marked as *unconfirmed*, and deletes and
-sends nothing until an operator confirms it.
+sends nothing until an operator confirms it. A copied node also needs a new *writer ID*, the label
+on the changes that a node replicates, because two running nodes must not share one.
 """
 
 import logging
@@ -80,32 +83,35 @@ class Started:
 def carry_out(evidence: Evidence, verdict: Verdict, say: Say) -> Started | Next:
     """Carry out the verdict's action, as far as the running `rs3gw` command needs.
 
-    `evidence.way` names that command, and limits how much is done:
+    `evidence.way` is that command. `backup restore` needs nothing from here, and the action
+    `RECOVER` only restores the index. Every other start takes up to four steps:
 
-    - `Way.RESTORE` (`backup restore`) needs nothing from here.
-    - `Way.MIGRATE` and other offline commands (`Way.COMMAND`) only get a data directory.
-    - All other commands also get migrated tables and an open node.
-    - If `way.initialises`, as for `serve --init`, the node also gets its first admin and its first
-      S3 access key.
+    1. Prepare the data directory. The start ends here for the action `JOIN`, for `migrate`, and
+       for the other commands that run while the server is stopped (`Way.COMMAND`).
+    2. Create or migrate the tables. The start ends here for the action `UPGRADE`.
+    3. Open the node.
+    4. Create the first admin and S3 access key, if the command `initialises` (`serve --init` does).
 
     Returns:
         `Started` if the start is finished, or else what the caller must do next.
     """
-    way, action = evidence.way, verdict.action
-    if way is Way.RESTORE:
+    command, action = evidence.way, verdict.action
+    if command is Way.RESTORE:
         return Started(action=action)
     if action is Action.RECOVER:
         # A failure causes no loop: `starting` sees to it that the next verdict is not `RECOVER`.
         is_recovered = _recover_index(say)
         return Next.RESTART if is_recovered else Next.ASK_AGAIN
-    if settings.RS3GW_MINIO_DRIVES and way.initialises:
+
+    # Step 1: prepare the data directory.
+    if settings.RS3GW_MINIO_DRIVES and command.initialises:
         # The node takes over the drives of a stopped MinIO server. Load MinIO's file of variables
         # into the environment, as MinIO does when it starts.
         minio_variables.resolve()
     # MinIO's root user and password may become the first access key; if not, both are "". Read them
     # now, so that invalid values fail the start before the admin is created. A later failure would
     # lose the admin's generated password, which is shown only once.
-    minio_credentials = first_key.from_minio() if way.initialises else ("", "")
+    minio_credentials = first_key.from_minio() if command.initialises else ("", "")
     # `is_new` means that the data directory has no identity file of a node yet.
     if evidence.is_new and not _try_set_up_data_directory(evidence, action, say):
         # Another process has stored a different `SECRET_KEY` first. Restart to read that key.
@@ -113,21 +119,25 @@ def carry_out(evidence: Evidence, verdict: Verdict, say: Say) -> Started | Next:
     if verdict.doubt and not evidence.is_new:
         # A new node is marked later, in `_open_node`, once it has an identity.
         _mark_unconfirmed(verdict.doubt)
-    if action is Action.JOIN or way in {Way.MIGRATE, Way.COMMAND}:
+    if action is Action.JOIN or command in {Way.MIGRATE, Way.COMMAND}:
         return Started(action=action)
-    # Missing tables count as `OLDER` too, so this also creates the tables of a new node.
+
+    # Step 2: create or migrate the tables. Missing tables count as `OLDER` too.
     if evidence.database.tables is Tables.OLDER:
         migrating.run()
-    # `UPGRADE` asks only for the migration. The migrated database then needs a new verdict.
     if action is Action.UPGRADE:
         return Next.ASK_AGAIN
+
+    # Step 3: open the node.
     _open_node(evidence, verdict)
-    if not way.initialises:
+    if not command.initialises:
         return Started(action=action)
+
+    # Step 4: create the first credentials.
     admin_user, admin_password = first_login.ensure_admin()
-    # A command that runs the server (`way.serves`) may create the access key later, after it has
+    # A command that runs the server may create the access key later, after it has
     # asked the other nodes whether the cluster has one.
-    key = first_key.ensure(minio_credentials, may_defer=way.serves)
+    key = first_key.ensure(minio_credentials, may_defer=command.serves)
     return Started(action=action, admin_user=admin_user, admin_password=admin_password, key=key)
 
 
@@ -200,8 +210,7 @@ def _mark_unconfirmed(doubt: Doubt) -> None:
     A later start compares the recorded location with the actual one to detect a copied directory.
     """
     if doubt.is_copy:
-        # The writer ID (`actor`) labels the changes that a node replicates, so two running nodes
-        # must not share one. Record that the copy still has the writer ID of its original.
+        # Record that the copy still has its original's writer ID (`actor`), and needs a new one.
         writer_id = identity.load().actor
         node_confirmation.mark_unconfirmed(Cause.COPIED, doubt.reason, shared_actor=writer_id)
     else:
@@ -210,12 +219,13 @@ def _mark_unconfirmed(doubt: Doubt) -> None:
 
 
 def _open_node(evidence: Evidence, verdict: Verdict) -> None:
-    """Make the node ready for work: set up its identity and clock, and allow for its downtime.
+    """Set up the node's identity and clock, and do the checks that must precede any write.
 
-    A node that is going to serve requests also checks its disks, and takes the `serving_steps`.
+    A node that is going to serve requests also checks its disks and its configuration.
     """
     identity.ensure()
-    # `FORMER` means that an earlier database of this data directory has been put back.
+    # `FORMER` means that a database was put back which still has one of the node's past writer IDs.
+    # The renewal gives the node and this database the same new ID.
     if evidence.database.contents is Contents.FORMER:
         logger.warning("this node has run with another database since it last used this one")
         writer_ids.renew_writer_id()
@@ -228,18 +238,23 @@ def _open_node(evidence: Evidence, verdict: Verdict) -> None:
         for warning in report.warnings(evidence):
             logger.warning("%s", warning)
         disk_probes.check_all()
-    # Discard the last run's state of the journal, the log of changes since the index's backup. The
-    # call does that as a side effect of opening the state's file, but only while no process serves
-    # this node. An unusable file does not stop the start, since each later call tries again.
+
+    # The *journal* is the log of the database's changes since its last backup on the disks. A small
+    # file says how far the journal is written, and cannot be trusted after a restart. This call is
+    # made only for its side effect: it resets that file, unless a server is running on this node.
+    # A failure need not stop the start, because each later call tries again.
     with suppress(OperationalError):
         index_copies.may_have_journal()
-    # The database may have been replaced by an old copy while the node was down. Before any new
-    # write, record the period whose writes it would then lack, and schedule a search of the disks
-    # for the files of those writes.
+
+    # While the node was down, its database may have been replaced by an old copy: Monday's copy,
+    # put back on Wednesday, lacks Tuesday's writes. So record the time from the database's newest
+    # write until now, and schedule a search of the disks for files that the database does not know.
     unseen_writes.record_gap()
     unknown_report.plan_search()
+
     if evidence.way.serves:
         _separate_from_original_if_unconfirmed()
+        # Check the encryption keys and the storage, and delete the files left by a crash.
         serving_steps.prepare()
 
 
@@ -268,10 +283,11 @@ def _separate_from_original_if_unconfirmed() -> None:
     # Stop relying on the backups on the disks, which may belong to another database.
     opening.give_up_backups()
     if _is_database_in_data_directory():
-        # Turn the journal off. It numbers the changes, so an outdated database would otherwise soon
-        # reach the last number on the disks, and no longer be recognised as outdated.
+        # Stop numbering the database's changes for the journal. A database at change 90 is known to
+        # be outdated if the disks' journal is at 100, but ten new changes would hide that.
         opening.end()
-        # A copy takes a new writer ID here. A member of a cluster leaves that until it joins.
+        # Give a copied node its own writer ID. In a cluster of several nodes this does nothing: the
+        # node asks the other members later whether it needs a new ID.
         confirming.renew_shared_writer_id()
     logger.warning(
         "this node is unconfirmed. %s %s %s",

@@ -51,7 +51,8 @@ def recover(
             confirmation. `MayBeBehind` is a `BackupError`.
 
     Raises:
-        BackupError: The node is running, or the disks have no usable index that is newer.
+        BackupError: The node is running, the database must not be overwritten, or the disks have no
+            usable index that is newer.
     """
     services.require_stopped()
     # Step 1: check the database.
@@ -121,7 +122,8 @@ def _readable_disk_paths() -> dict[str, str]:
         for path, probe in probes.items()
         if probe.marker and probe.state in READABLE_STATES
     }
-    # The node's name is in its identity file, or else in the marker of its data directory.
+    # The node's name is in its identity file, or else in the marker of its data directory, which
+    # may be one of the disks.
     data_dir_marker = markers.get(str(settings.RS3GW_DATA_DIR))
     own_name = data_dir_marker.node_id if data_dir_marker else None
     if identity.path().exists():

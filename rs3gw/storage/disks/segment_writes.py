@@ -13,12 +13,14 @@ this:
 Each file is identified by a `Piece`. It is a whole copy if its `k` is 1, and otherwise a piece of
 an erasure code in which any `k` pieces restore the body.
 
-The files must not be lost together, so each goes to a different *device*: a group of disks that
-fail together, such as two partitions of one drive. A disk is a directory that the node was given
-for its files. It is accessed through a `Folder`, which has the same ID.
+A *disk* is a directory that the node was given for its files, and a `Folder` gives access to it.
+Disks that fail together, such as two partitions of one drive, form a *device*. In this module a
+device is a `list[Folder]`. Each file of a body goes to a different device.
 
-The files are opened anew for each segment, so any process of the node can write the next segment,
-and a slow client occupies no thread. `_FileWrite._write` explains how write errors are still seen.
+Each segment opens the files anew, so any process of the node can write the next segment, and a slow
+client occupies no thread. But Linux may forget the write errors of a file that nobody has open. So
+the process that creates a file also *holds* it: `held_files` keeps one more descriptor open until
+the file is complete.
 """
 
 import errno
@@ -54,7 +56,7 @@ from rs3gw.storage.errors import NO_ROOM_ERRORS
 # The most bytes that the final sync of a file is expected to write, which sets its time limit. The
 # earlier bytes of a large file have long been handed to the disk by then.
 UNSYNCED_BYTES_MAX = 64 * 2**20
-# The most buffers that one call of `pwritev` gets. The system takes no more than 1,024.
+# The most buffers that one call of `pwritev` gets. The kernel takes no more than 1,024.
 BUFFERS_MAX = 512
 
 
@@ -65,7 +67,7 @@ class Purpose(StrEnum):
     WRITE = "write"
     # A repair writes the file. It is read back next, and that read must come from the disk.
     REPAIR = "repair"
-    # The file only buffers an upload. It is deleted soon, ideally before it reaches the disk.
+    # The file only buffers an upload. It is deleted soon, so no early writeback is started.
     SPOOL = "spool"
 
 
@@ -89,7 +91,7 @@ class Terms:
         file_bytes: The size of each file; 0 if it is not known.
         apart_from: Existing files of the body on this node, whose devices must get no new file.
         kept_share: The fraction of each disk that a repair must leave free for the writes of
-            clients, on top of the disk's reserve.
+            clients, on top of the space that every disk keeps free (its reserve).
         may_lose: How many of the files the caller can do without. The write need not wait long for
             that many slow disks.
     """
@@ -126,8 +128,13 @@ def begin(
 ) -> Written:
     """Choose a disk for each file, create the file there, and write the first segment.
 
-    If a disk fails, the next disk is tried. Errors of disks are not raised; the result lacks the
-    files that no disk has taken.
+    The files are written in rounds. A round gives each unwritten file an unused device, and tries
+    the first disk of that device. A file that fails is tried again in the next round:
+
+    - If the disk had no room, the other disks of its device can still be used.
+    - After any other error, the whole device is given up.
+
+    Errors of disks are not raised; the result lacks the files that no disk has taken.
 
     Args:
         recorded: Where the node's existing files of the body are: the disk's ID for each file. A
@@ -135,28 +142,26 @@ def begin(
             counts only if it is listed here. By default, a node with several disks looks
             `terms.name` up in the database.
     """
-    written, unwritten = Written(), list(files)
+    written, unwritten_pieces = Written(), list(files)
     disk_count = len(disk_list.all_disks())
     if recorded is None:
+        # The existing files only guide the choice among disks, so a single disk needs no query.
         locations = body_locations.files_of([terms.name]) if disk_count > 1 else {}
         recorded = locations.get(terms.name, {})
-    # Each entry of `unused_devices` is the list of one device's folders, in the order to try them.
     if disk_count or terms.apart_from:
-        unused_devices = _candidate_devices(unwritten, terms, recorded)
+        unused_devices = _candidate_devices(unwritten_pieces, terms, recorded)
     else:
-        # With no disks and no files to avoid, the only place is the node's data directory.
+        # A node without disks stores bodies in its data directory. With no files to keep apart
+        # from, there is nothing to choose or to rule out.
         unused_devices = [[data_folder()]]
-    # Each round tries the unwritten files on the unused devices. A device whose write has
-    # failed is given up, unless its folder merely had no room and it has another folder.
-    while unwritten and unused_devices:
-        folders_by_piece = _assign_devices(unwritten, unused_devices, recorded)
-        # Each file is tried on the first folder of its device.
+    while unwritten_pieces and unused_devices:
+        device_by_piece = _assign_devices(unwritten_pieces, unused_devices, recorded)
         attempted_files = {
-            piece: TemporaryFile(folders[0].id, abandoned_files.new_name())
-            for piece, folders in folders_by_piece.items()
+            piece: TemporaryFile(device[0].id, abandoned_files.new_name())
+            for piece, device in device_by_piece.items()
         }
         spare_devices = [
-            folders for folders in unused_devices if folders not in folders_by_piece.values()
+            device for device in unused_devices if device not in device_by_piece.values()
         ]
         errors = _write_all(
             segment, attempted_files, terms, is_new=True, has_other_disk=bool(spare_devices)
@@ -167,15 +172,15 @@ def begin(
         for piece, error in errors.items():
             written.error = error
             if error.errno in NO_ROOM_ERRORS:
-                # A device counts as full only when none of its folders is left to try.
-                other_folders = folders_by_piece[piece][1:]
-                if other_folders:
-                    spare_devices.append(other_folders)
+                # A device counts as full only when none of its disks is left to try.
+                rest_of_device = device_by_piece[piece][1:]
+                if rest_of_device:
+                    spare_devices.append(rest_of_device)
                 else:
                     written.full_disks += 1
-        unwritten = [piece for piece in unwritten if piece not in written.files]
+        unwritten_pieces = [piece for piece in unwritten_pieces if piece not in written.files]
         unused_devices = spare_devices
-    if unwritten:
+    if unwritten_pieces:
         # Disks that were known to be full were never tried, so the loop has not counted them.
         written.full_disks += _count_full_devices()
         written.error = written.error or no_disk_error()
@@ -219,9 +224,9 @@ def _count_full_devices() -> int:
 
 
 def _candidate_devices(
-    files: Sequence[Piece], terms: Terms, recorded: Mapping[Piece, str]
+    new_pieces: Sequence[Piece], terms: Terms, recorded: Mapping[Piece, str]
 ) -> list[list[Folder]]:
-    """Return the devices that may take the files, each as a list of folders, in the order to try.
+    """Return the devices that may take the new files, in the order in which to try them.
 
     The basic order is that of `folders_for_writing`: random, weighted by free space, and with slow
     disks last. If there are more devices than files, two rules take priority over that order:
@@ -230,37 +235,37 @@ def _candidate_devices(
        because any copy can take the place of another.
     2. Apart from that, oversized devices come first (see `_oversized_devices`).
     """
-    folders_by_device = disk_devices.grouped(folders_for_writing(terms.name))
+    devices_by_id = disk_devices.grouped(folders_for_writing(terms.name))
     # Find the devices of the body's existing files. Only files with the same `k` as the new files
     # matter, because pieces of different codes cannot be combined to restore the body.
     device_id_by_piece = {}
     if recorded:
         device_id_by_disk = disk_devices.by_disk()
-        k = files[0].k
+        k = new_pieces[0].k
         device_id_by_piece = {
             piece: device_id_by_disk.get(disk_id)
             for piece, disk_id in recorded.items()
             if piece.k == k
         }
     forbidden_ids = {device_id_by_piece.get(piece) for piece in terms.apart_from}
-    allowed = {
-        device_id: folders
-        for device_id, folders in folders_by_device.items()
+    allowed_devices = {
+        device_id: device
+        for device_id, device in devices_by_id.items()
         if device_id not in forbidden_ids
     }
-    if len(allowed) <= len(files):
-        return list(allowed.values())
+    if len(allowed_devices) <= len(new_pieces):
+        return list(allowed_devices.values())
     ids_with_other_piece = {
         device_id
         for piece, device_id in device_id_by_piece.items()
-        if piece.k > 1 and piece not in files
+        if piece.k > 1 and piece not in new_pieces
     }
-    oversized_ids = _oversized_devices(allowed, len(files))
+    oversized_ids = _oversized_devices(allowed_devices, len(new_pieces))
     ranked_ids = sorted(
-        allowed,
+        allowed_devices,
         key=lambda device_id: (device_id in ids_with_other_piece, device_id not in oversized_ids),
     )
-    return [allowed[device_id] for device_id in ranked_ids]
+    return [allowed_devices[device_id] for device_id in ranked_ids]
 
 
 def _oversized_devices(devices: Mapping[int, Sequence[Folder]], file_count: int) -> set[int]:
@@ -272,17 +277,17 @@ def _oversized_devices(devices: Mapping[int, Sequence[Folder]], file_count: int)
     """
     if file_count <= 1:
         return set()
-    # A device is judged by its first folder, whose `disk` is None for the data directory.
-    # `always_needed` does the calculation, and takes the IDs as strings.
-    disks = {
-        str(device_id): folders[0].disk for device_id, folders in devices.items() if folders[0].disk
+    # A device is judged by its first disk; the data directory has no `disk`, and is left out. The
+    # keys are the devices' IDs as strings, because `always_needed` takes and returns strings.
+    first_disks = {
+        str(device_id): device[0].disk for device_id, device in devices.items() if device[0].disk
     }
-    healthy_disks = {id_text: disk for id_text, disk in disks.items() if disk.state == DiskState.OK}
+    healthy_disks = {key: disk for key, disk in first_disks.items() if disk.state == DiskState.OK}
     by_total_size = always_needed(
-        {id_text: disk.total_bytes for id_text, disk in healthy_disks.items()}, file_count
+        {key: disk.total_bytes for key, disk in healthy_disks.items()}, file_count
     )
     by_free_space = always_needed(
-        {id_text: disk.free_bytes for id_text, disk in healthy_disks.items()}, file_count
+        {key: disk.free_bytes for key, disk in healthy_disks.items()}, file_count
     )
     # Go by the total sizes if they single a device out. The free space is less reliable, because
     # files that wait to be deleted make a disk look fuller than it is.
@@ -290,30 +295,31 @@ def _oversized_devices(devices: Mapping[int, Sequence[Folder]], file_count: int)
 
 
 def _assign_devices(
-    files: Sequence[Piece], devices: Sequence[list[Folder]], recorded: Mapping[Piece, str]
+    pieces: Sequence[Piece], devices: Sequence[list[Folder]], recorded: Mapping[Piece, str]
 ) -> dict[Piece, list[Folder]]:
     """Return a different device for each file; the last files get none if there are too few.
 
     A file that is written again gets the device that has its `recorded` disk, and that device's
-    list of folders is reordered in place. The other files get the remaining devices in order.
+    list is reordered in place. The other files get the remaining devices in order.
     """
-    folders_by_piece: dict[Piece, list[Folder]] = {}
-    free_devices = list(devices)
-    for piece in files:
+    device_by_piece: dict[Piece, list[Folder]] = {}
+    unassigned_devices = list(devices)
+    for piece in pieces:
         if piece not in recorded:
             continue
         disk_id = recorded[piece]
-        for folders in free_devices:
-            folder_ids = [folder.id for folder in folders]
+        for device in unassigned_devices:
+            # A folder has the ID of its disk.
+            folder_ids = [folder.id for folder in device]
             if disk_id in folder_ids:
                 # Move the recorded disk to the front of its device, so that it is tried first.
-                folders.insert(0, folders.pop(folder_ids.index(disk_id)))
-                folders_by_piece[piece] = folders
-                free_devices.remove(folders)
+                device.insert(0, device.pop(folder_ids.index(disk_id)))
+                device_by_piece[piece] = device
+                unassigned_devices.remove(device)
                 break
-    unplaced = [piece for piece in files if piece not in folders_by_piece]
-    folders_by_piece.update(zip(unplaced, free_devices, strict=False))
-    return folders_by_piece
+    unplaced = [piece for piece in pieces if piece not in device_by_piece]
+    device_by_piece.update(zip(unplaced, unassigned_devices, strict=False))
+    return device_by_piece
 
 
 def _write_all(
@@ -337,8 +343,8 @@ def _write_all(
         if folder is None or not folder.is_working:
             errors[piece] = no_disk_error()
         elif segment.ending and not is_new and not abandoned_files.has_live_writer(file.name):
-            # The process that created the file and kept it open has ended, so unsynced bytes may
-            # have been lost unnoticed. The file must not be completed.
+            # The file's name identifies the process that created and held it. That process has
+            # ended, so a write error may have been forgotten. The file must not be completed.
             errors[piece] = OSError(errno.ENOENT, "a restart may have lost its first segments")
         else:
             write = _FileWrite(folder, file, piece, segment, terms)
@@ -355,14 +361,15 @@ def _write_all(
     for piece, error in results.items():
         if error is not None:
             errors[piece] = error
-            if not isinstance(error, _FileGone):
+            # A missing or truncated temporary file does not count against its disk.
+            if not isinstance(error, _TemporaryFileLost):
                 failed_folder, _ = jobs[piece]
                 failed_folder.report_write_error(error)
     discard(files[piece] for piece in errors)
     return errors
 
 
-class _FileGone(OSError):
+class _TemporaryFileLost(OSError):
     """A temporary file is gone or has the wrong size; this does not count against its disk.
 
     The garbage collector may have deleted the file.
@@ -397,20 +404,19 @@ class _FileWrite:
         except FileNotFoundError:
             # If the whole disk is gone, raise that error instead.
             self.folder.require_mounted()
-            raise _FileGone(errno.ENOENT, "its temporary file is gone") from None
+            raise _TemporaryFileLost(errno.ENOENT, "its temporary file is gone") from None
         self._write(descriptor, is_new=False)
 
     def _require_space(self, size_bytes: int) -> None:
-        """Raise `OSError` unless the disk has room for these bytes beside its reserve."""
+        """Raise `OSError` unless the disk has room for `size_bytes` beside its reserve."""
         if size_bytes:
             disk_reserve.require_space(self.folder.root, size_bytes, self.terms.kept_share)
 
     def _write(self, descriptor: int, *, is_new: bool) -> None:
         """Write the segment, sync the file if necessary, and close the descriptor.
 
-        Linux may forget the write errors of a file that nobody has open. To avoid a sync after each
-        segment, the process that creates a file *holds* it: `held_files` keeps a descriptor open.
-        A held file is synced only with its last segment, and any other file after every segment.
+        A held file is synced only with its last segment. A file that no process holds is synced
+        after every segment, because Linux may forget its write errors once it is closed.
         """
         start, end = self.segment.offset, self.segment.offset + self.segment.size_bytes
         path = self.file.path_in(self.folder)
@@ -438,7 +444,7 @@ class _FileWrite:
     def _finish(self, file: io.FileIO, ending: Ending, size_bytes: int) -> None:
         """Check the complete file's size, store its final header and checksums, and sync it."""
         if os.fstat(file.fileno()).st_size != size_bytes:
-            raise _FileGone(errno.EIO, "its temporary file has the wrong size")
+            raise _TemporaryFileLost(errno.EIO, "its temporary file has the wrong size")
         if header := ending.headers.get(self.piece):
             _write_at(file.fileno(), [header], 0)
         if ending.sums:
@@ -464,7 +470,7 @@ class _FileWrite:
 
 
 def _write_at(descriptor: int, parts: Sequence[Block], offset: int) -> None:
-    """Write all these parts, one after the other, at an offset of a file."""
+    """Write all buffers in `parts` to a file, one after the other, starting at `offset`."""
     if len(parts) > BUFFERS_MAX:
         parts = [b"".join(parts)]
     done_bytes = os.pwritev(descriptor, parts, offset)
