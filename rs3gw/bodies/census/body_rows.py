@@ -33,9 +33,8 @@ from rs3gw.storage.disks.blobs import EMPTY_SHA256
 # The files that other nodes have newly reported to this node. `reported[sha256][node]` describes
 # all files that the reporting node now has of this body.
 Reported = Mapping[str, Mapping[str, holdings.Report]]
-# For how many milliseconds a body with too few copies counts as a new write whose copies are still
-# on their way. After these ten minutes a missing copy counts as lost, even if this node never saw
-# that copy.
+# A new write has too few copies at first, because some are still on their way. Once a body has been
+# short of copies for this long (ten minutes), the missing copies count as lost.
 NEW_BODY_MS_MAX = 600_000
 
 
@@ -45,7 +44,8 @@ class Count(NamedTuple):
     Attributes:
         nodes: One word for each file that adds to the body's redundancy, so a duplicate of a piece
             is left out. "a b" means that the nodes a and b have one whole copy each. Any further
-            file is `NODE/k/n`: "a/4/2" is node a's second piece of a code that needs 4 pieces.
+            file is `NODE/k/n`: "a/4/1 a/4/2" means that node a has two pieces of a code that
+            needs 4 pieces. `n` only counts the node's pieces, and does not say which they are.
         holdings: All files of each node, grouped by disk, as text. It is "" if no node has anything
             but one whole copy, because `nodes` then lists all files.
         is_needed: Whether an object or an upload needs the body on the region's disks.
@@ -95,7 +95,7 @@ class Item(NamedTuple):
 
 
 class Facts(NamedTuple):
-    """All that is known about a body, except for its hash, size and time.
+    """The census's knowledge of a body, except for the body's hash, size and time.
 
     Many bodies have equal facts. The census uses them as a cache key, and decides only once for all
     such bodies.
@@ -162,7 +162,7 @@ class _BodyColumns(NamedTuple):
         file_bytes: The size of that copy.
         has_further_files: Whether this node has files of the body besides that copy.
         counted_bytes: The size that the previous count recorded; None without a previous count.
-        since_ms: As in `Body`. Despite its annotation, it is None without a previous count.
+        since_ms: As in `Body`, but None without a previous count.
     """
 
     sha256: str
@@ -255,15 +255,19 @@ def read(names: Sequence[str], reported: Reported | None = None) -> list[Body]:
             rows[row.body.sha256] = row
 
     # `_BODY_QUERY` gives only this node's first whole copy. Look up any further files separately.
-    with_further_files = [sha256 for sha256, row in rows.items() if row.body.has_further_files]
+    hashes_with_further_files = [
+        sha256 for sha256, row in rows.items() if row.body.has_further_files
+    ]
     disks_by_hash: dict[str, dict[Piece, str]] = {}
-    for batch in body_queue.batches(with_further_files):
+    for batch in body_queue.batches(hashes_with_further_files):
         disks_by_hash |= body_locations.files_of(batch)
 
     reported = reported or {}
-    old_before_ms = clock.now_ms() - NEW_BODY_MS_MAX
+    new_write_cutoff_ms = clock.now_ms() - NEW_BODY_MS_MAX
     bodies = {
-        sha256: _build_body(row, reported.get(sha256, {}), disks_by_hash.get(sha256), old_before_ms)
+        sha256: _build_body(
+            row, reported.get(sha256, {}), disks_by_hash.get(sha256), new_write_cutoff_ms
+        )
         for sha256, row in rows.items()
     }
     _look_up_missing_sizes(bodies)
@@ -308,7 +312,7 @@ def _build_body(
     row: _Row,
     reports: Mapping[str, holdings.Report],
     disk_by_file: Mapping[Piece, str] | None,
-    old_before_ms: int,
+    new_write_cutoff_ms: int,
 ) -> Body:
     """Build a `Body` from a row of `_BODY_QUERY` and from other nodes' new reports.
 
@@ -316,12 +320,12 @@ def _build_body(
         reports: By the node's name, the files that the node has newly reported for this body.
         disk_by_file: The disk of each file of the body on this node. It is None if this node has
             at most one whole copy, whose disk the row itself names.
-        old_before_ms: A needed body whose `since_ms` is before this time is no longer a new write.
-            It gets `was_protected`, so that its missing copies count as lost.
+        new_write_cutoff_ms: A needed body whose `since_ms` is before this time is no longer a new
+            write. It gets `was_protected`, so that its missing copies count as lost.
     """
     columns, count = row.body, row.last_count
     was_protected = count is not None and bool(
-        count.was_protected or (count.is_needed and columns.since_ms < old_before_ms)
+        count.was_protected or (count.is_needed and columns.since_ms < new_write_cutoff_ms)
     )
     has_object = columns.object_bytes is not None
     use = _use_of(columns)
@@ -336,8 +340,10 @@ def _build_body(
         columns.file_bytes or columns.inline_bytes or reported_bytes or columns.counted_bytes or 0
     )
     if disk_by_file is not None:
+        # This node has pieces or further copies.
         disks = tuple(disk_by_file.items())
     else:
+        # This node has one whole copy, or no file.
         disks = () if columns.disk is None else ((WHOLE, columns.disk),)
         object_bytes = columns.object_bytes or 0
         if not size_bytes and object_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES:

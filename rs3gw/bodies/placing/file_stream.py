@@ -9,20 +9,28 @@ node its *share*: the bytes of the files planned for that node. This node's shar
 directly, and the others go over the network. Nodes write to temporary files, and move them into
 place with the last segment.
 
-A node that fails drops out of the stream, and so does a node that is *overdue* (too slow). The
-stream does not replace such a node, and raises no error even if all nodes drop out. The caller
-reads the outcome from `FileStream.shares`.
+A node that fails is dropped from the stream. The stream does not replace the node, and raises no
+error even if all nodes are dropped. The caller reads the outcome from `FileStream.shares`.
 
-How long the stream waits for a slow node depends on the write:
+Only a few segments may be in flight to each node. A node that is at this limit *blocks* the stream,
+which then waits for the node's answer. If the wait times out, the node is dropped as *overdue*. The
+caller's function `may_give_up` selects the timeout:
 
-- A client waits, and the write can do without the node: until the node's *patience* is used up.
-- A client waits, and the write needs the node: until the timeout `seconds_max_for`.
-- No client waits (`may_give_up` is None): for `PATIENT_SECONDS_MAX`.
+    `may_give_up`    Meaning                                 Timeout
+    returns True     The write can do without the node.      The node's patience (see below)
+    returns False    The write needs the node.               `seconds_max_for`
+    is None          The write is in no hurry.               `PATIENT_SECONDS_MAX`
 
-A node's patience is a budget of seconds for the whole body, and starts at `OVERDUE_SECONDS`. It
-grows with the bytes that the node has to write, and with the time that other nodes have needed. It
-shrinks whenever the node is the last to answer. So a node that is a little too slow for every
-segment becomes overdue in the end, but nodes that are all slow under load do not.
+A node's *patience* is its budget of waiting time for the whole body. It starts at 2 seconds, and
+changes by three rules:
+
+1. Bytes earn time: one second for every 8 MiB that the node has to write.
+2. Load earns time: twice the time that another node has needed meanwhile. This allows for a load
+   that slows down all nodes.
+3. Being the last to answer costs time: the length of that wait.
+
+For example, a node earns 0.25 seconds for each segment of 2 MiB. If it alone blocks the stream for
+0.5 seconds each time, its patience is used up after about eight segments.
 """
 
 import secrets
@@ -44,14 +52,12 @@ from rs3gw.storage.disks import disk_priority, segment_writes
 from rs3gw.storage.disks.parallel_disks import BEHIND_FACTOR
 from rs3gw.storage.disks.segment_writes import UNSYNCED_BYTES_MAX, TemporaryFile, Terms
 
-# A node's patience starts at this many seconds, and grows by the time that the node's bytes take at
-# `OVERDUE_BYTES_PER_SECOND`.
+# The patience with which a node starts, and the rate at which bytes earn more (rule 1).
 OVERDUE_SECONDS = 2.0
 OVERDUE_BYTES_PER_SECOND = 8 * 2**20
-# A node that the write cannot do without gets the write's timeout, plus the time that its bytes
-# take at this rate.
+# The slowest rate of writing that the timeout `seconds_max_for` allows for.
 BYTES_PER_SECOND_MIN = 2**20
-# The longest wait for one segment, in seconds, if no client waits for the write. The request to a
+# The longest wait for one segment, in seconds, if `may_give_up` is None. The request to a
 # node that does not answer at all fails much earlier.
 PATIENT_SECONDS_MAX = 900.0
 # How many segments may be in flight to a near node (one with a short round trip), and to a far
@@ -63,19 +69,23 @@ SEGMENTS_UNDER_WAY, SEGMENTS_UNDER_WAY_IF_FAR = 2, 8
 class Share:
     """The files that one node is to store, and how far the node has got.
 
+    A share is in one of three states:
+
+    - Writing: `pieces` is not empty.
+    - Finished: `pieces` is empty, and `result.holding` lists the node's stored files of the body.
+    - Dropped: `pieces` and `result.holding` are both empty.
+
     Attributes:
         terms: The node's instructions: how to choose its disks, and how many files it may lose.
         asked: The files that the node was asked to store.
-        pieces: The files of `asked` that are still being written, without a failure so far. The
-            list is empty once the node has finished or has dropped out. Only a node that has
-            finished lists its stored files in `result.holding`.
-        temporary: The temporary names of these files; None until the node has created them.
+        pieces: The files of `asked` that are still being written. A file that fails is removed.
+        temporary: The temporary file of each of `pieces`; None before the node's first answer.
         result: The node's last answer. Its `full_disks` (how many disks had no room) and its
             `error` also cover the earlier answers.
         is_overdue: Whether the node was dropped because it was too slow.
-        patience_seconds: How much longer the other nodes will wait for this node. `FileStream` sets
-            the starting value. It falls below zero if the stream has had to wait longer.
-        under_way: The answers that are still awaited, the oldest first.
+        patience_seconds: What is left of the node's patience; it may be negative. `FileStream` sets
+            the starting value.
+        under_way: The node's future answer to each segment in flight, the oldest first.
     """
 
     node_id: str
@@ -112,8 +122,8 @@ class FileStream:
             the order of its disks. It is the body's hash, or another text that equal bodies share.
         expected_bytes: The size of the body; 0 if it is not known.
         is_named: Whether the body's hash is known in advance, and is the `name` in the terms.
-        may_give_up: Returns whether the write can do without the given nodes. Pass None if no
-            client waits for the write, so that slow or unreachable nodes get much more time.
+        may_give_up: Returns whether the write can do without the given slow nodes. With None, the
+            stream waits much longer, and also resends segments to unreachable nodes.
     """
 
     def __init__(
@@ -138,8 +148,7 @@ class FileStream:
         self._own_node_id = identity.load().node_id
         self._may_give_up = may_give_up
         self.k = self._cutter.k
-        # Whether the wait after the previous segment was long. More segments in flight would then
-        # only queue up.
+        # Whether the previous `send` was blocked for more than `OVERDUE_SECONDS`.
         self._was_last_wait_long = False
         # When the last segment was sent; `finish` sets this. The caller uses it as the earliest
         # time at which a file can have been in place.
@@ -168,27 +177,28 @@ class FileStream:
             raise
 
     def send(self, chunks: Sequence[Block]) -> None:
-        """Send one segment to all nodes, and wait until no node is too far behind.
+        """Send one segment to all nodes, and wait until no node blocks the stream.
 
-        After the first segment it waits for all answers, because they name the temporary files.
+        The first segment must be answered by all nodes, because the answers name the temporary
+        files to which the following segments are appended.
         """
         segment = self._cutter.cut(chunks)
         self._send_segment(segment)
         began_at = clock.monotonic()
-        unanswered_max = _none_unanswered if segment.offset == 0 else self._unanswered_max_for
-        self._wait_for_late_nodes(unanswered_max, segment.size_bytes)
+        in_flight_max = _none_in_flight if segment.offset == 0 else self._in_flight_max_for
+        self._wait_while_blocked(in_flight_max, segment.size_bytes)
         self._was_last_wait_long = clock.monotonic() - began_at > OVERDUE_SECONDS
 
     def finish(self, chunks: Sequence[Block], sha256: str) -> None:
         """Send the last segment, and wait until the nodes have their files in place."""
         segment = self._cutter.cut(chunks, sha256)
         # The last segment moves the files into place, so all earlier ones must be answered first.
-        self._wait_for_late_nodes(_none_unanswered, segment.size_bytes)
+        self._wait_while_blocked(_none_in_flight, segment.size_bytes)
         self.ended_at = clock.monotonic()
         self._send_segment(segment)
         # The nodes now sync their files, so they also get time for earlier bytes not yet synced.
         unsynced_bytes = min(segment.offset, UNSYNCED_BYTES_MAX)
-        self._wait_for_late_nodes(_none_unanswered, segment.size_bytes + unsynced_bytes)
+        self._wait_while_blocked(_none_in_flight, segment.size_bytes + unsynced_bytes)
 
     def abort(self) -> None:
         """Stop writing, and have all nodes delete their temporary files."""
@@ -211,69 +221,70 @@ class FileStream:
         if own_share and own_request:
             began_at = clock.monotonic()
             own_share.take(own_files.write(own_request))
-            # The time that this node has needed earns the other nodes more time.
+            # Patience rule 2: the other nodes earn time from this node's write.
             self._extend_patience(self.shares, clock.monotonic() - began_at)
 
-    def _wait_for_late_nodes(self, unanswered_max: Callable[[str], int], size_bytes: int) -> None:
-        """Wait until no node has too many unanswered segments; drop the nodes that take too long.
-
-        A node with too many unanswered segments is *late*. Each round of the loop waits for one
-        answer from any late node, with a new timeout. If an answer comes, the patiences are
-        updated. If none comes, all late nodes are dropped together.
+    def _wait_while_blocked(self, in_flight_max: Callable[[str], int], size_bytes: int) -> None:
+        """Wait until no node blocks the stream; on a timeout, drop all nodes that still block it.
 
         Args:
-            unanswered_max: Returns how many segments of a node may stay unanswered.
+            in_flight_max: Gives a limit for each node ID. A node blocks the stream while it has
+                more segments in flight than that.
             size_bytes: How many bytes are written to each file. More bytes allow a longer wait.
         """
+        # Patience rule 1: bytes earn time.
         for share in self.shares:
             share.patience_seconds += size_bytes * len(share.pieces) / OVERDUE_BYTES_PER_SECOND
-        timeout_seconds = seconds_max_for(size_bytes) if self._may_give_up else PATIENT_SECONDS_MAX
-        late = self._take_answers_and_find_late(unanswered_max)
-        while late:
+        full_timeout = seconds_max_for(size_bytes) if self._may_give_up else PATIENT_SECONDS_MAX
+        blocking = self._take_answers_and_find_blocking(in_flight_max)
+        # Each round waits for one answer from any blocking node, with a new timeout.
+        while blocking:
             # Return this thread's database connection to the pool for the time of the wait.
             database.release_connections()
             began_at = clock.monotonic()
-            least_patience = min(share.patience_seconds for share in late)
-            has_answer = _wait_for_any(late, min(least_patience, timeout_seconds))
-            if not has_answer and not self._can_do_without(late):
-                # The patience is used up, but the write needs these nodes, or no client waits.
-                # Wait for the rest of the timeout.
-                has_answer = _wait_for_any(late, timeout_seconds - least_patience)
+            # First wait only until the patience of one of the nodes is used up.
+            least_patience = min(share.patience_seconds for share in blocking)
+            has_answer = _wait_for_any(blocking, min(least_patience, full_timeout))
+            # If the nodes must not be dropped so early, wait for the rest of the full timeout.
+            if not has_answer and not self._can_do_without(blocking):
+                has_answer = _wait_for_any(blocking, full_timeout - least_patience)
             if not has_answer:
-                for share in late:
+                for share in blocking:
                     share.is_overdue = True
                     self._drop(share)
                 return
+
             waited_seconds = clock.monotonic() - began_at
-            late_before = late
-            late = self._take_answers_and_find_late(unanswered_max)
-            # A node that has answered now needed this long too, so those still late get more time.
-            self._extend_patience(late, waited_seconds)
-            if not late and len(self.shares) > 1:
-                # These nodes were the last to answer, so the wait is taken from their patience.
-                # A stream's only node is exempt, because it holds up no other node.
-                for share in late_before:
+            waited_for = blocking
+            blocking = self._take_answers_and_find_blocking(in_flight_max)
+            # Patience rule 2: the nodes that still block earn time from the node that has answered.
+            self._extend_patience(blocking, waited_seconds)
+            # Patience rule 3: if no node blocks any more, those of this round were the last to
+            # answer. A stream's only node is exempt, because it holds up no other node.
+            if not blocking and len(self.shares) > 1:
+                for share in waited_for:
                     share.patience_seconds -= waited_seconds
 
     def _can_do_without(self, shares: Sequence[Share]) -> bool:
         """Return whether the write may go on without the nodes of these shares."""
         return bool(self._may_give_up and self._may_give_up([share.node_id for share in shares]))
 
-    def _unanswered_max_for(self, node_id: str) -> int:
-        """Return how many segments to a node may stay unanswered while the next segment arrives.
+    def _in_flight_max_for(self, node_id: str) -> int:
+        """Return how many segments may still be in flight to a node when `send` returns.
 
-        The result is one below the limit of segments in flight, to leave room for that segment.
+        The result is one below the node's limit, to leave room for the next `send`.
         """
-        needs_more = not self._was_last_wait_long and not member_files.is_near(node_id)
-        return (SEGMENTS_UNDER_WAY_IF_FAR if needs_more else SEGMENTS_UNDER_WAY) - 1
+        # After a long wait, more segments in flight would only queue up, even for a far node.
+        uses_far_limit = not self._was_last_wait_long and not member_files.is_near(node_id)
+        return (SEGMENTS_UNDER_WAY_IF_FAR if uses_far_limit else SEGMENTS_UNDER_WAY) - 1
 
-    def _take_answers_and_find_late(self, unanswered_max: Callable[[str], int]) -> list[Share]:
-        """Process new answers, and return the shares with too many unanswered segments."""
+    def _take_answers_and_find_blocking(self, in_flight_max: Callable[[str], int]) -> list[Share]:
+        """Process the answers that have arrived, and return the shares that block the stream."""
         for share in self.shares:
             while share.under_way and share.under_way[0].done():
                 temporary_before = share.temporary
                 share.take(share.under_way.popleft().result())
-                # `holding` lists the node's finished files, and is empty until the last segment.
+                # A node that is neither writing nor finished has failed; see `Share`.
                 has_lost_all_files = not share.pieces and not share.result.holding
                 if has_lost_all_files:
                     # `take` has cleared the temporary names, but `_drop` needs them for deleting.
@@ -282,16 +293,12 @@ class FileStream:
         return [
             share
             for share in self.shares
-            if share.under_way and len(share.under_way) > unanswered_max(share.node_id)
+            if share.under_way and len(share.under_way) > in_flight_max(share.node_id)
         ]
 
     @staticmethod
     def _extend_patience(shares: Iterable[Share], seconds: float) -> None:
-        """Give these shares more time, because another node has just needed `seconds` as well.
-
-        Under load all nodes are slow, and none of them should be dropped for that. So each share's
-        patience grows by `BEHIND_FACTOR` times `seconds`.
-        """
+        """Add patience to the shares, because another node has needed `seconds` (rule 2)."""
         for share in shares:
             share.patience_seconds += BEHIND_FACTOR * seconds
 
@@ -313,7 +320,7 @@ class FileStream:
 def overdue_seconds(size_bytes: int) -> float:
     """Return after how many seconds a node is overdue with a single request of `size_bytes`.
 
-    This applies the starting patience to requests outside a stream (see `stored_bodies`).
+    Code that writes without a stream uses this: the starting patience, plus rule 1.
     """
     return OVERDUE_SECONDS + size_bytes / OVERDUE_BYTES_PER_SECOND
 
@@ -340,8 +347,8 @@ def _request_for(share: Share, segment: Segment) -> SegmentWrite:
     )
 
 
-def _none_unanswered(_node_id: str) -> int:
-    """Return 0, the limit with which `_wait_for_late_nodes` waits for all answers."""
+def _none_in_flight(_node_id: str) -> int:
+    """Return 0, the limit with which `_wait_while_blocked` waits for all answers."""
     return 0
 
 

@@ -66,8 +66,8 @@ def make(body: Body, decision: Decision, paced: Paced) -> None:
     own_terms = _repair_terms(body, k, _own_files_to_avoid(decision), decision.room.kept_share(k))
     # Copy the pieces if the census (a background scan of all bodies) has seen them on other nodes.
     # Whole copies (`k` = 1) are never made this way.
-    seen_elsewhere = piece_places.by_census(sha256) if k > 1 else []
-    source_of = {source.piece: source for source in seen_elsewhere}
+    pieces_on_peers = piece_places.by_census(sha256) if k > 1 else []
+    source_of = {source.piece: source for source in pieces_on_peers}
     if all(piece in source_of for piece in missing):
         with suppress(BodyMissing):
             _copy_from_peers(body, [source_of[piece] for piece in missing], own_terms, paced)
@@ -92,7 +92,7 @@ def _own_files_to_avoid(decision: Decision) -> list[Piece]:
     goes on that disk too.
     """
     # The free disks have room, and no file of the body with the same `k`. Disks that fail together
-    # count as one. Any of the missing files gives the same answer.
+    # count as one. All missing files have the same `k`, so the first stands for all of them.
     free_disks, _disks_with_surplus_files = decision.devices_for(decision.to_make[0])
     if len(free_disks) >= len(decision.to_make):
         # Avoid all files that this node has.
@@ -139,8 +139,8 @@ def _encode_and_store(body: Body, files: Files, terms: Mapping[str, Terms], pace
     that fails makes its pieces itself later.
     """
     sha256, body_bytes = body
-    # `is_named` says that the body's hash is known in advance. The stream calls `may_give_up` to
-    # ask whether it may drop nodes for being slow, which a repair never allows.
+    # `is_named` says that the body's hash is known in advance. `may_give_up` always answers no, so
+    # the stream waits for a slow node until the full write timeout, and drops the node only then.
     stream = FileStream(
         files, terms, expected_bytes=body_bytes, is_named=True, may_give_up=lambda _: False
     )

@@ -80,14 +80,15 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
         signing_region=spec.signing_region,
         creates_buckets=False,
     )
-    # An earlier run may have registered MinIO already. Its address and key must then be the same.
-    s3_region = ReplicationRegion.objects.filter(name=spec.name).first()
+    # Check that the S3 region can be created. If a previous run has created it, its address and
+    # key must be the same as now.
+    existing_region = ReplicationRegion.objects.filter(name=spec.name).first()
     credentials = (spec.access_key, spec.secret_key)
-    if s3_region is None:
+    if existing_region is None:
         region_writes.check_new_s3_region(spec.name, endpoints, options)
     elif (
-        s3_region.endpoints != endpoints
-        or tuple(region_rows.credentials_of(s3_region)) != credentials
+        existing_region.endpoints != endpoints
+        or tuple(region_rows.credentials_of(existing_region)) != credentials
     ):
         raise ControlError(
             f"The region {spec.name} has another address or key. Check what you entered, change "
@@ -97,12 +98,13 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
     from rs3gw.importing.minio.running_minio import RunningMinio
 
     minio = RunningMinio(spec, endpoint)
+    # `config` is MinIO's server configuration, or None if its admin API cannot be read.
     buckets_at_minio, config = minio.bucket_names(), minio.config()
     _check_account(spec, buckets_at_minio)
 
     # Step 2: register MinIO as an S3 region.
     report = Report(is_dry_run)
-    if s3_region is None and not is_dry_run:
+    if existing_region is None and not is_dry_run:
         region_writes.save_s3_region(
             name=spec.name, endpoints=endpoints, options=options, author=spec.author
         )
@@ -131,6 +133,7 @@ def would_give_rights_to_logins(spec: ImportRequest, iam: exports.Iam) -> bool:
     """
     # RS3GW_STS_ACCOUNT names the team of the single sign-on users, and may be empty.
     is_other_team = settings.RS3GW_STS_ACCOUNT not in ("", spec.name)
+    # A group has rights only through its policies, so an export without policies is harmless.
     return bool(iam.policies) and is_other_team and not spec.prefix
 
 
