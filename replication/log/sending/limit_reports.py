@@ -111,7 +111,7 @@ _outer_cache = Expiring(_read_inner_cache, MEASURE_SECONDS)
 
 
 def own_limits() -> Limits:
-    """Return this node's report for each limit that it uses or lends, for the link report.
+    """Return this node's report on each limit that the node uses or lends.
 
     The result is empty while the region has a node of release 0.5.0, which knows no such reports.
     """
@@ -136,12 +136,13 @@ def _own_demands(limits: Mapping[str, Limit], rates: Mapping[str, float]) -> dic
         rates: This node's recent bytes per second, by the name of the limit.
     """
     now = clock.now()
+    # A limit is in use if it has a recent rate, or was in use at the previous measurement.
     recently_used = limits.keys() & {*rates, *_readings}
     shared_limits = {name: limits[name] for name in recently_used if not limits[name].per_node}
     # The rate that each limit allows this node now, loans included. A limit that its schedule turns
     # off at present is left out.
     allowances = throttling.bounds_now(shared_limits)
-    # `paid_bytes` reads the byte counters.
+    # `paid_bytes` returns how many bytes each limit has let pass on this node so far.
     byte_counters = throttling.meter.paid_bytes(allowances)
     previous_readings = dict(_readings)
     _readings.clear()

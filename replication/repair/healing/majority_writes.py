@@ -1,4 +1,4 @@
-"""Works out for which times the region (the cluster) provably has lost no acknowledged write.
+"""Works out the period in which the region (the cluster) provably lost no acknowledged write.
 
 A node that takes over a used disk, or has lost its index (its database of objects), finds files
 that no object refers to. Most are garbage, but such a file could be the last trace of a write that
@@ -156,7 +156,7 @@ def _with_updated_gaps(record: Testimony) -> Testimony:
     is_anybody_absent = bool(cluster.absent_peers())
     has_open_gap = bool(gaps) and gaps[-1].until_ms is None
     if has_open_gap == is_anybody_absent:
-        # The record already shows the present state.
+        # The record is up to date: a gap is open exactly while a member is absent.
         return record
     if has_open_gap:
         *closed_gaps, open_gap = gaps
@@ -196,8 +196,8 @@ def ask_witnesses() -> Testimony | None:
 
     # Find since when there have been enough witnesses.
     witness_starts_ms = [record.since_ms for record in records if record.since_ms is not None]
-    # `is_counted` marks the nodes over which a majority is computed. They include a former member
-    # that is refilling a replaced disk. Using the larger total never calls for fewer witnesses.
+    # `is_counted` marks the nodes over which a majority is computed. They include a member whose
+    # disk was replaced and is not refilled yet. The larger total never calls for fewer witnesses.
     counted_nodes = sum(node.is_counted for node in snapshot.members)
     member_count = max(counted_nodes, len(registered_ids))
     since_ms = witnessed_since_ms(witness_starts_ms, member_count)

@@ -15,11 +15,15 @@ The plan departs from the map in these main cases:
 
 - A node is full. Another node, a *stand-in*, gets its files.
 - The pieces cannot all be made for now. The body keeps whole copies instead.
-- The body has too few copies, and other nodes are late with their files. Extra whole copies protect
-  the body meanwhile, as a *stopgap*.
+- The body has too few copies, and other nodes are *late*: they have yet to make their files. Extra
+  whole copies protect the body meanwhile, as a *stopgap*.
 
 A set of files is *worth* as many copies as disks must fail before the body is lost. For example,
 six pieces with `k` = 4 are worth three copies.
+
+The class builds two candidate plans, `_copy_plan` and `pieces`, and `files` picks one of them. Its
+sections are: the chosen plan, the checks of the protection, the plan for whole copies, the plan for
+pieces, and the rules for when to make pieces.
 """
 
 from collections.abc import Sequence
@@ -38,28 +42,18 @@ class WantedFiles:
     """The files that should exist of one body, and how the present files compare with them.
 
     Args:
-        body: What this node knows about the body.
-            - `order`: The holders, followed by the nodes that may stand in.
-            - `slots`: The map's node for each piece; empty unless the body is to be erasure-coded.
-            - `files`: The files that this node has.
-        region: The region's nodes and settings.
-            - `members`: The state of each node by name. `up` names the nodes that are up.
-            - `own`: This node's name.
-            - `copies`: How many copies a body must be worth; 0 if no protection is set.
-            - `factor`: How many holders a body has; 0 for all nodes.
-            - `k`: The `k` of the wanted erasure code.
-        present: The files that exist.
-            - `held`: Each node's files, grouped by disk. `{"a": ((p0, p1), (p2,))}` says that node
-              "a" has two pieces on one disk and a third on another.
-            - `codes`: The set of the `k` values of these files, where 1 stands for whole copies.
-            - `live_copies`: How many copies the files on the nodes that are up are worth.
-        room: Tells how many files fit on a node. `room.keeps(node, files)` is how many of these
-            files the node has already or has room for.
+        body: What this node knows about the body, including its nodes in the placement map.
+        region: The region's settings, and its nodes (`members`). `region.own` is this node's name.
+            Two settings say how much redundancy a body needs:
+            - `factor` counts nodes: how many holders a body has; 0 for all nodes.
+            - `copies` counts disks: how many copies a body must be worth; 0 if this is not set.
+        present: The files that exist. `present.held` has each node's files, grouped by disk:
+            `{"a": ((p0, p1), (p2,))}` means two pieces on one disk of "a" and a third on another.
+        room: Tells how many files fit on a node.
 
     Attributes:
         is_plain: Whether this is ordinary replication: no node has, or is to get, anything but one
-            whole copy. The rules for a plain body count nodes (`factor`). The rules for any other
-            body, which involves pieces or several copies on one node, count disks (`copies`).
+            whole copy. `region.factor` applies to a plain body, and `region.copies` to any other.
     """
 
     def __init__(
@@ -74,44 +68,43 @@ class WantedFiles:
 
     @property
     def _needs_pieces_or_extra_copies(self) -> bool:
-        """Whether the body needs more than one whole copy on each of its nodes.
-
-        That is so if the body is to be erasure-coded, or if fewer nodes have room than the body
-        needs copies. It is never so unless a protection is set and an object needs the body on the
-        nodes (`Use.NEEDED`).
-        """
+        """Whether the body is to be erasure-coded, or needs several whole copies on one node."""
+        # Neither happens unless an object needs the body on the nodes, and `copies` is set.
         if self._body.use is not Use.NEEDED or not self._region.copies:
             return False
+        # `slots` has the map's node for each piece. It is empty unless the body is to be coded.
         return bool(self._body.slots) or len(self._copy_targets) < self._region.copies
+
+    # The chosen plan
 
     @cached_property
     def files(self) -> Files:
         """The wanted files of each node: the pieces if they can be made now, otherwise copies.
 
-        The result is the first of these four plans that applies:
+        The first case that applies decides:
 
-        1. The body `stays_as_it_is`: no change. This plan names only this node.
-        2. The body should have pieces, and needs no whole copies as a stopgap: the `pieces`.
-        3. This node need not make up for other nodes' late copies: the usual whole copies.
-        4. Otherwise: the usual whole copies, and the late copies on this node's other disks.
+        1. The body `stays_as_it_is`: a plan for this node alone.
+        2. The body should have pieces, and needs no stopgap: the `pieces`.
+        3. This node has no late copies to make up for: the `_copy_plan`.
+        4. Otherwise: the `_copy_plan`, plus a stopgap copy on this node for each late copy.
         """
         this_node = self._region.own
         if self.stays_as_it_is:
-            # Plan only for this node. It keeps what it has, unless it needs a whole copy: for its
-            # database, or because a fetch of the body was requested.
+            # This node keeps the files that it has (`body.files`), unless it needs a whole copy:
+            # for its database, or because a fetch of the body was requested.
             needs_whole_copy = self._body.is_small or self._body.requested is Step.FETCH
             if self.is_plain and needs_whole_copy:
                 return {this_node: [WHOLE]}
             return {this_node: sorted(self._body.files)}
         if self._should_have_pieces and not self._needs_copies_while_pieces_are_late:
             return self.pieces
-        if not self._late_copy_count:
+        if not self._stopgap_copy_count:
             return self._copy_plan
-        # `whole_copies` plans a node's first copy and `further` extra copies. If this node is to
-        # have two copies and another node is late with one, `further` is 1 + 1.
-        own_extra_count = len(self._copy_plan[this_node]) - 1
+        # `further` counts the copies after a node's first. If this node is to have two copies and
+        # another node is late with one, this node gets its first copy and 1 + 1 further copies.
+        own_further_count = len(self._copy_plan[this_node]) - 1
         own_copies = file_sets.whole_copies(
-            self._present.held[this_node], further=own_extra_count + self._late_copy_count
+            self._present.held[this_node], further=own_further_count + self._stopgap_copy_count
         )
         return {**self._copy_plan, this_node: own_copies}
 
@@ -135,10 +128,12 @@ class WantedFiles:
     def stays_as_it_is(self) -> bool:
         """Whether the body's files stay where they are, whatever the placement map says.
 
-        That is so for an inline body. It is also so for a body that is only *kept*: something still
-        refers to the body but wants no copies on the nodes, for example because the object has
-        moved to an external store. The exception is a kept body that is not plain and has files on
-        a node that is leaving the region, because those files must move.
+        That is so for two kinds of body:
+
+        - An inline body, which is in the database.
+        - A body that is only kept (`Use.KEPT`): it is referenced but needs no copies on the nodes,
+          as when its object has moved to an external store. If such a body is not plain, its files
+          must still move off a node that is leaving the region.
         """
         if self._body.use is not Use.KEPT:
             return self._body.is_inline
@@ -162,7 +157,7 @@ class WantedFiles:
         return (
             self._needs_copies_while_pieces_are_late
             if self._should_have_pieces
-            else bool(self._late_copy_count)
+            else bool(self._stopgap_copy_count)
         )
 
     # Protection: whether the present files, or the files of a plan, are sufficient
@@ -171,7 +166,7 @@ class WantedFiles:
     def copy_count(self) -> int:
         """How many whole copies the body's files should be worth.
 
-        For a plain body, or if no protection is set, that is one copy for each holder.
+        For a plain body, or if `region.copies` is not set, that is one copy for each holder.
         """
         if self._region.copies and not self.is_plain:
             return self._region.copies
@@ -186,7 +181,7 @@ class WantedFiles:
         """Return whether these files alone give the full protection, so that others may be dropped.
 
         A plain body needs `factor` copies, and any other body needs `copies`. If that setting is 0
-        (a copy on every node, or no protection set), no set of files is ever enough.
+        (a copy on every node, or `copies` not set), no set of files is ever enough.
         """
         region = self._region
         needed_copies = region.factor if self.is_plain else region.copies
@@ -199,6 +194,7 @@ class WantedFiles:
     def can_complete(self, files: Files) -> bool:
         """Return whether the nodes have or can make all these files, and the files are enough."""
         # A plain body needs no check of the room, because only nodes with room were chosen for it.
+        # `room.keeps` is how many of the wanted files a node has already or has room for.
         do_all_fit = self.is_plain or all(
             self._room.keeps(node, wanted) == len(wanted) for node, wanted in files.items()
         )
@@ -210,8 +206,8 @@ class WantedFiles:
         holders = holders_of(self._body, self._region)
         if self.is_plain:
             return self._present.held.keys() == set(holders)
-        # The plan for pieces is empty for a body that is to be stored as whole copies.
-        return self._has_exactly(self._pieces_without_stand_ins or self._plan_copies_on(holders))
+        # Compare with the pieces. If the map asks for none, compare with whole copies instead.
+        return self._has_exactly(self._mapped_pieces or self._plan_copies_on(holders))
 
     @property
     def is_final_with_stand_ins(self) -> bool:
@@ -250,11 +246,11 @@ class WantedFiles:
         )
 
     @cached_property
-    def _late_copy_count(self) -> int:
-        """How many additional copies of an unprotected body the other nodes have yet to make.
+    def _stopgap_copy_count(self) -> int:
+        """How many stopgap copies this node should make in place of other nodes' late copies.
 
-        This node can make those copies in their place, as a stopgap. The result is 0 until this
-        node has all its own copies.
+        For example, four copies are planned on two nodes. This node has its two, and the other node
+        has only one. The result is 1. It is 0 until this node has all its own copies.
         """
         if self.is_plain:
             return 0
@@ -272,11 +268,14 @@ class WantedFiles:
         has_all_own_copies = missing_count_by_node.get(self._region.own) == 0
         return sum(missing_count_by_node.values()) if has_all_own_copies else 0
 
-    # The plan for pieces, and whether to use it now
+    # The plan for pieces
 
     @cached_property
-    def _pieces_without_stand_ins(self) -> Files:
-        """The pieces of each node according to the placement map, without stand-ins."""
+    def _mapped_pieces(self) -> Files:
+        """The pieces of each node according to the placement map, without stand-ins.
+
+        A piece for which the map has no node is listed under the node name "".
+        """
         slots = () if self.is_plain else self._body.slots
         return file_sets.pieces_on(slots, self._region.k, self._present.held)
 
@@ -285,32 +284,37 @@ class WantedFiles:
         """The pieces that each node should have, with stand-ins for the nodes that lack room.
 
         This plan exists even while `files` chooses whole copies. It is empty for a body that is not
-        to be erasure-coded. Pieces for which the map has no node are listed under the name "".
+        to be erasure-coded.
 
         For example, the map gives p2 to node "c", which is full. If node "d" has p2 already, p2 is
         planned there (steps 1 and 2). Otherwise p2 goes to another node with room (step 3).
         """
-        region, mapped, held = self._region, self._pieces_without_stand_ins, self._present.held
-        # No stand-ins are looked for if a slot has no node, or if all pieces are in place already.
-        has_slot_without_member = not mapped.keys() <= region.members.keys()
-        if has_slot_without_member or file_sets.are_held(mapped, held):
+        region, mapped, held = self._region, self._mapped_pieces, self._present.held
+        # No stand-ins are looked for if a piece has no node in the region, or if all pieces are in
+        # place already.
+        has_piece_without_node = not mapped.keys() <= region.members.keys()
+        if has_piece_without_node or file_sets.are_held(mapped, held):
             return mapped
 
-        # Step 1: find the nodes that lack room for their pieces.
-        nodes_to_relieve = {
+        # Step 1: find the nodes that may be too full for their pieces.
+        possibly_full_nodes = {
             node for node, wanted in mapped.items() if self._room.keeps(node, wanted) < len(wanted)
         }
+        # `codes` has the `k` of every present file, with 1 for a whole copy.
         if self._present.codes != {region.k}:
-            # Whole copies or pieces of another code can be deleted only once the new pieces are
-            # complete. So add all other nodes: they may be full, although they last reported room.
-            nodes_to_relieve |= mapped.keys() - {region.own}
+            # The body still has whole copies or pieces of another code, which take up room until
+            # the new pieces are complete. Waiting for a node could keep them forever, because the
+            # node may be full although it last reported room. So treat every other node as full
+            # in step 2, and accept any of its pieces that a stand-in has already.
+            possibly_full_nodes |= mapped.keys() - {region.own}
 
         # Step 2: if one of those nodes lacks a piece that a stand-in has, leave the piece there.
-        # `StandIns` never lets that weaken the protection. For this it needs the zones (groups of
-        # nodes that can fail together), and `node_copies`: one more than the nodes that may fail.
+        # `StandIns` does so only if the body still survives enough failures: of `node_copies - 1`
+        # nodes or zones (groups of nodes that can fail together), or as many as before.
+        # `body.order` lists the nodes that may stand in, the best first.
         zones = {name: state.zone for name, state in region.members.items()}
         stand_ins = StandIns(self._body.order, zones, region.node_copies)
-        plan = stand_ins.present(mapped, held, only=nodes_to_relieve)
+        plan = stand_ins.present(mapped, held, only=possibly_full_nodes)
 
         def files_max(node: str) -> int:
             """Return how many pieces a node can keep.
@@ -326,6 +330,8 @@ class WantedFiles:
         # finds none, the plan of step 2 stays.
         plan_with_new_stand_ins = stand_ins.planned(plan, held, files_max)
         return plan_with_new_stand_ins or plan
+
+    # When to make pieces
 
     @cached_property
     def late_coders(self) -> list[str]:
@@ -378,40 +384,47 @@ class WantedFiles:
 
     @cached_property
     def _should_have_pieces(self) -> bool:
-        """Whether the body should have pieces now, and not whole copies."""
+        """Whether the body should have pieces now, and not whole copies.
+
+        A body that is to be erasure-coded should have pieces, except in three cases:
+
+        1. The body is lost.
+        2. Obsolete pieces block a node's disks, and whole copies fit. The copies then protect the
+           body for a while, so that the obsolete pieces can be dropped.
+        3. The body still has a whole copy, and not all pieces can be made.
+        """
         if not self.pieces or self._present.is_lost:
             return False
-        # If obsolete pieces block a node, whole copies protect the body for a while, so that those
-        # pieces can be dropped. That is not done while a slot has no node (""): the pieces could
-        # not become complete, so the copies would stay beside them and fill the disks.
-        has_node_for_each_slot = "" not in self.pieces
-        is_any_node_blocked = has_node_for_each_slot and any(
+        # Case 2 does not apply while a piece has no node (""). The pieces could not become
+        # complete, so the copies would stay beside them and fill the disks.
+        has_node_for_each_piece = "" not in self.pieces
+        is_any_node_blocked = has_node_for_each_piece and any(
             map(self._is_blocked_by_obsolete_pieces, self.late_coders)
         )
         if is_any_node_blocked and self.can_complete(self._copy_plan):
             return False
-        # A body that has a whole copy changes to pieces only if all the pieces can be made.
         return not self._present.has_whole_copy or self.can_complete(self.pieces)
 
     def _is_blocked_by_obsolete_pieces(self, node: str) -> bool:
         """Return whether obsolete pieces keep a node from spreading its pieces over its disks.
 
-        Two of the node's wanted pieces share a disk, and pieces that are no longer wanted occupy
-        its other disks. That happens when the placement map changes twice during one move.
+        For example, a node with two disks should have p0 and p1. Both are on its first disk, and
+        neither can move, because the second disk has p2, which the node should no longer have.
+        That happens when the placement map changes twice during one move.
         """
         region = self._region
         files_by_disk = self._present.held.get(node, ())
         # For each disk that has pieces of the wanted code: how many of them the node should have.
-        wanted_per_disk = [
+        wanted_count_per_disk = [
             sum(piece in self.pieces[node] for piece in disk_files)
             for disk_files in files_by_disk
             if any(piece.k == region.k for piece in disk_files)
         ]
-        has_disk_with_only_obsolete = 0 in wanted_per_disk
-        has_shared_disk = any(count > 1 for count in wanted_per_disk)
+        has_disk_with_only_obsolete = 0 in wanted_count_per_disk
+        has_shared_disk = any(count > 1 for count in wanted_count_per_disk)
         is_crowded = has_disk_with_only_obsolete and has_shared_disk
         # A node that still has a disk without pieces can move a piece there.
-        return is_crowded and len(wanted_per_disk) >= region.members[node].working_disks
+        return is_crowded and len(wanted_count_per_disk) >= region.members[node].working_disks
 
     @property
     def _needs_copies_while_pieces_are_late(self) -> bool:

@@ -7,15 +7,19 @@ three questions:
    of a MinIO that was taken over (`/data1/.rs3gw`)?
 2. Which node do the drives belong to?
 3. Which folder is the node's *data directory*, with its identity and its database (the *index*)?
-   The folders on the other drives are only *disks*: they store the files of objects.
+   The folders on all drives, this one included, serve as *disks*: they store the objects' bytes.
 
 The drives vote on the first two questions, because a single drive can mislead. For example, /data1
 to /data3 have the files of node "a". /data4 is not mounted, and its mount point has the files of a
 node "b" that was once started without its drives. Then "a" wins, and /data4 is a *stranger*.
 
-A `Folder` describes what was found in one folder. `folder.name` is the name of the node that has
-used the folder: None if no node has, and "" if the name cannot be read. The name comes from
-`folder.node` in a data directory, and otherwise from `folder.disk_of`, which a disk has.
+A `Folder` describes what was found in one folder. Three of its attributes hold a node's name:
+
+- `folder.node` is set in a data directory.
+- `folder.disk_of` is set on a disk.
+- `folder.name` is `node` if that is set, and otherwise `disk_of`.
+
+Each is None if it is not set, and "" if the name cannot be read.
 """
 
 from collections import defaultdict
@@ -95,8 +99,8 @@ class Layout:
 def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> Layout:
     """Decide which node these drives belong to, and which folder is its data directory.
 
-    A wrong choice of the data directory loses nothing, because the start afterwards compares the
-    chosen database with the index backups on the drives.
+    Choosing a folder with an outdated index loses no data, because a later step of the start
+    compares the chosen index with the index backups on the drives.
 
     Args:
         may_recover: Whether the index may be restored from a backup onto another drive. It is False
@@ -105,40 +109,39 @@ def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> L
             chosen for the index.
     """
     # Question 1: the top folders or the hidden folders?
-    # If the only drive has a node in both, the node at the top was there before MinIO, and wins.
-    # Among several drives, such a drive votes for the hidden folder, so that a node that was
-    # started on that one drive by mistake does not displace the real node.
-    prefers_top = len(drives) == 1
-    top_or_hidden_vote = partial(_votes_for_hidden, prefers_top=prefers_top)
-    top_or_hidden_winners, tie = _majority(drives, top_or_hidden_vote)
-    # All winners have voted alike, so the first one tells the result. If all drives abstain, as
-    # empty drives do, there are no winners and no tie, and the top folders are used.
-    is_beside_minio = bool(top_or_hidden_winners and top_or_hidden_vote(top_or_hidden_winners[0]))
+    is_only_drive = len(drives) == 1
+    votes_for_hidden = partial(_votes_for_hidden, is_only_drive=is_only_drive)
+    first_vote_winners, tie = _count_votes(drives, votes_for_hidden)
+    # The winners have all voted alike, so the first winner's vote is the result. If all drives
+    # abstain, as empty drives do, there are no winners, and the top folders are used.
+    is_beside_minio = bool(first_vote_winners and votes_for_hidden(first_vote_winners[0]))
 
     def folder_of(drive: Drive) -> Folder:
         return drive.hidden if is_beside_minio else drive.top
 
     # Question 2: which node? Only the winners of the first vote take part.
-    name_winners, tie_of_names = _majority(
-        top_or_hidden_winners, lambda drive: _voting_name(folder_of(drive))
+    second_vote_winners, second_vote_tie = _count_votes(
+        first_vote_winners, lambda drive: _voting_name(folder_of(drive))
     )
     # A folder without a node (None) or with an unreadable name ("") does not contradict the winner.
-    accepted_names = {None, "", *(folder_of(drive).name for drive in name_winners)}
+    accepted_names = {None, "", *(folder_of(drive).name for drive in second_vote_winners)}
 
     def is_stranger(drive: Drive) -> bool:
         """Return whether a drive has the files of a node that lost one of the two votes."""
-        # A node that is only in the hidden folder is ignored if the top folders have won.
-        has_outvoted_node = drive not in top_or_hidden_winners and drive.top.name is not None
-        names_other_node = bool(name_winners) and folder_of(drive).name not in accepted_names
-        return has_outvoted_node or names_other_node
+        # A drive that has lost the first vote is a stranger only if its top folder has a node. A
+        # node that is only in the hidden folder is ignored if the top folders have won.
+        has_outvoted_top_node = drive not in first_vote_winners and drive.top.name is not None
+        names_other_node = bool(second_vote_winners) and folder_of(drive).name not in accepted_names
+        return has_outvoted_top_node or names_other_node
 
     strangers = list(filter(is_stranger, drives))
     mounted_strangers = [drive for drive in strangers if drive.top.device != _ROOT_DEVICE]
-    winners_lack_node = all(folder_of(drive).name is None for drive in top_or_hidden_winners)
+    winners_lack_node = all(folder_of(drive).name is None for drive in first_vote_winners)
     if not tie and winners_lack_node and mounted_strangers:
-        # The winning drives have no node, but an outvoted drive that is really mounted has one.
-        # Report that as a tie, so that adding MinIO's drives never replaces an existing node.
-        tie = (mounted_strangers[0].top.path, top_or_hidden_winners[0].top.path)
+        # For example, a node lives on /data1, and three drives of MinIO are added to the command.
+        # They outvote /data1, and a new node would replace the existing node. Report a tie
+        # instead, so that the start is refused.
+        tie = (mounted_strangers[0].top.path, first_vote_winners[0].top.path)
 
     # Question 3: which folder is the data directory? Leave out the strangers, and the drives that
     # are not mounted, hang or cannot be read (`is_unknown`), unless that leaves no drive.
@@ -157,19 +160,25 @@ def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> L
         index=index_folder,
         data_dir=index_folder or folder_of(drive_for_new_node),
         strangers=tuple(drive.top.path for drive in strangers),
-        tie=tie or tie_of_names,
+        tie=tie or second_vote_tie,
     )
 
 
-def _votes_for_hidden(drive: Drive, *, prefers_top: bool) -> bool | None:
+def _votes_for_hidden(drive: Drive, *, is_only_drive: bool) -> bool | None:
     """Return a drive's vote: True for the hidden folder, False for the top, None to abstain.
 
-    A drive votes for the top if a node is there. Otherwise it votes for the hidden folder if that
-    folder or MinIO's files exist. With a node in both folders, `prefers_top` decides.
+    The first case that applies decides:
+
+    - Both folders have a node: `is_only_drive` decides. On the only drive, the node at the top was
+      there before MinIO, and wins. Among several drives the vote is for the hidden folder, so that
+      a node that was started on this one drive by mistake does not displace the real node.
+    - The top folder has a node: the top.
+    - The hidden folder or MinIO's files exist: the hidden folder.
+    - Otherwise the drive abstains.
     """
     has_node_at_top = drive.top.name is not None
     has_hidden_node = drive.hidden.name is not None
-    if has_node_at_top and (prefers_top or not has_hidden_node):
+    if has_node_at_top and (is_only_drive or not has_hidden_node):
         return False
     if drive.top.has_minio or drive.hidden.reach is Reach.PRESENT:
         return True
@@ -179,27 +188,27 @@ def _votes_for_hidden(drive: Drive, *, prefers_top: bool) -> bool | None:
 def _voting_name(folder: Folder) -> str | None:
     """Return the name of the node for which a folder votes, or None if the folder abstains.
 
-    A folder abstains if it has no readable name. A mere disk of a node in a cluster abstains too,
-    because such a node may have been given the disks of a dead node, which still bear the old name.
+    A folder abstains if it has no readable name. In a cluster, only data directories vote, because
+    a node there may have been given the disks of a dead node, which still bear the old name.
     """
-    is_mere_disk_in_cluster = bool(folder.cluster_id) and folder.node is None
-    if is_mere_disk_in_cluster:
+    is_only_a_disk_in_cluster = bool(folder.cluster_id) and folder.node is None
+    if is_only_a_disk_in_cluster:
         return None
     return folder.name or None
 
 
-def _majority(
+def _count_votes(
     drives: Sequence[Drive], vote_of: Callable[[Drive], Hashable]
 ) -> tuple[list[Drive], tuple[str, ...]]:
-    """Count the votes of the drives, and return the winning drives and the tie.
-
-    The tie is empty, or has the path of one drive from each of the two leading sides. In a tie,
-    the leading side that comes first in `drives` is still returned as the winners. A drive for
-    which `vote_of` returns None abstains.
+    """Count the votes of the drives, and return the drives on the winning side and any tie.
 
     The side with the most mounted file systems wins, and only then the side with the most drives.
     The root file system is not counted, so one mounted drive outvotes any number of mount points
-    of unmounted drives.
+    of unmounted drives. A drive for which `vote_of` returns None abstains.
+
+    Returns:
+        The winning drives, and `()`. In a tie: the leading side that comes first in `drives`, and
+        the path of one drive from each of the two leading sides.
     """
     sides: defaultdict[Hashable, list[Drive]] = defaultdict(list)
     for drive in drives:
@@ -229,11 +238,13 @@ def _choose_index_folder(
     Returns None if no folder has an index and none can recover one.
     """
     folders = [folder for folder in folders if folder.path != failed]
-    disks = [folder for folder in folders if folder.disk_of is not None and folder.is_writable]
-    if may_recover and disks and any(folder.has_backup for folder in folders):
+    writable_disks = [
+        folder for folder in folders if folder.disk_of is not None and folder.is_writable
+    ]
+    if may_recover and writable_disks and any(folder.has_backup for folder in folders):
         # With a backup, the index can be restored on any writable disk, so all are candidates.
-        # `_rank_for_index` still puts the newest data directory among them first.
-        return max(disks, key=_rank_for_index)
+        # A disk that is a data directory already still ranks first.
+        return max(writable_disks, key=_rank_for_index)
     data_dirs = [folder for folder in folders if folder.node is not None]
     return max(data_dirs, key=_rank_for_index, default=None)
 
@@ -241,7 +252,7 @@ def _choose_index_folder(
 def _rank_for_index(folder: Folder) -> tuple[float, ...]:
     """Return a sort key by which the best folder for the index is the greatest.
 
-    The folder that became a data directory last wins. After that come a folder with the node's
-    secret key, one with a backup of the index, and the one with the most room.
+    The most recently created data directory wins; `index_made_at` is 0 for any other folder. Next
+    in importance are the node's secret key, a backup of the index, and the most room.
     """
     return folder.index_made_at, folder.has_key, folder.has_backup, folder.free_bytes
