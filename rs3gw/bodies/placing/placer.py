@@ -3,22 +3,25 @@
 A *body* is the stored bytes of an object; the type `Body` is a pair of its SHA-256 and its size.
 Its files are whole copies (`k` = 1), or *pieces* of an erasure code of which any `k` restore it.
 
+A plan (`Files`) maps each node's ID to the files that the node should have. The type `Piece` names
+one file, even a whole copy. The body has its *final form* when it has all the files that it would
+get in a healthy *region* (cluster). A write is *safe* when it has enough files to be acknowledged
+to the client, which may be fewer.
+
 The code that writes a body creates a `Placer` and calls `complete`, which works in *rounds*:
 
-1. `next_files` asks a `WritePlanner` for a plan (`Files`): the files that each node should have.
+1. `next_files` asks a `WritePlanner` for a plan.
 2. `open_stream` creates a `FileStream`, which sends the missing files to their nodes.
 3. `learn` records which files were stored, and which nodes or disks have failed.
 
-For example, the plan is one copy each on the nodes A, B and C. In a healthy *region* (cluster), the
-first round stores all three, and the body has its *final form*. If C fails, a second round reads
-the body again and sends that copy to D. If there is no D, the write may still be *safe*: it has
-enough files to be acknowledged to the client. Otherwise `complete` raises the error of `refusal`.
+For example, the plan is one copy each on the nodes A, B and C. Normally the first round stores all
+three. If C fails, a second round reads the body again and sends that copy to D. If there is no D,
+the write succeeds only if two copies suffice. Otherwise `complete` raises the error of `refusal`.
 
-Two callers work differently:
+An upload runs the three steps itself while the client's bytes arrive, and then calls `complete`.
 
-- An upload (`arriving_bodies`) runs the three steps itself while the client's bytes arrive. It then
-  calls `complete` for any files that are still missing.
-- Background copying to one given node (`async_writes`) calls `store_exactly`.
+Each file also needs a row in its node's database. Other nodes write their rows themselves. The
+rows of this node are put off until `record_own_files`, which the caller must call at the end.
 """
 
 import hashlib
@@ -65,7 +68,9 @@ class Placer:
     """Stores the files of one body. Call `record_own_files` at the end, even after an error.
 
     Attributes:
-        need: What the write requires: how many nodes must have the body, and which can be reached.
+        need: What the write requires. `rule.copies` is how many nodes must have the body. `waits`
+            is False for an asynchronous write, which may store other nodes' files later.
+            `is_patient` is True for background copying, which gives slow nodes much more time.
         own: The ID of this node.
         stored: By node ID, the files that the node has safely on disk so far. A `Holding` groups a
             node's files by disk. The caller may pass in the files that exist already.
@@ -78,13 +83,13 @@ class Placer:
         # The nodes and disks that have failed or were full during this write.
         self._obstacles = Obstacles()
         # The files that this write has stored on this node. Each needs a row in the database.
-        self._new_local_files: list[NewFiles] = []
+        self._new_own_files: list[NewFiles] = []
         # The last error of this node's own storage, which `refusal` may pass on to the client.
-        self._local_error: OSError | BodyStoreDown | None = None
+        self._own_storage_error: OSError | BodyStoreDown | None = None
         # When the nodes last stored or confirmed their files; see `_renew_if_due`.
         self._renewed_at = clock.monotonic()
         # False once erasure coding has failed on this node.
-        self._can_code = True
+        self._can_erasure_code = True
 
     def planner(self, name: str, size_bytes: int) -> WritePlanner:
         """Return a planner that knows the region's state, and the failures of this write so far.
@@ -92,7 +97,7 @@ class Placer:
         `name` is the body's SHA-256, or a temporary name while the hash is not known yet.
         """
         planner = planners.for_body(name, size_bytes, self.need, self._obstacles)
-        if not self._can_code:
+        if not self._can_erasure_code:
             planner.k = 1  # Plan whole copies instead of pieces.
         return planner
 
@@ -102,7 +107,7 @@ class Placer:
         The repair queue of another node can encode the body later.
         """
         logger.error("a body is stored as copies: %s", error)
-        self._can_code = False
+        self._can_erasure_code = False
 
     def next_files(self, planner: WritePlanner) -> Files:
         """Return the plan for the next round; empty if no more files can or need be stored.
@@ -112,7 +117,7 @@ class Placer:
         Raises:
             RegionFull: The region has no room for the body's final form.
         """
-        if self._is_local_copy_enough(planner):
+        if self._is_own_copy_enough(planner):
             return {} if self.stored.get(self.own) else write_plans.only_here(self.own)
         try:
             return planner.next_files(self.stored)
@@ -121,7 +126,7 @@ class Placer:
                 needed=error.needed, with_room=error.fitting, files=error.files
             ) from None
 
-    def _is_local_copy_enough(self, planner: WritePlanner) -> bool:
+    def _is_own_copy_enough(self, planner: WritePlanner) -> bool:
         """Return whether one copy on this node is enough for now.
 
         An asynchronous write is acknowledged after one local copy, and its other files are stored
@@ -162,8 +167,8 @@ class Placer:
             except BodyMissing:
                 # The body cannot be read again, so the files stored so far have to be enough.
                 break
-            # After a long round, a nearly full node may already have deleted its files as garbage.
-            # The loop then runs once more, so that `_renew_if_due` asks what the nodes still have.
+            # Stop if the plan is stored and no renewal is due. After a longer time, a nearly full
+            # node may have deleted its files, so the next round checks what the nodes still have.
             if is_plan_stored and clock.monotonic() - self._renewed_at < RENEW_SECONDS:
                 break
             # A new planner sees the current state of the region, and what this round has shown.
@@ -186,6 +191,7 @@ class Placer:
     def store_exactly(self, files: Files, body: Body, chunks: Iterable[bytes]) -> None:
         """Send the planned files that are missing, in one round and without trying other nodes.
 
+        Background copying to a given node uses this method in place of `complete`.
         A file that a node's disks do not take causes no error. Look at `stored` for the outcome.
 
         Raises:
@@ -242,10 +248,10 @@ class Placer:
                 file_bytes=file_bytes,
                 purpose=purpose,
                 # The new files must avoid the disks of the planned files that the node has.
-                apart_from=tuple(piece for piece in files[node] if piece not in new_files),
+                apart_from=tuple(file for file in files[node] if file not in missing_files),
                 may_lose=may_lose,
             )
-            for node, new_files in missing.items()
+            for node, missing_files in missing.items()
         }
 
         def may_give_up(nodes: Collection[str]) -> bool:
@@ -254,7 +260,6 @@ class Placer:
             is_readable = can_read_again or stream.file_count(without=nodes) >= stream.k
             return is_readable and planner.can_do_without(nodes, self.stored)
 
-        # A patient write has no client waiting for it, and never gives up on a slow node.
         stream = FileStream(
             missing,
             terms,
@@ -267,25 +272,21 @@ class Placer:
     def learn(self, stream: FileStream) -> None:
         """Record which files a stream has stored, and which nodes were too slow or have failed.
 
-        Call this when the stream has ended. An upload also calls it when files fail midway, and
-        again at the end if it goes on with that stream.
+        Call this when the stream has ended, or midway when some of its files have failed.
 
-        The stream has a `Share` for each node, in which `asked` lists the files that the node was
-        asked to write, and `pieces` lists the files that it is still writing. The cases are:
-
-        - The stream has dropped the node for being too slow (`is_overdue`). Later rounds avoid it.
-        - The node is still writing all its files. There is nothing to learn yet.
-        - Some or all of the node's files are finished or have failed. Its last answer tells which.
+        The stream has a `Share` for each node. `share.asked` lists the files that the node was
+        asked to write. `share.pieces` lists the files still in progress: it starts equal to
+        `asked`, and a file leaves it when the file is stored or has failed.
         """
         if not self.stored:
-            # These are the first files, so start the timer of `_renew_if_due`. Start it at the
-            # stream's last segment and not now, because a fast node may have had its files long
-            # before the slowest node answered.
+            # These are the first files, so start the timer of `_renew_if_due`. `ended_at` is when
+            # the last bytes were sent, the earliest time at which a node can have stored a file.
             self._renewed_at = stream.ended_at
         for share in stream.shares:
             if share.is_overdue:
                 self._avoid_slow_node(share.node_id)
             elif len(share.pieces) < len(share.asked):
+                # At least one file is stored or has failed. The node's last answer tells which.
                 self._learn_from_answer(share, stream.k)
 
     def _learn_from_answer(self, share: Share, k: int) -> None:
@@ -295,31 +296,36 @@ class Placer:
         rounds then plan at most two pieces for that node.
         """
         node, result = share.node_id, share.result
-        # `apart_from` has the planned files that the node had before this stream.
+        # The node's plan is the files of this stream, plus those that it had before (`apart_from`).
         planned_count = len(share.asked) + len(share.terms.apart_from)
-        # `holding` is empty until the node has finished. Then it lists the node's earlier files of
-        # the body as well as the new files.
+
+        # Record the stored files. `holding` is empty until the node has finished, and then lists
+        # all the node's files of this body.
         if result.holding:
             self.stored[node] = result.holding
         # Only this node's result has `new_files`. Other nodes write their own database rows.
         if result.new_files:
-            self._new_local_files.append(result.new_files)
+            self._new_own_files.append(result.new_files)
         if node == self.own:
-            self._local_error = result.error or self._local_error
-        # Count the stored files with the stream's `k`. Files on one disk count as one, because they
-        # fail together.
+            self._own_storage_error = result.error or self._own_storage_error
+
+        # Check whether any file has failed. Only stored files with the stream's `k` count, and
+        # files on the same disk count as one, because they fail together.
         stored_count = holdings.disks_with_code(self.stored.get(node, ()), k)
         stored_or_writing_count = stored_count + len(share.pieces)
         if stored_or_writing_count >= planned_count:
             return
-        # Some files have failed, so ask this node for no more than it has managed.
+
+        # Some files have failed. Later rounds plan no more files for the node than it has managed.
         self._obstacles.files_max[node, k] = stored_or_writing_count
         is_peer_without_files = node != self.own and not stored_or_writing_count
+        # `full_disks` is the number of the node's disks that had no room for a file.
         if result.full_disks:
             self._obstacles.full_disks[node, k] = result.full_disks
-            # `_obstacles` lasts only for this write. The two `record_` calls warn later writes too.
+            # `_obstacles` lasts only for this write, so warn later writes too.
             planners.record_full_disk(node)
             if is_peer_without_files:
+                # For a while, assume that the peer has less free space than this file needs.
                 # `file_bytes` is 0 if the body's size is not known yet.
                 write_room.record_refusal(node, size_bytes=max(1, share.terms.file_bytes))
         elif is_peer_without_files:
@@ -327,7 +333,7 @@ class Placer:
             self._obstacles.down.add(node)
 
     def _chunks_with_renewal(self, sha256: str, chunks: Iterable[bytes]) -> Iterator[bytes]:
-        """Pass the chunks of a body on, and call `_renew_if_due` before each chunk."""
+        """Yield the chunks of a body, and call `_renew_if_due` before each chunk."""
         for chunk in chunks:
             self._renew_if_due(sha256)
             yield chunk
@@ -346,7 +352,10 @@ class Placer:
             self._renewed_at = clock.monotonic()
 
     def read_stored(self, body: Body) -> Iterator[bytes]:
-        """Read a body back from its stored files; raise `BodyMissing` if the read fails."""
+        """Read a body back from its stored files; raise `BodyMissing` if the read fails.
+
+        A caller that has no other source of the bytes uses this for the `read` of `complete`.
+        """
         self.record_own_files()
         try:
             yield from read_checked(body)
@@ -356,25 +365,24 @@ class Placer:
     def refusal(self, planner: WritePlanner) -> StorageError:
         """Return the error that best tells the client why the write could not be made safe."""
         # This node's own error explains the failure only if the write needed no second node.
-        # `rule.copies` is the number of nodes that must have the body.
         needs_one_node = not cluster_selectors.registered_peers() or self.need.rule.copies == 1
         # `BodyStoreDown` comes from a node that keeps its bodies at an S3 endpoint.
-        if needs_one_node and isinstance(self._local_error, BodyStoreDown):
-            return self._local_error
+        if needs_one_node and isinstance(self._own_storage_error, BodyStoreDown):
+            return self._own_storage_error
         would_lack_room_with_all_nodes_up = planner.is_kept_out_by_room()
         if would_lack_room_with_all_nodes_up:
             return RegionFull()
-        if needs_one_node and isinstance(self._local_error, OSError):
-            return StorageFull.because("The body cannot be stored safely", self._local_error)
+        if needs_one_node and isinstance(self._own_storage_error, OSError):
+            return StorageFull.because("The body cannot be stored safely", self._own_storage_error)
         return TooFewHolders.of(needed=self.need.rule.copies, taken=len(self.stored))
 
     def record_in_transaction(self) -> None:
         """Add the database rows of this node's new files to the caller's transaction.
 
-        An upload calls this in the transaction that stores its object, to save a separate commit.
-        `record_own_files` must still be called afterwards.
+        This is an optional shortcut: an upload calls it in the transaction that stores its object,
+        so that `record_own_files`, which must still be called, needs no commit of its own.
         """
-        for files in self._new_local_files:
+        for files in self._new_own_files:
             files.record_in_transaction()
 
     def record_own_files(self) -> None:
@@ -382,7 +390,7 @@ class Placer:
 
         Errors of the database or the disk are ignored.
         """
-        for files in self._new_local_files:
+        for files in self._new_own_files:
             with body_locations.if_possible():
                 files.record()
 

@@ -1,18 +1,20 @@
 """Reads a bucket straight from the drives of a stopped MinIO, as the source of an import.
 
 An import copies a bucket into this rs3gw cluster ("here") while clients already use the bucket.
-The import job pages through the keys (object names) with `list_keys`, fetches each version with
-`read`, and checks the bytes afterwards. A client that asks for an object before it is copied is
-served by `read_for_client`.
+`DriveSource` serves the import in three ways:
 
-Listings come from the *catalog* (`minio_catalog`), the result of a previous scan of the drives.
-Headers and bytes come from the drives. MinIO cuts an object into *blocks*, and erasure-codes each
-block into one *shard* for each drive. `VersionReader` puts them together again.
+- Listing. The import job pages through the keys (object names) with `list_keys`. They come from the
+  *catalog* (`minio_catalog`), the result of a previous scan of the drives. The drives still have
+  the versions that clients have since deleted here, so `without_deleted` filters these out.
+- Copying. The job fetches each version with `read`, and then compares the MD5 of the bytes with the
+  ETag. Only if the two differ does it call `verify`.
+- Serving clients. `read_for_client` supplies an object that has not been copied yet.
 
-The drives may be damaged, so the bytes are checked in one of two ways:
+MinIO cuts an object into *blocks*, and erasure-codes each block into one *shard* for each drive.
+A `VersionReader` puts them together again. The drives may be damaged, so it offers two checks:
 
-- To *verify* a version is to compare it with what MinIO saved at the upload: an MD5 entity tag or
-  a checksum, which needs a read of the whole object. An encrypted version is verified by its
+- To *verify* a version is to read all of it, and compare it with what MinIO saved at the upload:
+  an ETag that is an MD5, or a checksum such as a CRC32. An encrypted version is verified by its
   decryption. A version that offers none of these is not *verifiable*.
 - A *strict* read checks each block by itself: against a spare shard, or else against the shards'
   own checksums, which are slow to compute. This works for any version and any range.
@@ -50,7 +52,7 @@ VERIFIED_FIRST_BYTES_MAX = 2**30
 # How many versions `_verified_block_crcs` may hold before it is emptied, to limit its memory.
 VERIFIED_KEPT_MAX = 10_000
 # The CRC32 of each block of the versions that this process has verified, by (bucket, version).
-# They take four bytes for each MiB. `resettable` has the cache cleared with the process's state.
+# They take four bytes for each MiB. `resettable` only registers the dict for tests to clear.
 _verified_block_crcs: dict[tuple[str, ListedVersion], Sequence[int]] = process_state.resettable({})
 # Locks, chosen by the hash of a version. Clients fetch the ranges of an object at the same time,
 # and the lock lets only one of their threads verify the object.
@@ -62,6 +64,8 @@ class DriveSource:
 
     Reading raises `EventRefused` if the drives cannot supply a version, and `BytesMismatch` if the
     bytes are wrong. A `pace` argument wraps a stream of chunks to keep it within a bandwidth limit.
+
+    A `version_id` must be an ID from a listing. The protocol's default, "", matches no version.
     """
 
     def __init__(self, bucket: str) -> None:
@@ -72,8 +76,8 @@ class DriveSource:
         # Each thread's cache of the last key's versions. A key may have thousands of versions, and
         # all are in one file, which should not be parsed again for each of them.
         self._last_key_cache = threading.local()
-        # The import job uses `window` to limit its parallel reads. There is one such limit for each
-        # remote region, by name. The drives are no region, and use the name "".
+        # `window` limits how much the import job reads in parallel. Such limits are looked up by
+        # the name of a remote region; the drives have no such name, and use "".
         self.window = window_of("", is_upload=False)
 
     def keys_from(self, first: str, count: int) -> list[list[ListedVersion]]:
@@ -98,24 +102,25 @@ class DriveSource:
         MinIO's drives still have a version that a client has deleted here, and the import must not
         bring it back. So each version is treated as follows:
 
-        - It has an `ObjectVersion` row here: kept. The row may be the tombstone of a delete, which
-          the callers see for themselves. Tombstones are removed after a while.
+        - It has an `ObjectVersion` row here: kept. If the row is the tombstone of a delete, the
+          callers see that for themselves.
         - It has no row, and is known never to have been copied: kept.
-        - It has no row, and was or may have been copied: left out.
+        - It has no row, but was or may have been copied: left out. A client may have deleted it,
+          because a tombstone is removed after a while.
 
         A key with no remaining version is left out too.
         """
-        names = [_key_of(versions) for versions in keys]
-        # The import keeps a record of each version that it has copied, or has failed to copy.
-        records = taken_versions.of_keys(self._bucket, names)
-        if not names:
+        key_names = [_key_of(versions) for versions in keys]
+        # `taken_versions` records each version that the import has copied or failed to copy.
+        copy_records = taken_versions.of_keys(self._bucket, key_names)
+        if not key_names:
             return keys
-        if not records and not self._absent_versions.earlier_import:
-            # None of these versions was copied, so none was deleted. The records alone do not show
-            # that, because an `earlier_import`, one by release 0.5.0, copied without keeping any.
+        # `earlier_import` is set if release 0.5.0, which kept no records, imported this bucket.
+        if not copy_records and not self._absent_versions.earlier_import:
+            # None of these versions was copied, so no client can have deleted a copy.
             return keys
         rows = ObjectVersion.objects.filter(
-            bucket=selectors.find_bucket(self._bucket), key__in=names
+            bucket=selectors.find_bucket(self._bucket), key__in=key_names
         )
         versions_here = set(rows.values_list("key", "version_id"))
 
@@ -123,7 +128,7 @@ class DriveSource:
             if (version.key, version.version_id) in versions_here:
                 return True
             absence = self._absent_versions.explain(
-                version, taken_versions.record_of(records, version)
+                version, taken_versions.record_of(copy_records, version)
             )
             return absence is Absence.NEVER_ARRIVED
 
@@ -160,7 +165,7 @@ class DriveSource:
         return []
 
     def head(self, key: str, version_id: str = "") -> SourceObject | None:
-        """Return a version's headers; None if it is missing or cannot be read."""
+        """Return a version's headers; None if the version is missing or cannot be read."""
         with suppress(EventRefused):
             return self._describe(key, version_id)
         return None
@@ -171,8 +176,8 @@ class DriveSource:
 
     def open(self, key: str, version_id: str = "") -> tuple[SourceObject, Iterator[bytes]]:
         """Return a version's headers, and an iterator over all its bytes."""
-        headers = self._describe(key, version_id)
-        return headers, self.read(headers.listed, 0, headers.listed.size_bytes)
+        source_object = self._describe(key, version_id)
+        return source_object, self.read(source_object.listed, 0, source_object.listed.size_bytes)
 
     def read(self, listed: ListedVersion, start: int, length: int) -> Iterator[bytes]:
         """Yield a range of a version for the import job.
@@ -185,11 +190,10 @@ class DriveSource:
             yield from reader.read(start, length, is_strict=not reader.is_verifiable)
 
     def verify(self, found: SourceObject, parts: Sequence[PartDigest], pace: Pace) -> bool:
-        """Verify an object by other means, after the import job's MD5 did not match its entity tag.
+        """Verify the bytes that the import job has fetched, after their MD5 differed from the ETag.
 
-        An entity tag need not be an MD5, so the bytes may still be right. An encrypted object was
-        already verified by its decryption. Any other verifiable object is read again, and compared
-        with the checksum that MinIO saved.
+        An ETag need not be an MD5, so the bytes may still be right. An encrypted object was already
+        verified by its decryption. Any other verifiable object is read again and verified.
 
         Args:
             found: The headers of the object that the job has fetched.
@@ -199,7 +203,7 @@ class DriveSource:
             True if the bytes are verified, and False if nothing can verify them.
 
         Raises:
-            BytesMismatch: The bytes read now differ from MinIO's checksum, or from `parts`.
+            BytesMismatch: The second read fails verification, or differs from `parts`.
         """
         with _reading(found.listed.key):
             reader = self._reader_if_unchanged(found.listed)
@@ -217,10 +221,10 @@ class DriveSource:
             return verdict.is_verified
 
     def verify_on_drives(self, listed: ListedVersion, pace: Pace) -> Verdict:
-        """Read a whole version; return its digests, and whether they could be verified.
+        """Read a whole version; return the MD5s of its parts, and whether it could be verified.
 
-        Unlike `verify`, this needs no fetched bytes. `stored_copies` calls it to learn what a copy
-        that is already stored here should contain.
+        Unlike `verify`, this needs no fetched bytes. It tells the caller what a copy that is
+        already stored here should contain.
         """
         with _reading(listed.key):
             return self._reader_if_unchanged(listed).verify(pace)
@@ -256,7 +260,7 @@ class DriveSource:
                 yield from reader.read_and_verify()
             elif listed.size_bytes <= VERIFIED_FIRST_BYTES_MAX:
                 # Verify the whole object, and then check that the range still has the same bytes.
-                block_crcs = self._verify_once(reader)
+                block_crcs = self._verify_unless_cached(reader)
                 yield from reader.read_again(start, length, block_crcs)
             else:
                 # The object is too large to verify for the sake of a range. Refuse it if the import
@@ -264,7 +268,7 @@ class DriveSource:
                 self._require_no_failed_copy(listed)
                 yield from reader.read(start, length, is_strict=True)
 
-    def _verify_once(self, reader: VersionReader) -> Sequence[int]:
+    def _verify_unless_cached(self, reader: VersionReader) -> Sequence[int]:
         """Verify a whole version unless it is in the cache; return the CRC32s of its blocks."""
         cache_key = self._bucket, reader.opened.listed
         with _verification_locks[hash(cache_key) % len(_verification_locks)]:
@@ -281,8 +285,8 @@ class DriveSource:
 
         A version that the import has not reached yet has no record, and passes.
         """
-        records = taken_versions.of_keys(self._bucket, [listed.key])
-        record = taken_versions.record_of(records, listed)
+        copy_records = taken_versions.of_keys(self._bucket, [listed.key])
+        record = taken_versions.record_of(copy_records, listed)
         # `MISSING` is the state of a version that could not be copied.
         if record is not None and record.state == TakenState.MISSING:
             raise ValueError("its import has found it damaged")
@@ -293,14 +297,14 @@ class DriveSource:
             return self._reader(key, version_id).opened.describe()
 
     def _reader_if_unchanged(self, listed: ListedVersion) -> VersionReader:
-        """Return the reader of a version; raise `ValueError` if it differs from the catalog's."""
+        """Return a reader for a version; raise `ValueError` if the version is not as listed."""
         reader = self._reader(listed.key, listed.version_id)
         if reader.opened.listed != listed:
             raise ValueError("MinIO has changed it")
         return reader
 
     def _reader(self, key: str, version_id: str) -> VersionReader:
-        """Return a reader for a version. Each thread caches the metadata of its last key."""
+        """Return a reader for a version; raise `ValueError` or `Unreadable` if that fails."""
         # The volume is all of MinIO's drives together.
         volume = open_drives.volume()
         if getattr(self._last_key_cache, "name", None) != key:

@@ -1,4 +1,4 @@
-"""Turns a version on MinIO's drives into the object that S3 clients saw, or says why it cannot.
+"""Turns a version on MinIO's drives into the object that S3 clients saw, or names the obstacle.
 
 When a node takes over the drives of a stopped MinIO, it imports the objects from MinIO's files. The
 module `xl_meta` parses a metadata file into a `Version` for each version of an object. The import
@@ -169,7 +169,7 @@ class OpenedObject:
             or DEFAULT_CONTENT_TYPE,
             metadata=metadata,
             tags=dict(parse_qsl(minio_headers.get("x-amz-tagging", ""), keep_blank_values=True)),
-            # The mark holds MinIO's ETag and version ID. It is stored with the imported
+            # `mark` is a dict of MinIO's ETag and version ID. It is stored with the imported
             # object, so that the import can recognise what it has copied.
             imported=self.listed.mark,
             **standard_headers,
