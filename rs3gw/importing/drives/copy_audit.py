@@ -1,28 +1,24 @@
-"""Verifies the copies of the object versions from MinIO's drives, and records the results.
+"""Verifies the object versions that were copied from MinIO's drives, and records the results.
 
-A "takeover" copies the object versions on the drives of a stopped MinIO into this region (the
-cluster, also called "here"). MinIO's files of a version may be removed only when they are no longer
-needed. So this audit compares each of MinIO's versions with what is stored here, repairs a wrong
-copy, and saves the outcome as a `TakenState` in a `TakenVersion` row, the version's "record".
+In a takeover, rs3gw copies the object versions from the drives of a stopped MinIO into this cluster
+("here"), while clients already use the buckets. MinIO's files of a version may be removed only when
+they are no longer needed. `CopyAudit.check` finds that out. The import calls it after each batch of
+keys, and the module `recheck` calls it later for all keys.
 
-The import calls `CopyAudit.check` after it has copied a batch of keys, and the module `recheck`
-calls it later for all keys. `check` pairs each of MinIO's versions (a `ListedVersion` from the
-"catalog", the result of scanning the drives) with the `Entry` that has the same version ID here.
-The state then depends on that entry:
+A scan of the drives has listed MinIO's versions (`ListedVersion`) in a file, the *catalog*. For
+each such version, `check` looks up the `Entry` with the same key and version id here. It then saves
+one of these states in a `TakenVersion` row, the version's *record*:
 
-- There is no entry: `MISSING` if the version never arrived, `REPLACED` if a client has deleted it,
-  and `UNEXPLAINED` if it is unknown which of the two happened. An admin decides that last case.
-- A client has written the entry, by overwriting or deleting the version: normally `REPLACED`.
-- The entry is an imported copy, so its bytes decide: `VERIFIED` if they are right, `REPAIRED` if
-  they were wrong and have been fetched again, `WRONG` if the repair failed, and `UNVERIFIED` if
-  nothing proves them right or wrong.
+    What is found here                                State         MinIO's files are
+    a copy with the right bytes                       VERIFIED      not needed
+    a wrong copy, which is then fetched again         REPAIRED      not needed
+    a client has overwritten or deleted the version   REPLACED      not needed
+    a wrong copy that cannot be repaired              WRONG         needed
+    a copy that nothing proves right or wrong         UNVERIFIED    needed
+    nothing, because the version never arrived        MISSING       needed
+    nothing, for an unknown reason                    UNEXPLAINED   needed, until an admin decides
 
-`VERIFIED`, `REPAIRED` and `REPLACED` are the "settled" states, in which MinIO's files are no longer
-needed. The audit skips settled versions, and checks all others again.
-
-An entry is an object version, an S3 delete marker, or a "tombstone", which records that the version
-with that ID was deleted. If an import wrote the entry, the dictionary `entry.headers.imported` has
-the ID ("version"), ETag ("etag") and date (`MODIFIED_MS`) that the version had at MinIO.
+The first three are the `SETTLED_STATES`. A later audit skips the versions in these states.
 """
 
 from collections import defaultdict
@@ -49,7 +45,8 @@ from rs3gw.storage import rows
 from rs3gw.storage.core.objects import MODIFIED_MS, NULL_VERSION, UNVERIFIED, Entry
 from rs3gw.storage.models import Bucket
 
-# Maps each version id of one key to the entry or tombstone that is in force for it in this region.
+# The entries of one key here, by version id. An entry is an object version, an S3 delete marker, or
+# a tombstone, which notes that the version with that id was deleted.
 Versions = Mapping[str, Entry]
 # The state to record for a version that has no entry here, by the reason for its absence.
 _STATE_OF_ABSENT = {
@@ -90,7 +87,7 @@ class CopyAudit:
 
     Attributes:
         name: The name of MinIO's bucket.
-        bucket: The bucket in this region, or None if a client has deleted it.
+        bucket: The bucket here, or None if a client has deleted it.
         transfer: Fetches a version from MinIO's drives when a copy must be repaired.
         threads: Runs the reads of several keys in parallel.
     """
@@ -119,8 +116,7 @@ class CopyAudit:
             Rs3gwError: A repaired copy cannot be stored now, or its transfer was interrupted.
         """
         records = taken_versions.of_keys(self.name, list(keys))
-        # This tells why a version has no entry here, and whether release 0.5.0 imported the bucket.
-        import_history = AbsentVersions(self.name)
+        absent_versions = AbsentVersions(self.name)
         # First decide the states that follow from metadata alone. Collect the other copies, whose
         # bytes must be read, by key.
         new_records = []
@@ -130,35 +126,36 @@ class CopyAudit:
             if record is not None and record.state in SETTLED_STATES:
                 continue
             if entry is None:
-                state = _STATE_OF_ABSENT[import_history.explain(version, record)]
-            elif state_by_metadata := _state_without_reading(version, entry):
+                # Either the version never arrived, or a client has deleted it here.
+                state = _STATE_OF_ABSENT[absent_versions.explain(version, record)]
+            elif state_by_metadata := _state_from_metadata(version, entry):
                 state = state_by_metadata
             elif version in fetched:
-                state = _state_of_fetched(version, entry, import_history.earlier_import)
+                state = _state_of_fetched(version, entry, absent_versions.earlier_import)
             else:
                 copies_to_read[version.key].append((version, entry))
                 continue
-            # Every state is recorded, unless a client has deleted the whole bucket. Then only
-            # `REPLACED` is recorded, so that the bucket's versions are not reported as missing.
+            # If a client has deleted the whole bucket, record only `REPLACED`, so that the bucket's
+            # versions are not reported as missing.
             if self.bucket is not None or state is TakenState.REPLACED:
                 new_records.append(taken_versions.new_record(self.name, version, state))
-        # Then read the other copies. A repair writes all newer versions of its key again, so one
-        # thread takes a whole key.
+        # Then read the other copies. One thread takes a whole key, because a repair also rewrites
+        # the key's newer versions to keep their order.
         copies_per_key = list(copies_to_read.values())
-        for records_of_key in self.threads.run(self._read_copies, copies_per_key, size_of=_size_of):
+        for records_of_key in self.threads.run(self._audit_key, copies_per_key, size_of=_size_of):
             new_records += records_of_key
         taken_versions.save(new_records)
         return new_records
 
-    def _read_copies(self, copies: Sequence[tuple[ListedVersion, Entry]]) -> list[TakenVersion]:
+    def _audit_key(self, copies: Sequence[tuple[ListedVersion, Entry]]) -> list[TakenVersion]:
         """Read, verify and if necessary repair the copies of one key; return their new records."""
         # A deleted bucket has no entries, and so no copies to read.
         assert self.bucket is not None
         new_records = []
         for version, entry in copies:
+            # `originals` says where the right bytes are on MinIO's drives.
             copy = StoredCopy(self.bucket, entry, originals=[(self.name, version)])
-            # `originals` names the versions on MinIO's drives that have the right bytes. The
-            # state is `VERIFIED`, `REPAIRED`, `WRONG` or `UNVERIFIED`.
+            # The state is `VERIFIED`, `REPAIRED`, `WRONG` or `UNVERIFIED`.
             state = stored_copies.check_and_repair(copy, self.transfer)
             new_records.append(taken_versions.new_record(self.name, version, state))
         return new_records
@@ -167,7 +164,7 @@ class CopyAudit:
 def _versions_with_entries(
     keys: Mapping[str, Sequence[ListedVersion]], here: Mapping[str, Versions]
 ) -> Iterator[tuple[ListedVersion, Entry | None]]:
-    """Yield each of MinIO's versions with the entry or tombstone that has its id here, or None.
+    """Yield each of MinIO's versions with the entry that has the same id here, or with None.
 
     Besides the versions in the catalog, this yields the imported versions that the catalog no
     longer lists.
@@ -184,36 +181,37 @@ def _unlisted_copies(listed: Sequence[ListedVersion], here: Versions) -> Iterato
     """
     listed_ids = {version.version_id for version in listed}
     for version_id, entry in here.items():
-        # The takeover's copies keep MinIO's version id and date. An entry that does not is no such
-        # copy, and is not audited.
-        at_minio = entry.headers.imported
-        has_minio_id_and_date = at_minio.get("version") == version_id and MODIFIED_MS in at_minio
-        if has_minio_id_and_date and version_id not in listed_ids and not entry.is_delete_marker:
+        # `imported` holds the version's id, ETag and date at the import's source. Only a copy that
+        # has kept that id and date can be from the takeover.
+        at_source = entry.headers.imported
+        has_kept_id_and_date = at_source.get("version") == version_id and MODIFIED_MS in at_source
+        if has_kept_id_and_date and version_id not in listed_ids and not entry.is_delete_marker:
             yield as_listed(entry)
 
 
-def _state_without_reading(version: ListedVersion, entry: Entry) -> TakenState | None:
+def _state_from_metadata(version: ListedVersion, entry: Entry) -> TakenState | None:
     """Return the state of one of MinIO's versions if the metadata of its entry here decides it.
 
     The result is None if the entry is a copy of the version, whose bytes must be compared.
+
+    Without versioning, all writes of a key have the same version id, `null`. The entry may then
+    hold another write than `version`. For example, MinIO may have run again after the import, and
+    overwritten the key.
     """
     if not is_imported(entry):
-        # A client has written this entry, which normally replaces MinIO's version. But in a bucket
-        # without versioning both have the id `null`, and MinIO's version may be the later write. An
-        # import never overwrites a client's entry, so that version stays `MISSING`, and MinIO's
-        # files of it still count as needed.
+        # A client has overwritten or deleted the version here. But if MinIO's `null` version is the
+        # later write, its files are still needed: an import never overwrites a client's entry.
         is_minio_version_later = has_newer_unversioned([version], [entry])
         return TakenState.MISSING if is_minio_version_later else TakenState.REPLACED
     if is_missing(version, {version.version_id: entry}):
-        # The version must still be fetched. The entry is only a tombstone that an import wrote, or
-        # a copy of an earlier write with the id `null`.
+        # The entry is no copy of this version. It is a tombstone that an import wrote, or the copy
+        # of a `null` version that MinIO has overwritten since.
         return TakenState.MISSING
     if version.is_delete and entry.is_delete_marker:
         # Both sides are delete markers, which have no bytes to compare.
         return TakenState.VERIFIED
-    # Only a version with the id `null` can be overwritten. A copy of an earlier write was handled
-    # above, so another ETag means that the entry is a copy of a later write than the drives show.
-    # `version.mark["etag"]` is the ETag that an import of this version would have recorded.
+    # The entry is now a copy of this version, or of a later `null` version, which replaces it. The
+    # ETags at the source tell which. `version.mark` is what an import stores in `headers.imported`.
     has_other_etag = entry.headers.imported["etag"] != version.mark["etag"]
     return TakenState.REPLACED if has_other_etag and version.version_id == NULL_VERSION else None
 
@@ -223,11 +221,11 @@ def _state_of_fetched(
 ) -> TakenState:
     """Return the state of a version that was just copied.
 
-    The state is normally `VERIFIED`. It is `REPAIRED` if the copy fills a gap that an import by
-    release 0.5.0 left: that import finished, and the version existed when it scanned the drives.
+    The state is normally `VERIFIED`. It is `REPAIRED` if rs3gw 0.5.0 has imported the bucket before
+    and missed this version: that import finished, and the version existed at the time of its scan.
 
     Args:
-        import_by_0_5_0: The bucket's import by release 0.5.0, or None if there was no such import.
+        import_by_0_5_0: The bucket's import by rs3gw 0.5.0, or None if there was no such import.
     """
     if UNVERIFIED in entry.headers.imported:
         # MinIO had recorded nothing that could verify the bytes.

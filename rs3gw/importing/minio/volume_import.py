@@ -1,22 +1,23 @@
-"""Takes over the drives of a stopped MinIO when a node starts.
+"""Takes over the drives of a stopped MinIO when a node starts, and imports their contents.
 
-Each start calls `take_over`. In the normal case, a takeover goes like this:
+A node that is configured with MinIO's drives calls `take_over` at every start. The first start does
+the following, and is refused if any of MinIO's data would be left out:
 
-1. The first start *surveys* the drives: it reads MinIO's buckets and users, and lists all object
-   versions in a file, the *catalog*. It refuses to go on if anything would be left out.
-2. That start creates the buckets and users on this node, and starts one *import* job for each
-   bucket. It then saves a *report* on what it has created in the catalog's `State`. So an empty
-   `state.report` means that this step has not been completed.
-3. The import jobs copy the objects in the background, while clients use the node. They keep a
-   *record* (`TakenVersion`) of each version's outcome, such as verified, wrong or missing.
-4. If copies are in doubt, a job called the *check* (`recheck`) verifies and repairs them.
-5. The operator starts the *removal*, a job that deletes MinIO's files.
+1. Survey the drives (`look_first`). A `Survey` reads MinIO's buckets and users, and scans the
+   object versions into a file, the *catalog*.
+2. Create the buckets and users on this node, and start one import job for each bucket.
+3. Save a report on step 2 in the catalog's `State`. An empty `state.report` thus means that step 2
+   is not complete.
 
-A later start resumes unfinished work, and imports what MinIO has written in the meantime. It serves
-even if objects are missing, because clients may have written to the node since the first start.
+The import jobs then copy the objects in the background, while clients use the node. They *record*
+each version's outcome, such as verified, wrong or missing, in a `TakenVersion` row. Another job,
+the *check* (`recheck`), verifies and repairs doubtful copies.
+
+A later start resumes unfinished work, and imports what MinIO has written if it has run again.
+Missing objects do not stop such a start, because clients may already have written to the node.
 
 Imports run only while the node is not in a cluster, because other nodes cannot read the drives.
-The parameter `say` always writes a line to the log.
+In all functions, the parameter `say` writes a line to the log.
 """
 
 import sqlite3
@@ -60,7 +61,7 @@ def look_first(say: Say) -> Survey:
         raise Refused(error.message) from None
     if reasons := list(volume_survey.obstacles(survey)):
         # Delete the catalog, so that the next start scans again. The operator may supply a missing
-        # encryption key or file permission, and the traces would not show that change.
+        # encryption key or file permission, which by itself would not cause a new scan.
         minio_catalog.path().unlink()
         raise Refused(*reasons)
     return survey
@@ -70,36 +71,37 @@ def take_over(say: Say, protect: Callable[[int], None]) -> None:
     """Import what MinIO's drives have gained since the last start, and resume unfinished work.
 
     Args:
-        protect: A callback that gets the number of drives that may fail without a loss of data. The
-            callback makes that number the node's setting, unless the node has one already. It is
-            called only if the node has no buckets yet.
+        protect: Sets how many of the node's drives may fail without a loss of data, unless that is
+            set already. It is called only if the node has no buckets yet.
 
     Raises:
-        Refused: A first takeover is impossible, or an import is open on a node of a cluster.
+        Refused: A first takeover is impossible, or a node of a cluster has an unfinished import.
         MinioRuns: MinIO has not stopped.
     """
     _skip_silent_drives()
     jobs = takeover_status.jobs()
-    # A drive's *trace* is the time at which MinIO last used that drive. Only the drives that can be
-    # read and still have MinIO's files have a trace.
+    # Maps each readable drive that still has MinIO's files to the time when MinIO last used it.
     present_traces = traces.read(settings.RS3GW_MINIO_DRIVES)
-    has_open_import = any(job.is_open for job in jobs)
-    if has_open_import and settings.RS3GW_CLUSTER_ENABLED:
+    has_unfinished_import = any(job.is_open for job in jobs)
+    if has_unfinished_import and settings.RS3GW_CLUSTER_ENABLED:
         raise Refused(volume_survey.NOT_ALONE)
-    # Release 0.5.0 imported access keys that MinIO had restricted. This call logs such keys.
+
+    # Two steps for a node that was taken over with rs3gw 0.5.0. First, log the access keys that
+    # 0.5.0 imported although MinIO had restricted them.
     volume_contents.review_earlier_takeover(say)
-    # That release also kept no records. This call requests the check for the imports without any.
+    # Second, request the check for the import jobs without records, which 0.5.0 did not keep.
     jobs_without_records = recheck.adopt_unrecorded_imports()
+
     if present_traces:
-        _update_old_catalog(say, has_import_jobs=bool(jobs))
+        _upgrade_catalog_format(say, has_import_jobs=bool(jobs))
         _import_if_needed(say, protect, jobs, present_traces)
         _restart_imports({job.bucket for job in jobs_without_records})
-    elif not has_open_import:
+    elif not has_unfinished_import:
         # No drive shows MinIO's files, and no unfinished import needs the catalog any more.
         minio_catalog.delete()
-    # With `RS3GW_MINIO_RANDOM_ETAGS`, the operator says that MinIO's entity tags are not MD5s.
-    # Copies that were judged wrong by their entity tags then need a new check, even without the
-    # drives.
+
+    # With `RS3GW_MINIO_RANDOM_ETAGS`, the operator says that MinIO's ETags are not MD5s. Copies
+    # that were judged wrong by their ETags then need a new check, even without the drives.
     if present_traces or settings.RS3GW_MINIO_RANDOM_ETAGS:
         _recheck_wrong_and_missing()
     if recheck.start_if_needed():
@@ -116,26 +118,20 @@ def _import_if_needed(
 ) -> None:
     """Run the first import, import MinIO's later changes, or only renew the catalog, as needed.
 
-    The first case that applies decides:
-
-    1. The catalog is current, and all its buckets have import jobs: do nothing.
-    2. Clients cannot have used the buckets yet: carry out the first takeover.
-    3. The node is not in a cluster: survey the drives, and import what has changed.
-    4. The node is in a cluster, and MinIO has not run since the scan: renew the catalog if needed.
-    5. The node is in a cluster, and MinIO has run: do nothing. `takeover_status` warns the admin.
-
     Args:
-        jobs: The existing import jobs from the drives.
+        jobs: The import jobs that previous starts have created.
+        present_traces: When MinIO last used each drive. `state.traces` has these times as they were
+            at the catalog's scan, so a difference shows that MinIO has run since.
     """
     state = minio_catalog.state()
-    was_set_up = bool(jobs and state and state.report)
+    were_buckets_created = bool(jobs and state and state.report)
     has_begun_copying = any(job.worked_at for job in jobs)
-    may_have_served_clients = was_set_up or has_begun_copying
+    may_have_served_clients = were_buckets_created or has_begun_copying
     has_minio_run = bool(state and traces.have_changed(state.traces, present_traces))
     if state and _is_up_to_date(state, present_traces):
         return
     if not may_have_served_clients:
-        # Case 2 also applies if a previous start was refused, or broke off during the takeover.
+        # This is the first start, or the previous starts were refused or broke off.
         survey = look_first(say)
         if not selectors.list_buckets():
             # The parity is how many drives may fail: as many as under MinIO, if room allows.
@@ -144,25 +140,27 @@ def _import_if_needed(
             survey.notes.extend(volume_survey.parity_notes(survey, parity))
         _start_imports(survey, say, is_first=True)
     elif not settings.RS3GW_CLUSTER_ENABLED:
+        # This is a later start of a single node, which can import again.
         _import_changes(say, has_minio_run=has_minio_run)
     elif not has_minio_run:
-        # Case 4. The catalog may be lost, or lack a drive that has returned. It may also be
-        # current, if case 1 has failed only because a bucket has no import job.
+        # A node of a cluster cannot import. It only renews a catalog that is lost, has no report,
+        # or lacks a drive that has returned.
         is_catalog_current = bool(
             state and state.report and volume_survey.is_current(state, present_traces)
         )
         if not is_catalog_current:
             _renew_catalog_in_cluster(say, state)
+    # If MinIO has run on the drives of a cluster's node, `takeover_status` only warns the admin.
 
 
-def _update_old_catalog(say: Say, *, has_import_jobs: bool) -> None:
-    """Bring a catalog that release 0.5.0 has written up to date.
+def _upgrade_catalog_format(say: Say, *, has_import_jobs: bool) -> None:
+    """Convert the catalog to the present format, if rs3gw 0.5.0 has written the catalog.
 
     If the update fails, the error is only logged, and the old catalog stays in use.
 
     Args:
         has_import_jobs: If False, nothing was imported, and the old catalog is simply deleted. If
-            True, a copy is kept, because it shows which versions that release has seen.
+            True, a backup is kept, because it shows which versions 0.5.0 has seen.
     """
     state = minio_catalog.state()
     if state is None or state.format == minio_catalog.FORMAT:
@@ -180,8 +178,8 @@ def _update_old_catalog(say: Say, *, has_import_jobs: bool) -> None:
 def _renew_catalog_in_cluster(say: Say, former_state: minio_catalog.State | None) -> None:
     """Renew the catalog on a node of a cluster, and request the check for uncopied versions.
 
-    No import can run in a cluster, so the check fetches such versions instead. A bucket needs no
-    new check if all its versions are *settled*: verified, repaired, or replaced by a client.
+    No import can run in a cluster, so the check fetches such versions instead. It is requested for
+    each bucket with an *unsettled* version: one not verified, repaired, or replaced by a client.
 
     Args:
         former_state: The state of the former catalog, whose report is kept.
@@ -200,7 +198,7 @@ def _renew_catalog_in_cluster(say: Say, former_state: minio_catalog.State | None
     # The report "" would mean that the buckets and users were never imported. So if the former
     # report is lost, save a report without items.
     blank_report = msgspec.json.encode(Report(is_dry_run=False)).decode()
-    _save_state(
+    _save_catalog_state(
         survey, former_state.report if former_state and former_state.report else blank_report
     )
 
@@ -223,7 +221,8 @@ def _import_changes(say: Say, *, has_minio_run: bool) -> None:
 def _is_up_to_date(state: minio_catalog.State, present_traces: traces.Traces) -> bool:
     """Return whether the catalog is current, and all its buckets have import jobs.
 
-    The database may be older than the catalog, so the import jobs are checked too.
+    The catalog is current if its scan covered all present drives, and MinIO has not run since. The
+    report alone does not prove that the jobs exist, as the database may be older than the catalog.
     """
     if not state.report or takeover_status.buckets_without_import(state):
         return False
@@ -241,10 +240,10 @@ def _restart_imports(buckets_without_records: Collection[str]) -> None:
         return
     for job in takeover_status.jobs():
         has_stopped = job.state == JobState.CANCELLED or (job.is_open and job.phase == Phase.READY)
-        copies_without_records = (
+        is_copying_without_records = (
             takeover_status.is_copying(job) and job.bucket in buckets_without_records
         )
-        needs_restart = has_stopped or copies_without_records
+        needs_restart = has_stopped or is_copying_without_records
         if needs_restart and takeover_status.bucket_of(job) is not None:
             # `is_finishing` is an earlier order to end the import, which the restart withdraws.
             # `region` is "" for every import from drives.
@@ -262,11 +261,15 @@ def _recheck_wrong_and_missing() -> None:
     """
     # An open import retries the missing versions of its bucket itself.
     buckets_being_imported = {job.bucket for job in takeover_status.jobs() if job.is_open}
-    with_wrong, with_missing = _buckets_with(TakenState.WRONG), _buckets_with(TakenState.MISSING)
-    # A client may have copied a wrong version into another bucket. `check_again` searches all
-    # buckets for such copies, so wrong versions need the call even if its argument is empty.
-    if with_wrong or (with_missing - buckets_being_imported):
-        recheck.check_again((with_wrong | with_missing) - buckets_being_imported)
+    buckets_with_wrong, buckets_with_missing = (
+        _buckets_with(TakenState.WRONG),
+        _buckets_with(TakenState.MISSING),
+    )
+    # `check_again` does two things: it has the given buckets checked, and has all buckets searched
+    # for copies that clients made of wrong versions. So any wrong version needs the call, even if
+    # no bucket is left to pass.
+    if buckets_with_wrong or (buckets_with_missing - buckets_being_imported):
+        recheck.check_again((buckets_with_wrong | buckets_with_missing) - buckets_being_imported)
 
 
 def _buckets_with(state: TakenState) -> set[str]:
@@ -288,35 +291,34 @@ def _start_imports(survey: Survey, say: Say, *, is_first: bool) -> None:
         reasons = [f"The {item.kind} {item.name}: {' '.join(item.notes)}" for item in skipped]
         raise Refused(*reasons)
     volume_contents.log_notes(report, say)
-    _save_state(survey, msgspec.json.encode(report).decode())
+    _save_catalog_state(survey, msgspec.json.encode(report).decode())
     say("MinIO's buckets are here. Their objects are copied while clients use them; see the admin")
 
 
-def _save_state(survey: Survey, report: str) -> None:
-    """Store the report in the catalog, with the facts from which the admin shows the progress.
-
-    Those facts are the totals, whether MinIO's files are removed, and the outdated buckets. A
-    bucket is outdated if MinIO has added versions since the scan on which its import job is based.
-    """
+def _save_catalog_state(survey: Survey, report: str) -> None:
+    """Save the catalog's state, with the report and the progress figures for the admin pages."""
     state = replace(survey.state, buckets=sorted(survey.contents.buckets), report=report)
     state.total_keys, state.total_bytes = minio_catalog.totals()
     state.are_files_removed = state.are_files_removed or _has_removal_emptied_drives(state)
+    # A bucket is outdated if its import job is based on a previous scan, and MinIO has added
+    # versions to the bucket since that scan.
     scan_times_by_bucket = {
         job.bucket: Options.from_json(job.options).scanned_ms for job in takeover_status.jobs()
     }
     state.outdated_buckets = [
         name
-        for name, scanned_ms in scan_times_by_bucket.items()
-        if scanned_ms != state.scanned_ms and minio_catalog.has_versions_after(name, scanned_ms)
+        for name, job_scan_ms in scan_times_by_bucket.items()
+        if job_scan_ms != state.scanned_ms and minio_catalog.has_versions_after(name, job_scan_ms)
     ]
     minio_catalog.save_state(state)
 
 
 def _has_removal_emptied_drives(state: minio_catalog.State) -> bool:
-    """Return whether the drives have no versions because a removal has deleted their files.
+    """Return whether the drives are empty because rs3gw has removed MinIO's files.
 
-    A new catalog does not know of earlier removals, so the records are asked. The result is False
-    while the catalog lists any key, or any `LEFTOVER` (a version on too few drives to be read).
+    After the import, the operator can start a job that removes these files. A new catalog does not
+    know of that job, so the records are asked. The drives are not empty while the catalog lists any
+    key, or any `LEFTOVER` (a version on too few drives to be read).
     """
     if state.total_keys or minio_catalog.with_remark(minio_catalog.LEFTOVER).count > 0:
         return False

@@ -84,8 +84,8 @@ class ExactCopy:
 
     Attributes:
         save: Stores the fetched entry, in place of an ordinary write.
-        encryption: The encryption to use, as in `ObjectHeaders`, when the bytes replace those of a
-            stored version. With None, the source and the bucket decide.
+        encryption: The encryption to use, as in `ObjectHeaders`, when a repair replaces the bytes
+            of a stored version. With None, the source and the bucket decide.
     """
 
     save: Save
@@ -110,7 +110,7 @@ def _choose_headers(
 ) -> ObjectHeaders:
     """Return the headers to store: those of `headers_of`, unless `exact` sets the encryption."""
     if exact is not None and exact.encryption is not None:
-        # The bytes replace those of a stored version, so the bucket's defaults do not apply.
+        # A repair keeps the stored version's encryption, so the bucket's defaults do not apply.
         return replace(source_object.headers, encryption=exact.encryption)
     return headers_of(bucket, source_object, is_exact=exact is not None)
 
@@ -191,6 +191,7 @@ def import_version(
         exact: How to store the version in an exact import; None for an ordinary write.
 
     Raises:
+        NoRoomForImport: The version is larger than the room that `transfer` has left.
         PeerError: The source stopped answering.
         EventRefused: The source refuses this object; `BytesMismatch` if its bytes are wrong.
         KeyChangedLocally: The key was changed here in the meantime.
@@ -219,7 +220,7 @@ def _import_whole(
 ) -> int:
     """Fetch an object in one request, verify and store it, and return its size."""
     object_key = listed.key
-    # `source_object` has the version's headers, and in `listed` its present size and ETag.
+    # Take the size and ETag from the source's answer, which is more recent than the listing.
     source_object, chunks = source.open(object_key, listed.version_id)
     size_bytes, etag = source_object.listed.size_bytes, source_object.listed.tag
     headers = _choose_headers(bucket, source_object, exact)

@@ -85,8 +85,8 @@ class MasterKey:
         path = posixpath.normpath(f"{bucket}/{key}")
         sse_kind = "kms" if f"{PREFIX}kms-sealed-key" in internal else "s3"
         try:
-            # Ignore the stored context for SSE-S3. A copy inherits that attribute from its source,
-            # although the copy's data key was sealed without it.
+            # Ignore the stored context for SSE-S3. A copied object inherits that attribute from its
+            # source, although the copy's data key was sealed without it.
             encoded_context = internal.get(f"{PREFIX}context", b"") if sse_kind == "kms" else b""
             stored_context = json.loads(base64.b64decode(encoded_context) or "{}")
             sealed_data_key = base64.b64decode(internal[f"{PREFIX}s3-kms-sealed-key"])
