@@ -10,19 +10,12 @@ these pure functions two questions:
 
 If a change has got stuck, `was_never_reached` helps to decide whether the region may go back.
 
-A *body* is the stored bytes of an object. Its *form* is either whole copies, or the pieces of an
-erasure code of which any `k` restore the body. Whole copies count as the form with `k` = 1. Only
-*large* bodies can be erasure-coded. A *file* is one copy or one piece on a disk.
+A *body* is the stored bytes of an object. It is kept as *files*: whole copies, or the pieces of an
+erasure code of which any `k` restore the body (for whole copies, `k` is 1). Only large bodies are
+erasure-coded.
 
-Two arguments recur:
-
-- `plan` says how the bodies are to be stored after the change. `plan.scheme` is the erasure code,
-  or None for whole copies only. It takes `plan.copies` failed disks, or `plan.node_copies` failed
-  nodes, to lose a body. So with `node_copies` = 2, one node may fail.
-- `bodies` counts the bodies as they are stored now. `bodies.small` and `bodies.large` each map a
-  *group* to its *load*. A group is all bodies that have the same number and form of files on the
-  same nodes, such as "one whole copy on node A and two on node B". Its load is the number
-  (`load.bodies`) and the total size (`load.size_bytes`) of those bodies.
+The argument `plan` always says how bodies are to be stored after the change. `plan.scheme` is the
+erasure code, or None if all bodies are to be whole copies.
 """
 
 from collections.abc import Mapping, Sequence
@@ -35,15 +28,15 @@ from rs3gw.bodies.core.copy_tally import total_of
 from rs3gw.bodies.core.piece_plans import PiecePlan
 from rs3gw.bodies.core.schemes import Machine
 
-# A change that costs space must leave room for the stored data to grow by this fraction.
+# A change that costs space must leave room for the stored data to grow by 25%. But this rule never
+# demands more than 90% of the capacity before the change, so that a nearly full region may still
+# make a change that costs little space. `needed_bytes` has examples.
 GROWTH_SHARE = 0.25
-# The room for growth is not required beyond this fraction of the capacity that the region has
-# without the change. So a nearly full region may still make a change that costs little space.
 KEPT_SHARE = 0.9
-# Before a conversion to a new form begins, each node needs free space for its pieces of this many
-# large bodies. A node may receive pieces of several bodies in a row without having old files of
-# them to delete, and the conversion would stall if the node filled up. A much larger number would
-# keep a nearly full region from beginning a change that frees space.
+# Before a conversion to an erasure code begins, each node needs free space for its pieces of this
+# many large bodies. A node may receive pieces of several bodies in a row without having old files
+# of them to delete, and the conversion would stall if the node filled up. A much larger number
+# would keep a nearly full region from beginning a change that frees space.
 BODIES_AHEAD = 16
 
 
@@ -56,8 +49,8 @@ class Space:
     Attributes:
         usable: For each node, the capacity of each disk for bodies: the bytes that it stores now,
             plus the free bytes that background work may fill.
-        free: For each node, the bytes that each disk has free for files of the new form, while the
-            old files still exist.
+        free: For each node, the bytes that each disk has free for new files, while the old files
+            still exist.
         shares: By node ID, the node's *share*: how many bytes the plan puts on that node for each
             byte of all bodies. With three whole copies on four equal nodes, each share is 0.75.
     """
@@ -68,7 +61,7 @@ class Space:
 
 
 def room_bytes(plan: PiecePlan, space: Space, large_share: float) -> int:
-    """Return the total size of the bodies that fit on the disks if they are stored by this plan.
+    """Return the total size of the bodies that fit on the disks if they are stored by a plan.
 
     The result counts each body once, however many copies or pieces it has. Usually the first node
     to fill up sets the limit: a node with 3 TB and a share of 0.75 is full at 4 TB of bodies.
@@ -120,48 +113,58 @@ def needed_bytes(stored_bytes: int, room_before_bytes: int) -> int:
 
 
 def nodes_too_full_to_begin(plan: PiecePlan, space: Space, bodies: Stored) -> list[str]:
-    """Return the nodes that lack the free space to hold bodies in the old and new form at once.
+    """Return the nodes that lack the free space to hold a body's old and new files at once.
 
-    A conversion writes a body's new files before it deletes the old files. It may begin if the list
-    is empty, which takes two things:
+    A conversion writes a body's new files before it deletes the old files. Two checks follow from
+    that:
 
-    1. The region as a whole has room for one large body in the new form.
-    2. With an erasure code, each node has room for its pieces of the next few large bodies.
+    1. The region must have room for the new files of one large body. If it has not, the result is
+       the nodes that have a disk too full for one new file.
+    2. With an erasure code, each node must have room for its pieces of the next few large bodies.
+       The result is the nodes that have not.
+
+    An empty list says only that no node is too full. Whether the region has enough disks and nodes
+    is a separate check, in `plan_room`.
+
+    Args:
+        bodies: Statistics of the bodies as they are stored now. `bodies.large` maps each *group* of
+            large bodies to their number and total size. A group is all bodies with the same layout
+            of files, such as "one whole copy on node A and two on node B".
     """
-    new_form = goal_costs.large_form(plan)
+    # The erasure code that large bodies are to get. Whole copies are given as a code with `k` = 1.
+    new_code = goal_costs.large_form(plan)
     groups_to_convert = {
-        group: load
-        for group, load in bodies.large.items()
-        if any(k != new_form.k for k in _k_values_in(group))
+        group: totals
+        for group, totals in bodies.large.items()
+        if any(k != new_code.k for k in _k_values_in(group))
     }
     # Estimate the size of one body as the largest average size in any of these groups.
-    average_sizes = [load.size_bytes // load.bodies for load in groups_to_convert.values()]
+    average_sizes = [totals.size_bytes // totals.bodies for totals in groups_to_convert.values()]
     body_bytes = max(average_sizes, default=0)
-    new_file_bytes = body_bytes // new_form.k
-    # Condition 1: room in the region.
+    new_file_bytes = body_bytes // new_code.k
+    # Check 1: room in the region. A body is lost only when `plan.node_copies` nodes have failed.
     nodes_that_may_fail = plan.node_copies - 1
-    free_bytes_in_new_form = schemes.capacity_bytes(new_form, nodes_that_may_fail, space.free)
-    if free_bytes_in_new_form < body_bytes:
-        # Name each node that has a disk without room for a new file. If there is none, the region
-        # lacks disks or nodes instead of space, which `plan_room` checks separately.
+    body_bytes_that_fit = schemes.capacity_bytes(new_code, nodes_that_may_fail, space.free)
+    if body_bytes_that_fit < body_bytes:
+        # This list is empty if the region lacks disks or nodes instead of space.
         return [node.node_id for node in space.free if min(node.disks) <= new_file_bytes]
-    # Condition 2: room on each node.
+    # Check 2: room on each node.
     if plan.scheme is None:
         return []
 
     def has_room(node: Machine) -> bool:
-        """Return whether a node has room for one new piece, and for the margin `BODIES_AHEAD`."""
-        # Add up the bodies of which the node has no old files. Converting those frees nothing on
-        # the node, so only they need a margin.
-        load_new_to_node = total_of(
-            load
-            for group, load in groups_to_convert.items()
+        """Return whether one new piece fits on a disk, and the next bodies' pieces on the node."""
+        # Add up the bodies of which the node has no old files. Only these need free space in
+        # advance, because converting them deletes nothing on the node.
+        totals_new_to_node = total_of(
+            totals
+            for group, totals in groups_to_convert.items()
             if node.node_id not in holdings.nodes_in(group)
         )
-        next_bodies_bytes = min(load_new_to_node.size_bytes, BODIES_AHEAD * body_bytes)
-        margin_bytes = space.shares.get(node.node_id, 0) * next_bodies_bytes
+        next_bodies_bytes = min(totals_new_to_node.size_bytes, BODIES_AHEAD * body_bytes)
+        next_pieces_bytes = space.shares.get(node.node_id, 0) * next_bodies_bytes
         # A piece can go to any disk of its node, so the emptiest disk decides whether one fits.
-        return max(node.disks) >= new_file_bytes and sum(node.disks) >= margin_bytes
+        return max(node.disks) >= new_file_bytes and sum(node.disks) >= next_pieces_bytes
 
     return [node.node_id for node in space.free if not has_room(node)]
 
@@ -169,26 +172,31 @@ def nodes_too_full_to_begin(plan: PiecePlan, space: Space, bodies: Stored) -> li
 def was_never_reached(plan: PiecePlan, earlier: PiecePlan, bodies: Stored) -> bool:
     """Return whether the stored bodies show that they never got the protection of `plan`.
 
-    The change to `plan` is stuck, and the caller considers going back to `earlier`. That plan
-    survives as many failed disks, but fewer failed nodes. Going back gives up nothing if the
+    For example, `earlier` kept three copies on one node, and `plan` wants them spread over two
+    nodes. Both plans survive as many failed disks, but only `plan` survives a failed node. The
+    change is stuck, and the caller considers going back to `earlier`. That gives up nothing if the
     change was never completed.
 
-    The evidence is *unconverted* bodies, which still have just the protection of `earlier`. For
-    example, `plan` wants three copies spread over two nodes, but a body still has its three copies
-    on one node.
+    The evidence is *unconverted* bodies, which still have just the protection of `earlier`: in the
+    example, three copies on one node. The result is True in two cases:
 
-    One unconverted body that is erasure-coded is proof enough. Whole copies are weaker evidence,
-    because the last writes to a full region may leave copies that look the same. So they count
-    only if they are more than a tenth of all bytes.
+    - Any erasure-coded body is unconverted.
+    - Unconverted whole copies are more than a tenth of all bytes. Fewer prove nothing, because the
+      last writes to a full region may leave copies that look the same.
+
+    Args:
+        bodies: The total size of the stored bodies in each group, that is, for each layout of
+            files on nodes.
     """
     unconverted_bytes = 0
-    for group, load in (*bodies.small.items(), *bodies.large.items()):
+    for group, totals in (*bodies.small.items(), *bodies.large.items()):
         # The fewest disks, and the fewest nodes, whose failure would lose a body of this group.
         # The keys of `working_disks` are the nodes whose files count.
         disks_to_lose_body, nodes_to_lose_body = holdings.failures_to_lose(
             group, plan.working_disks
         )
-        # A body that survives too few failed disks meets neither plan, and so is no evidence.
+        # A plan's targets for these two numbers are `copies` and `node_copies`. An unconverted body
+        # meets the target for disks, but for nodes no more than the target of `earlier`.
         is_unconverted = (
             disks_to_lose_body >= plan.copies and nodes_to_lose_body <= earlier.node_copies
         )
@@ -196,12 +204,12 @@ def was_never_reached(plan: PiecePlan, earlier: PiecePlan, bodies: Stored) -> bo
             is_erasure_coded = max(_k_values_in(group)) > 1
             if is_erasure_coded:
                 return True
-            unconverted_bytes += load.size_bytes
+            unconverted_bytes += totals.size_bytes
     all_bytes = bodies.small_bytes + bodies.large_bytes
     return 10 * unconverted_bytes > all_bytes
 
 
 def _k_values_in(group: holdings.Group) -> list[int]:
-    """Return the `k` of each form in which the bodies of a group have files."""
+    """Return each `k` among a group's files; for example, 1 and 4 for copies beside pieces."""
     file_counts_by_k = holdings.counts_in(group)
     return list(file_counts_by_k)

@@ -30,8 +30,9 @@ class Likeness:
 
     def __init__(self, region: RegionState) -> None:
         self._region = region
-        # The free space of each node (member). `certain_bytes` is a lower bound, because nodes do
-        # not report small changes. It is divided because a node may need a copy on each disk.
+        # The free space of each node (member), divided by its number of disks, because the node may
+        # have to store a copy on every disk. Nodes do not report small changes of their free space,
+        # so `certain_bytes` is a lower bound.
         room_per_member_disk = [
             member.room.certain_bytes // max(1, member.working_disks)
             for member in region.members.values()

@@ -1,23 +1,22 @@
 """Sends the bytes of new objects to another node, before that node learns of the objects.
 
-The nodes of a cluster (its *members*) tell each other of new object versions by *events*. An
-object's bytes, its *body*, travel separately and must arrive first. A member may lack a body
-because it was down, or because the write had the mode `async`, which waits for no other node.
+A client writes an object to node A in the mode `async`, so only A has the object's bytes, its
+*body*. A then tells node B of the object by a replication *event*. If B is to store the body, the
+body must arrive first, or B would replace the object with a version that only A can read. The same
+holds for a write that B missed while it was down.
 
-This node has one *lane* for each other member: the sender that delivers events to that member.
-Before each batch of events, the lane calls `place_at_member` with their bodies. Each `Body`, a pair
-of SHA-256 and size, then takes one of three paths:
+This node has one sender of events, a *lane*, for each other node (*member*) of the cluster. Before
+each batch of events, the lane calls `place_at_member`. The work is done in `store_before_events`,
+which takes each `Body`, a pair of SHA-256 and size, along one of three paths:
 
-1. A body that is to be erasure-coded is *spread*: the first lane to reach it makes the pieces for
-   all nodes in one pass (`start_spreading`).
-2. A body of up to `MEDIUM_BYTES_MAX` that the member almost surely lacks is sent as a whole copy,
-   together with other such bodies in one request (`_send_without_asking`).
-3. For any other body, the lane asks the member whether it has a copy, and sends a copy if not
-   (`_ask_and_start_copying`).
+1. Erasure-code the body, and send the pieces to all their nodes (`start_spreading`). Only the first
+   lane to reach the body does this.
+2. Send a whole copy without asking, together with other bodies in one request, if the body has at
+   most 1 MiB and the member probably lacks it (`_send_without_asking`).
+3. Ask whether the member has a whole copy, and send a copy if not (`_ask_and_start_copying`).
 
-A lane sends only the copies that the placement map assigns to its own member, so a slow member
-delays no other. Copies and pieces are both called a body's *files*. A file that cannot be stored
-now is left to the background repair queue.
+Paths 2 and 3 send only to the lane's own member, so a slow member delays no other. Copies and
+pieces are both called *files*. A file that cannot be stored now is left to the repair queue.
 """
 
 import logging
@@ -71,9 +70,8 @@ def place_at_member(
 ) -> tuple[int, bool]:
     """Store the copies and pieces of bodies that a member needs before it gets their events.
 
-    If the events came first, the member would replace an object with a version that only this node
-    can read. This function adds a count of the sent bytes to `store_before_events`, which does the
-    work, and which explains `placed_on_arrival` and the errors.
+    This is `store_before_events` with a bandwidth limit and a count of the sent bytes. See there
+    for `placed_on_arrival` and the errors.
 
     Args:
         pacing: The lane's bandwidth limit.
@@ -94,9 +92,8 @@ def place_at_member(
         node_id,
         bodies,
         paced,
-        # A lane works in time slices, under a lease. `must_end` is called only because it renews
-        # that lease. Its result, whether the time slice is over, is ignored, because a transfer
-        # that stopped halfway would have to begin again.
+        # Calling `must_end` renews the lane's lease. Its result, whether the lane's time is up, is
+        # ignored, because a transfer that stopped halfway would have to begin again.
         on_wait=pacing.must_end,
         placed_on_arrival=placed_on_arrival,
     )
@@ -110,11 +107,10 @@ def store_before_events(
     on_wait: Callable[[], object],
     placed_on_arrival: Collection[Body] = (),
 ) -> bool:
-    """Store the files that a member needs of these bodies; return False if it still lacks a copy.
+    """Store the files that a member needs; return False if the member still lacks a whole copy.
 
-    Only the whole copies that are due at the member count (see `_copies_due_at`). So the result is
-    True also if the member is too full for a copy, or if pieces could not be stored. The repair
-    queue makes those files later.
+    A copy for which the member has no room does not make the result False, and neither does a piece
+    that could not be stored. The repair queue makes those files later.
 
     Args:
         on_wait: Called about once a second while transfers run.
@@ -126,29 +122,33 @@ def store_before_events(
         PeerUnreachable: The member does not answer.
         TransferInterrupted: The lane was paused, or the process stops.
     """
-    # A `Placer` stores the files of one body, and a `Need` holds its requirements. `copies` is only
-    # the least number of nodes that counts as success; the placement map may want more. Objects
-    # already refer to these bodies (`is_accepted`), so none is refused for lack of room.
+    # `need` has the options for `Placer`, the class that writes one body's files to their nodes.
+    # - `is_accepted`: objects already refer to these bodies, so lack of room must not refuse them.
+    # - `copies=2`: path 1 logs a failure if the body ends up on too few nodes. The number of files
+    #   to store comes from the placement map, which assigns each body to its nodes.
     need = planners.need_without_client(is_accepted=True, copies=2)
     # `reachable` leaves out the nodes that have failed lately, but this member is tried anyway.
     need = replace(need, reachable={*need.reachable, node_id})
     has_all_copies = True
+    # Passing the (hash, size) pairs through a dict removes duplicates and keeps the order.
     distinct_bodies = list(dict(bodies).items())
     for batch in stored_bodies.batches(distinct_bodies):
         # Path 1: erasure coding, in other threads. The pieces are made from this node's whole copy.
-        coded = [body for body in batch if _is_to_be_coded(body)]
-        spreading = [start_spreading(body, need, paced) for body in coded if _has_local_copy(body)]
+        to_encode = [body for body in batch if _is_to_be_coded(body)]
+        encoding_futures = [
+            start_spreading(body, need, paced) for body in to_encode if _has_local_copy(body)
+        ]
         # Path 2: whole copies that are sent without asking.
-        due = _copies_due_at(node_id, [body for body in batch if body not in coded])
-        probably_lacking = [body for body in due if body not in placed_on_arrival]
+        to_copy = _bodies_to_keep_on(node_id, [body for body in batch if body not in to_encode])
+        probably_lacking = [body for body in to_copy if body not in placed_on_arrival]
         already_sent = _send_without_asking(node_id, probably_lacking, paced)
         # Path 3: all other whole copies, also in other threads.
-        copying = _ask_and_start_copying(
-            node_id, [body for body in due if body not in already_sent], need, paced
+        copy_futures = _ask_and_start_copying(
+            node_id, [body for body in to_copy if body not in already_sent], need, paced
         )
-        copy_successes = _wait_for_results(copying, on_wait)
+        copy_successes = _wait_for_results(copy_futures, on_wait)
         has_all_copies = has_all_copies and all(copy_successes)
-        _wait_for_results(spreading, on_wait)
+        _wait_for_results(encoding_futures, on_wait)
     return has_all_copies
 
 
@@ -177,7 +177,7 @@ def _wait_for_results[T](started: Sequence[Future[T]], on_wait: Callable[[], obj
     return [future.result() for future in started]
 
 
-def _copies_due_at(node_id: str, bodies: Sequence[Body]) -> list[Body]:
+def _bodies_to_keep_on(node_id: str, bodies: Sequence[Body]) -> list[Body]:
     """Return the bodies that the placement map assigns to a member, and for which it has room.
 
     A full member gets the event without the body. The repair queue of the next node in the map then
@@ -191,17 +191,20 @@ def _copies_due_at(node_id: str, bodies: Sequence[Body]) -> list[Body]:
     ]
 
 
+# Path 2: whole copies that are sent without asking
+
+
 def _send_without_asking(node_id: str, bodies: Sequence[Body], paced: Paced) -> set[Body]:
     """Send a member the medium-sized bodies that it probably lacks, without asking it first.
 
     Return the bodies that the member has stored. Most `async` writes end here, with one request for
-    their whole batch. This shortcut is not taken if nodes keep several copies each, or if bodies
-    are stored at an S3 endpoint.
+    their whole batch. This shortcut writes just one copy, from a disk of this node. So it sends
+    nothing if nodes keep several copies each, or if bodies are stored at an S3 endpoint.
     """
     medium = [(sha256, size) for sha256, size in bodies if size <= MEDIUM_BYTES_MAX]
     plan = body_holders.current_plan()
-    # Despite its name, `plan.pieces` is the operator's whole redundancy setting, or None. It asks
-    # for `copies` whole copies on `factor` nodes; for example, 3 copies on 2 nodes.
+    # `plan.pieces` is the operator's redundancy setting, or None. It asks for `copies` whole copies
+    # on `factor` nodes; for example, 3 copies on 2 nodes.
     has_several_copies_per_node = (
         plan.pieces is not None and plan.pieces.copies > plan.pieces.factor
     )
@@ -247,30 +250,33 @@ def _build_write_request(body: Body, paced: Paced) -> SegmentWrite | None:
     except StorageError:
         return None
     sha256, size_bytes = body
-    # A file is uploaded in segments. This segment is both the last (`cut` gets the hash) and the
-    # first (`files=None`: the member has no temporary file to append to). `WHOLE` names a node's
-    # first whole copy, and `Terms` tells the member how to choose a disk.
+    # The body fits into one segment. Passing the hash to `cut` marks the segment as the last, and
+    # `files=None` marks it as the first. `WHOLE` names the file to write, a node's first whole
+    # copy. `Terms` tells the member how to choose a disk.
     segment = Cutter([WHOLE], sha256, size_bytes).cut(chunks, sha256)
     return SegmentWrite(segment, files=None, terms=Terms(name=sha256, file_bytes=size_bytes))
 
 
+# Path 3: whole copies that are sent after asking
+
+
 def _ask_and_start_copying(
-    node_id: str, due: Sequence[Body], need: Need, paced: Paced
+    node_id: str, to_copy: Sequence[Body], need: Need, paced: Paced
 ) -> list[Future[bool]]:
     """Ask a member which copies it lacks, and start threads that send those copies.
 
     The result of each future says whether the member has got all bodies of that thread.
     """
-    if not due:
+    if not to_copy:
         return []
-    # Ask which files of each body this node and the member have (the body's `Holdings`). The call
-    # also protects those files from garbage collection.
-    held_by_hash = member_files.keep_here_and_at(node_id, [sha256 for sha256, _ in due])
+    # Ask which files of each body this node and the member have. The call also protects those files
+    # from garbage collection.
+    stored_by_hash = member_files.keep_here_and_at(node_id, [sha256 for sha256, _ in to_copy])
     lacking = []
-    for body in due:
+    for body in to_copy:
         sha256, _ = body
-        held = held_by_hash[sha256]
-        if missing_from(_wanted_copies(node_id, body, held), held):
+        stored = stored_by_hash[sha256]
+        if missing_from(_wanted_copies(node_id, body, stored), stored):
             lacking.append(body)
 
     def send_each(bodies: Sequence[Body]) -> bool:
@@ -278,7 +284,7 @@ def _ask_and_start_copying(
         # No client waits for these copies, so a placer may wait for a slow connection.
         patient_need = replace(need, is_patient=True)
         placers = {
-            (sha256, size): Placer(patient_need, held_by_hash[sha256]) for sha256, size in bodies
+            (sha256, size): Placer(patient_need, stored_by_hash[sha256]) for sha256, size in bodies
         }
         are_sent = [
             _copy_body_to_member(node_id, body, placer, paced) for body, placer in placers.items()
@@ -300,25 +306,25 @@ def _ask_and_start_copying(
     return started
 
 
-def _wanted_copies(node_id: str, body: Body, held: holdings.Holdings) -> Files:
+def _wanted_copies(node_id: str, body: Body, stored: holdings.Holdings) -> Files:
     """Return the whole copies of a body that a member's lane is to store, by node ID.
 
-    Those are the copies that the placement map wants on the member. The map may also want several
-    copies on this node, on different disks. If this node has its first copy, the result includes
-    them all, and the missing ones are written from the same read of the body.
+    For example, the placement map wants one copy on the member, and two on different disks of this
+    node, which has only its first copy so far. The result lists all three, so that one read of the
+    body makes both missing copies. If this node has no copy, only the member's copies are listed.
 
     Args:
-        held: The files of the body that each node has already.
+        stored: The files of the body that each node has already.
     """
     own_id = identity.load().node_id
-    wanted_by_node = planners.copies_of(body, held)
-    nodes = [node_id, own_id] if _has_whole_copy(own_id, held) else [node_id]
+    wanted_by_node = planners.copies_of(body, stored)
+    nodes = [node_id, own_id] if _has_whole_copy(own_id, stored) else [node_id]
     return {node: wanted_by_node[node] for node in nodes if node in wanted_by_node}
 
 
-def _has_whole_copy(node_id: str, held: holdings.Holdings) -> bool:
-    """Return whether `held` lists the file `WHOLE`, the first whole copy, for a node."""
-    return WHOLE in holdings.pieces_in(held.get(node_id, ()))
+def _has_whole_copy(node_id: str, stored: holdings.Holdings) -> bool:
+    """Return whether a node's stored files include `WHOLE`, its first whole copy of the body."""
+    return WHOLE in holdings.pieces_in(stored.get(node_id, ()))
 
 
 def _copy_body_to_member(node_id: str, body: Body, placer: Placer, paced: Paced) -> bool:
@@ -339,14 +345,18 @@ def _copy_body_to_member(node_id: str, body: Body, placer: Placer, paced: Paced)
     return _has_whole_copy(node_id, placer.stored)
 
 
-def start_spreading(body: Body, need: Need, paced: Paced = iter) -> Future[None]:
-    """Start a thread that makes a body's missing pieces or copies from this node's whole copy.
+# Path 1: storing the files of a body on all its nodes ("spreading")
 
-    Besides the lanes, `new_bodies` calls this for a new body that only this node has. Whatever
-    fails is left to the repair queue. By default, `paced` does not limit the bandwidth.
+
+def start_spreading(body: Body, need: Need, paced: Paced = iter) -> Future[None]:
+    """Start a thread that stores a body's missing files on all its nodes, from this node's copy.
+
+    A lane calls this to make erasure-coded pieces. `new_bodies` calls it for any new body that only
+    this node has, so the files may also be whole copies. Whatever fails is left to the repair
+    queue. By default, `paced` does not limit the bandwidth.
     """
     return peer_threads.start(
-        ("own", "SPREAD", "bodies"), partial(_spread_under_lock, body, need, paced)
+        ("own", "SPREAD", "bodies"), partial(_store_missing_files_under_lock, body, need, paced)
     )
 
 
@@ -356,12 +366,12 @@ def _has_local_copy(body: Body) -> bool:
     return body_locations.recorded_size(sha256) == size_bytes
 
 
-def _spread_under_lock(body: Body, need: Need, paced: Paced) -> None:
-    """Spread a body under its lock, unless another lane has done so.
+def _store_missing_files_under_lock(body: Body, need: Need, paced: Paced) -> None:
+    """Take a body's lock and store its missing files, unless another lane has made its pieces.
 
     Nothing is done either if the lock stays busy, or if this node's whole copy is gone by then.
     Failures are only logged, except for `TransferInterrupted`, which is raised. So the caller does
-    not learn whether the body was spread.
+    not learn whether the files were stored.
     """
     sha256, size_bytes = body
     lock = NamedLock(LOCK_NAME, stored_bodies.lock_name(sha256))
@@ -371,7 +381,7 @@ def _spread_under_lock(body: Body, need: Need, paced: Paced) -> None:
         has_lock = lock.acquire(LOCK_SECONDS + size_bytes / BYTES_PER_SECOND_MIN)
         # `checked_codes` lists the bodies whose pieces were verified lately, and so exist already.
         if has_lock and _has_local_copy(body) and not checked_codes.among([sha256]):
-            _spread(body, need, paced)
+            _store_missing_files(body, need, paced)
     except TransferInterrupted:
         raise
     except (OSError, StorageError) as error:
@@ -382,7 +392,7 @@ def _spread_under_lock(body: Body, need: Need, paced: Paced) -> None:
         lock.release()
 
 
-def _spread(body: Body, need: Need, paced: Paced) -> None:
+def _store_missing_files(body: Body, need: Need, paced: Paced) -> None:
     """Ask the nodes which files of a body they have, and store the missing files.
 
     New pieces are verified while they are made. That is recorded, so that this node can drop its
@@ -390,21 +400,21 @@ def _spread(body: Body, need: Need, paced: Paced) -> None:
     """
     sha256, size_bytes = body
     # `keep` returns the nodes' files, and protects them from garbage collection.
-    held_before = member_files.keep([sha256], need.reachable)[sha256]
-    placer = Placer(need, held_before)
+    stored_before = member_files.keep([sha256], need.reachable)[sha256]
+    placer = Placer(need, stored_before)
     try:
         placer.complete(body, lambda: paced(_read_own_copy(body)))
     finally:
         placer.record_own_files()
     # Only if no piece existed before were all pieces made, and so verified, by this call.
-    if _has_pieces(placer.stored) and not _has_pieces(held_before):
+    if _has_pieces(placer.stored) and not _has_pieces(stored_before):
         pieces_needed_to_read = planners.code_for(size_bytes)
         checked_codes.record({sha256: pieces_needed_to_read})
 
 
-def _has_pieces(held: holdings.Holdings) -> bool:
-    """Return whether any node has an erasure-coded piece, according to `held`."""
-    files_of_all_nodes = holdings.group_of(held)
+def _has_pieces(stored: holdings.Holdings) -> bool:
+    """Return whether the stored files of a body include an erasure-coded piece on any node."""
+    files_of_all_nodes = holdings.group_of(stored)
     return any(map(holdings.is_coded, files_of_all_nodes))
 
 

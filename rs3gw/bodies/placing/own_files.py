@@ -131,7 +131,7 @@ def write(request: SegmentWrite) -> Result:
 
 
 def _group_by_device(folders: Mapping[Piece, Folder]) -> Holding:
-    """Return the holding for these files, given the `Folder` (the place on a disk) of each."""
+    """Group files by device into a holding, given the `Folder` (the place on a disk) of each."""
     if len(folders) == 1:
         # A single file is a group of its own, so its device need not be looked up.
         (only_piece,) = folders
@@ -209,8 +209,8 @@ def handle_write_request(_: Caller, requests: Sequence[SegmentWrite]) -> list[Wr
     is_background = requests[0].is_background
     with disk_priority.behind_clients(applies=is_background):
         results = _write_batch(requests)
-    has_committed = _record(results)
-    if not has_committed:
+    has_recorded_files = _record_completed_bodies(results)
+    if not has_recorded_files:
         # A response normally waits until the database has synced its commits. This response reports
         # no new rows, so it need not wait.
         database.answer_without_sync()
@@ -270,14 +270,14 @@ def _write_in_parallel(batch: Sequence[SegmentWrite]) -> list[Result]:
     # records its files when it ends. The answer reports it as not stored all the same.
     for future in pending:
         if not future.cancel():
-            future.add_done_callback(lambda ended: _record([ended.result()]))
+            future.add_done_callback(lambda ended: _record_completed_bodies([ended.result()]))
     return [
         Result() if future in pending or future.cancelled() else future.result()
         for future in futures
     ]
 
 
-def _record(results: Sequence[Result]) -> bool:
+def _record_completed_bodies(results: Sequence[Result]) -> bool:
     """Record the files of the complete bodies in one commit; return whether there were any."""
     complete = [result.new_files for result in results if result.new_files]
     # Tell garbage collection that new objects are about to use these bodies.

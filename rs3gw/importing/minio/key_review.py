@@ -47,7 +47,7 @@ FIRST_KEY = "first"
 _ROOT_USER_VARIABLE, _ROOT_PASSWORD_VARIABLE = minio_drives.ROOT_KEY_VARIABLES
 # A node that was made by `rs3gw setup` has only those of MinIO's environment variables that the
 # setup has copied, so the review may miss a restriction. "That release" is 0.5.0.
-_ONLY_SOME_VARIABLES = (
+_MISSING_VARIABLES_WARNING = (
     "The setup of that release kept only some of MinIO's variables. Look in MinIO's file of "
     "variables, usually /etc/default/minio, for MINIO_API_ROOT_ACCESS, MINIO_POLICY_PLUGIN_URL and "
     "MINIO_IDENTITY_LDAP_SERVER_ADDR. If one is there, add it with `rs3gw setup --set`."
@@ -133,7 +133,7 @@ def _read_minio_settings() -> tuple[ServerConfig, Contents, list[str]]:
         gaps.append(error.message)
     # `rs3gw server`, which runs in place of MinIO and with all its variables, sets `ARE_COMPLETE`.
     if minio_variables.ARE_COMPLETE not in os.environ:
-        gaps.append(_ONLY_SOME_VARIABLES)
+        gaps.append(_MISSING_VARIABLES_WARNING)
     return config, Contents(buckets=buckets, sizes={}, iam=iam), gaps
 
 
@@ -173,8 +173,8 @@ def _imported_keys(root_user: str, iam: Iam) -> dict[str, Key]:
     Restrictions name users as MinIO did. So a key of rs3gw's root account (`ROOT`) is returned with
     the name of MinIO's root user (`root_user`).
     """
-    # The ID of a root key is the root user's name. The key may also have been made from a name that
-    # MinIO ignored (see `_overridden_root_key_restriction`).
+    # The ID of a root key is the root user's name. The key may also have been made from the name in
+    # `REPLACED_ROOT_USER`: a root user in MinIO's environment that a configuration file overrode.
     root_key_ids = {root_user, os.environ.get(minio_variables.REPLACED_ROOT_USER)}
     imported = {}
     for key_id, key in access_keys.KEYS.read_all().items():
