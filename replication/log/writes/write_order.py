@@ -2,22 +2,23 @@
 
 Any node of a region (a cluster, whose nodes are its *members*) accepts writes, and of two writes of
 a key the one with the later timestamp wins. Suppose that a client writes a key on node A, and then
-again on node B, whose clock is behind. The second write must still win. So `object_writes`, on B,
-calls this module in two steps:
+again on node B, whose clock is behind. The second write must still win. So B first fetches A's
+write, and gives its own write a later timestamp.
 
-1. Before the write, `fetch_earlier_writes` fetches A's write. B's write then gets a later timestamp
-   than A's. (`fetch_earlier_attributes` does the same before a change of tags, ACLs or locks.)
-2. B replicates its write. If a member's confirmation shows that another version of the key may win
-   there, `WriteOrder.is_kept_by` checks whether step 1 has missed an earlier write.
+B could always ask a majority of the members for the key, but *promises* usually save that request.
+A promise is a short lease: A undertakes to notify B of each write before A answers its own client.
+While B has a valid promise from every member, B knows which writes it must fetch.
 
-Step 1 could always ask a majority of the members for the key, but *promises* usually save that
-request. A promise is a short lease: A undertakes to notify B of each write before A answers its own
-client. While B has a valid promise from every member, B knows which writes it lacks. But a promise
-can break unnoticed, and does not cover the writes of background jobs, which is why step 2 exists.
+Promises have two gaps. They do not cover the writes of background jobs and commands. And if A has
+left out a notification, B learns of that only from A's next promise. So `object_writes`, on B,
+calls this module twice:
+
+1. Before the write, `fetch_earlier_writes` fetches the key's writes and returns a `WriteOrder`.
+2. After the write, if a member reports that another version of the key may win there,
+   `WriteOrder.is_kept_by` checks whether step 1 has missed an earlier write.
 
 Both steps apply to the write modes `quorum` and `sync`, in which a majority or all of the members
-must confirm a write. A write in the mode `async` waits for no confirmation, and fetches only the
-writes of which this node was notified (`fetch_promised_writes`).
+must confirm a write. A write in the mode `async` only calls `fetch_promised_writes`.
 """
 
 import enum
@@ -41,7 +42,7 @@ from rs3gw.storage.models import Bucket
 
 
 class Evidence(enum.Enum):
-    """How this node made sure, before a write, that it had the key's earlier writes."""
+    """The means by which this node made sure, before a write, of having all earlier writes."""
 
     MAJORITY = "a majority of the members had reported the key"
     PROMISES = "every member had promised to report its writes, and none was missing"
@@ -50,20 +51,20 @@ class Evidence(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class WriteOrder:
-    """The result of fetching a key's earlier writes, kept for a check after the new write."""
+    """The result of fetching a key's earlier writes, with a check for after the new write."""
 
     bucket: Bucket
     evidence: Evidence
 
     def is_kept_by(self, event: ReplicationEvent) -> bool:
-        """Return whether the write `event` certainly follows all writes acknowledged before it.
+        """Return whether the write `event` certainly keeps the order of acknowledged writes.
 
         A *rival* is a write that wins over `event`, although neither write has seen the other. That
         is fine if the two overlapped in time, but not if the rival was acknowledged before `event`
         began. The result depends on the evidence from before the write:
 
         - `MAJORITY`: True. Any two majorities share a member, so no earlier write was missed.
-        - `PROMISES`: True if each rival was written under a promise that was kept.
+        - `PROMISES`: True if a promise covers each rival, which proves the overlap.
         - `NONE`: True only if there is no rival.
 
         False means that the order is unknown, or that the check itself has failed. The client then
@@ -79,7 +80,7 @@ class WriteOrder:
             rivals = _rivals_in_region(self.bucket, event)
             if self.evidence is Evidence.NONE:
                 return not rivals
-            return _were_all_promised(self.bucket, rivals)
+            return _are_all_covered_by_promises(self.bucket, rivals)
         except Rs3gwError, OperationalError:
             # The write is stored already. Raising would tell its client that it was refused.
             return False
@@ -156,14 +157,14 @@ def _fetch_from_majority(bucket: Bucket, key: str) -> Evidence:
 def _rivals_in_region(bucket: Bucket, event: ReplicationEvent) -> list[Entry]:
     """Return the rivals of `event` (see `is_kept_by`) that were written in this region."""
     current_bucket = selectors.find_bucket(bucket.name) or bucket
-    # A key can have several concurrent values (`Sibling`). Read those that decide which value wins.
-    candidates = key_heads.read_heads(current_bucket.pk, event.key, [event.version_id])
-    # A `Stamp` has a write's ID (`actor`, `seq`) and timestamp (`hlc`). `context` is the vector
-    # clock of the writes that it had seen.
-    own_write = Sibling(Stamp(event.actor, event.seq, event.hlc), event.context)
-    winners = overtaking_values(candidates, own_write)
-    # An entry is the full record of one version of an object.
-    entries = rows.read_entries([winner.row_id for winner in winners])
+    # Concurrent writes leave several values (`Sibling`s) of a key. Read the values that can win.
+    stored_values = key_heads.read_heads(current_bucket.pk, event.key, [event.version_id])
+    # Express `event` as such a value: its ID (`actor`, `seq`), its timestamp (`hlc`), and the
+    # vector clock of the writes that it has seen (`context`).
+    own_value = Sibling(Stamp(event.actor, event.seq, event.hlc), event.context)
+    rival_values = overtaking_values(stored_values, own_value)
+    # Load the full record (`Entry`) of each rival, which says where and why it was written.
+    entries = rows.read_entries([rival.row_id for rival in rival_values])
     # An expiry (a delete by a lifecycle rule) is no rival: it loses against every write that it has
     # not seen, whatever its timestamp.
     return [
@@ -173,23 +174,23 @@ def _rivals_in_region(bucket: Bucket, event: ReplicationEvent) -> list[Entry]:
     ]
 
 
-def _were_all_promised(bucket: Bucket, rivals: list[Entry]) -> bool:
-    """Return whether each rival was written under a promise that the rival's node has kept.
+def _are_all_covered_by_promises(bucket: Bucket, rivals: list[Entry]) -> bool:
+    """Return whether each rival is covered by a promise of the node that wrote the rival.
 
-    If so, this node would have been notified of any rival that was acknowledged before this node's
-    own write began. The rivals therefore overlapped with that write in time, and may win.
+    A covered rival that was acknowledged before this node's write began would have been fetched in
+    step 1. It was not, so the two writes overlapped in time, and the rival may win.
 
     Raises:
         PeerError: The node that wrote one of the rivals does not answer.
     """
-    # Renew the promises of the rivals' nodes, because a node's next promise reveals whether it has
-    # left out a notification.
+    # Get a new promise from each rival's node. It shows whether the node left out a notification.
     answering_members = promise_requests.ask_again({entry.origin_node for entry in rivals})
     for entry in rivals:
         member = answering_members.get(entry.origin_node)
         if member is None:
             return False
         promises_from_member = member.held
+        # `actor` and `seq` are the rival's ID: its writer, and its number in that writer's log.
         if not promises_from_member.has_promised(entry.actor, entry.seq):
             # The member may have acknowledged the rival without notifying this node.
             return False

@@ -53,7 +53,7 @@ DELETED_BODIES = Endpoint(
 
 
 def remember(deleted_ms: Mapping[str, int]) -> None:
-    """Record when these bodies were deleted, that is, when their last object was deleted.
+    """Record when each of these bodies was deleted, that is, when it lost its last object.
 
     Call this in the transaction in which the census removes the rows of these bodies. All known
     files of the bodies are gone by then. A record is therefore only of use, and only written, if a
@@ -108,6 +108,7 @@ def times_of(hashes: list[str]) -> dict[str, int]:
     """
     census_rows = list(RegionBody.objects.filter(pk__in=hashes))
     deleted_ms = dict(DeletedBody.objects.filter(pk__in=hashes).values_list("pk", "deleted_ms"))
+    # The rules are applied in reverse order, so that each overrides the ones after it in the list.
     # Rule 3: a time in the census wins over the time in a `DeletedBody` row.
     for row in census_rows:
         if row.had_object:
@@ -116,7 +117,7 @@ def times_of(hashes: list[str]) -> dict[str, int]:
             deleted_ms[row.sha256] = row.since_ms
     # Rule 2: drop the bodies that are still referred to.
     answer = {sha256: at_ms for sha256, at_ms in deleted_ms.items() if not is_referenced(sha256)}
-    # Rule 1 comes last, so that it overrides the others.
+    # Rule 1: mark the bodies that are needed.
     for row in census_rows:
         if row.is_needed:
             answer[row.sha256] = IN_USE

@@ -86,19 +86,22 @@ def code_for(plan: Plan, size_bytes: int) -> int:
 class WritePlanner:
     """Plans the files of one body for one write.
 
-    The planner aims at all the files that `plan` and `factor` ask for. `rule` is the minimum at
-    which the client may get its answer. For example, a write may aim at copies on three nodes, and
-    be safe once two nodes have theirs.
+    The planner has a target and a minimum. The target is all the files that `plan` and `factor` ask
+    for, such as copies on three nodes. The minimum is `rule`, such as copies on two nodes: from
+    there on, the write is *safe* and may be acknowledged.
+
+    Start with `next_files` and `is_safe`. Their helpers follow the public methods in four sections:
+    choosing nodes, refusing for lack of room, counting a node's capacity, and acknowledging.
 
     Attributes:
-        plan: The cluster's placement map, which says on which nodes each body belongs.
-            `plan.pieces` is the *protection*: how many disks and nodes may fail without loss. It
-            applies to whole copies too, and is None until an operator sets it. Its main fields are:
+        plan: The cluster's placement map, which says on which nodes each body belongs. Despite its
+            name, `plan.pieces` is the *protection*: how many disks and nodes may fail without loss.
+            It is None until an operator sets it. For example, if two disks or one node may fail:
 
-            - `copies`: the number of whole copies that gives this protection: 3 if two disks may
-              fail. `node_copies` is the same for nodes: 2 if one node may fail.
-            - `scheme`: the erasure code, or None if all bodies are kept as whole copies. A body has
-              `scheme.pieces` pieces, of which any `scheme.k` restore it.
+            - `copies` is 3: a body may be lost only when 3 disks have failed.
+            - `node_copies` is 2: a body may be lost only when 2 nodes have failed.
+            - `scheme` is the erasure code, or None if all bodies are kept as whole copies. A 4+2
+              code on three nodes has `k` = 4, `pieces` = 6, and `per_node` = 2 pieces on a node.
         own: The name of this node.
         name: The body's hash, by which the map chooses the body's nodes. While the hash is not
             known, this is a substitute of the same format.
@@ -130,21 +133,21 @@ class WritePlanner:
             NoRoom: The body would not fit, even if all failed nodes and disks worked again.
         """
         if self.k > 1:
-            pieces = self._plan_pieces(stored)
-            if pieces and file_sets.missing_from(pieces, stored):
-                return pieces
-            if pieces is None:
-                # Some pieces find no place. If the cause is a failure, and not a lack of space, the
-                # write goes on: the pieces stored so far may be enough, or whole copies may fit.
+            pieces_by_node = self._assign_pieces(stored)
+            if pieces_by_node and file_sets.missing_from(pieces_by_node, stored):
+                # The normal case: every piece has a node, and some pieces must still be sent.
+                return pieces_by_node
+            if pieces_by_node is None:
+                # Some piece has no node. This raises if the cause is a lack of space.
                 self._require_room_for_pieces(stored)
+            # No more pieces can be sent: all are stored, or the others have no node.
             if self.is_safe(stored):
                 return {}
-        # The body is not to be encoded, or its pieces are not enough: plan whole copies.
+        # The body is not to be encoded, or its stored pieces are not enough: plan whole copies.
         copies = self.copies(stored)
-        # Check the room unless all wanted copies are stored. If failures, and not a lack of space,
-        # keep some copies out, the check passes, and the write goes on with fewer copies.
         is_complete = file_sets.are_held(copies, stored) and self._has_all_copies(copies)
         if not is_complete:
+            # If only failures keep copies out, this passes, and the write stores fewer copies.
             self._require_room_for_copies(stored)
         return copies if file_sets.missing_from(copies, stored) else {}
 
@@ -167,8 +170,8 @@ class WritePlanner:
     def is_kept_out_by_room(self) -> bool:
         """Return whether the write would fail for lack of room even if all nodes were up."""
         # Drop the obstacles that failures cause, and keep those that show a lack of space.
-        repaired = replace(self.obstacles, down=set(), files_max={})
-        can_become_safe = replace(self, obstacles=repaired).can_do_without(nodes=(), stored={})
+        space_only = replace(self.obstacles, down=set(), files_max={})
+        can_become_safe = replace(self, obstacles=space_only).can_do_without(nodes=(), stored={})
         return not can_become_safe
 
     def takes_copy(self, node: str) -> bool:
@@ -189,8 +192,8 @@ class WritePlanner:
         if node_count <= 1:
             return False
         if protection and protection.scheme and self.k > 1:
-            # A node has one "seat" for each piece of a body that it may hold. With as many seats as
-            # pieces, every body fills all seats. With more seats, the hash chooses among them.
+            # `seats` lists the places where a piece may go; a node may have several such places.
+            # If a body has as many pieces, it fills all places. Otherwise the hash chooses some.
             return len(protection.seats) > protection.scheme.pieces
         only_some_get_copy = 0 < self.factor < node_count
         # If the copies do not divide evenly, the hash chooses the nodes that get more than others.
@@ -207,48 +210,49 @@ class WritePlanner:
         needed = k if k > 1 else self._disks_to_acknowledge
         return sum(map(len, files.values())) - needed
 
-    # Planning pieces and whole copies
+    # Choosing the nodes for pieces and whole copies
 
-    def _plan_pieces(self, stored: Holdings, *, if_repaired: bool = False) -> Files | None:
+    def _assign_pieces(self, stored: Holdings, *, if_repaired: bool = False) -> Files | None:
         """Return the pieces of each node, with stand-ins; None if not all pieces find a place.
 
         Args:
             if_repaired: Plan as if all nodes were up and all disks worked.
         """
         assert self.plan.pieces is not None
-        # `slots` lists a node for each piece, such as ["A", "B", "A"]. `pieces_on` groups the
-        # pieces by node, and lets each node keep the pieces that it has stored already.
+        # `slots` returns the map's node for each piece, such as ["A", "B", "A"]. `pieces_on` groups
+        # the pieces by node, and lets each node keep the pieces that it has stored already.
         pieces_by_node = file_sets.pieces_on(self.plan.pieces.slots(self.name), self.k, stored)
         # The map may lack a node for some pieces (the name is then ""), or for all (no slots).
         if "" in pieces_by_node or not pieces_by_node:
             return None
+        # `node_copies` rules out stand-ins that would put too many pieces in one node or zone.
         stand_ins = StandIns(self._ranked_nodes, self._zones, self.plan.pieces.node_copies)
         capacity_of = self._capacity_if_repaired if if_repaired else self._capacity_now
 
-        def fitting(node: str) -> int:
+        def max_pieces_on(node: str) -> int:
             """Return how many pieces a node can keep, which is at least as many as it has."""
             return max(capacity_of(node, self.k), disks_with_code(stored.get(node, ()), self.k))
 
         # Keep the stand-ins that have their pieces already, and then find new ones for the rest.
         with_present_stand_ins = stand_ins.present(pieces_by_node, stored)
-        return stand_ins.planned(with_present_stand_ins, stored, fitting)
+        return stand_ins.planned(with_present_stand_ins, stored, max_pieces_on)
 
     def copies(self, stored: Holdings) -> Files:
         """Return the whole copies of each node; fewer than wanted if nodes are down or full."""
 
-        def fitting(node: str) -> int:
+        def max_copies_on(node: str) -> int:
             """Return how many copies a node can keep, which is at least as many as it has."""
             return max(self._capacity_now(node, 1), disks_with_code(stored.get(node, ()), 1))
 
-        order = self._ranked_nodes
-        candidates = [node for node in order if fitting(node) > 0]
-        nodes = file_sets.spread_over_zones(candidates, self._zones, self.factor or len(order))
+        ranked = self._ranked_nodes
+        candidates = [node for node in ranked if max_copies_on(node) > 0]
+        nodes = file_sets.spread_over_zones(candidates, self._zones, self.factor or len(ranked))
         lacks_nodes = len(nodes) < self.rule.copies
-        if lacks_nodes and self.own not in order and fitting(self.own) > 0:
+        if lacks_nodes and self.own not in ranked and max_copies_on(self.own) > 0:
             # The map gives this node no bodies. But the other nodes are too few for the rule, so
             # this node keeps a copy of the write that it has received.
             nodes.append(self.own)
-        return file_sets.copies_on(nodes, self._copies_wanted, fitting, stored)
+        return file_sets.copies_on(nodes, self._copies_wanted, max_copies_on, stored)
 
     def _has_all_copies(self, copies: Files) -> bool:
         """Return whether the planned copies are as many as the body should have."""
@@ -258,21 +262,21 @@ class WritePlanner:
 
     def _require_room_for_pieces(self, stored: Holdings) -> None:
         """Raise `NoRoom` if the pieces find no place for lack of space, and not due to failures."""
-        if self.is_accepted or self._plan_pieces(stored, if_repaired=True):
+        if self.is_accepted or self._assign_pieces(stored, if_repaired=True):
             return
         # Space is the reason only if the pieces would fit on empty nodes. If they would not, the
         # nodes or disks are too few for the erasure code, and the write stores whole copies.
         on_empty_nodes = replace(self, obstacles=Obstacles())
-        if on_empty_nodes._plan_pieces({}, if_repaired=True):
+        if on_empty_nodes._assign_pieces({}, if_repaired=True):
             assert self.plan.pieces is not None and self.plan.pieces.scheme is not None
             scheme = self.plan.pieces.scheme
-            fitting = sum(
+            room_in_pieces = sum(
                 min(scheme.per_node, self._capacity_if_repaired(node, self.k))
                 for node in self._ranked_nodes
             )
             # The pieces did not fit, so never report room for all of them.
             raise NoRoom(
-                fitting=min(fitting, scheme.pieces - 1), needed=scheme.pieces, files="pieces"
+                fitting=min(room_in_pieces, scheme.pieces - 1), needed=scheme.pieces, files="pieces"
             )
 
     def _require_room_for_copies(self, stored: Holdings) -> None:
@@ -280,20 +284,20 @@ class WritePlanner:
 
         Nodes that are down and disks that have failed count as if they worked.
         """
-        order, protection = self._ranked_nodes, self.plan.pieces
+        nodes, protection = self._ranked_nodes, self.plan.pieces
         # How many copies each node can keep, which is at least as many as it has.
         capacities = [
             max(self._capacity_if_repaired(node, k=1), disks_with_code(stored.get(node, ()), k=1))
-            for node in order
+            for node in nodes
         ]
         if protection:
             # Require what the protection asks for, but no more nodes or disks than exist.
-            nodes_needed = min(len(order), protection.node_copies)
-            copies_needed = min(protection.copies, sum(self._disk_count(node, 1) for node in order))
+            nodes_needed = min(len(nodes), protection.node_copies)
+            copies_needed = min(protection.copies, sum(self._disk_count(node, 1) for node in nodes))
         else:
             # If every node is to have a copy (factor 0), room on a majority of them will do.
-            majority = len(order) // 2 + 1
-            nodes_needed = copies_needed = min(len(order), self.factor or majority)
+            majority = len(nodes) // 2 + 1
+            nodes_needed = copies_needed = min(len(nodes), self.factor or majority)
         nodes_with_room = sum(1 for capacity in capacities if capacity)
         if self.is_accepted:
             # An object already refers to the body, so no shortage of room refuses it.
@@ -346,33 +350,39 @@ class WritePlanner:
     def _has_enough_pieces(self, stored: Holdings) -> bool:
         """Return whether the stored pieces are enough to acknowledge the write.
 
-        The pieces are enough if they give the full protection, or if they survive as many failures
-        as the whole copies that the rule asks for.
+        The measure is how many failures it takes to lose the body. For example, a 4+2 body with two
+        pieces on each of three nodes is lost with 3 disks, or with 2 nodes. As n whole copies are
+        lost with n failures, these numbers can be compared with numbers of copies.
         """
         protection = self.plan.pieces
         if protection is None:
             return False
-        # `group_of` returns a label for each stored file, but leaves out duplicates and files that
-        # share a disk, which add no safety. `is_coded` keeps only the labels of pieces.
-        piece_labels = frozenset(
-            label for label in holdings.group_of(stored) if holdings.is_coded(label)
+        # `group_of` names each stored file with a string, leaving out duplicates and files that
+        # share a disk, which add no safety. `is_coded` tells pieces from whole copies.
+        distinct_pieces = frozenset(
+            file for file in holdings.group_of(stored) if holdings.is_coded(file)
         )
-        # How many disks, or nodes, must fail before the body is lost. For n whole copies that
-        # number is n, so it can be compared with a number of copies.
-        disks_to_lose, nodes_to_lose = holdings.failures_to_lose(piece_labels, stored.keys())
-        if disks_to_lose >= protection.copies and nodes_to_lose >= protection.node_copies:
+        fatal_disk_failures, fatal_node_failures = holdings.failures_to_lose(
+            distinct_pieces, stored.keys()
+        )
+        if (
+            fatal_disk_failures >= protection.copies
+            and fatal_node_failures >= protection.node_copies
+        ):
+            # The pieces give the full protection.
             return True
-        # Whole copies would need `rule.copies` nodes, hence as many disks, and at least
-        # `_disks_to_acknowledge` disks. Require the same, but never more than the full protection.
-        nodes_min = min(self.rule.copies, protection.node_copies)
-        disks_min = min(max(self.rule.copies, self._disks_to_acknowledge), protection.copies)
-        if disks_to_lose < disks_min or nodes_to_lose < nodes_min:
+        # Less will do, if the pieces are as safe as the whole copies that would be acknowledged.
+        # Those need `rule.copies` nodes and as many disks, but at least `_disks_to_acknowledge`.
+        # Neither requirement may exceed the full protection.
+        nodes_required = min(self.rule.copies, protection.node_copies)
+        disks_required = min(max(self.rule.copies, self._disks_to_acknowledge), protection.copies)
+        if fatal_disk_failures < disks_required or fatal_node_failures < nodes_required:
             return False
         if self.rule.needs_two_zones:
-            return self._zones_to_lose(stored) >= min(2, nodes_min)
+            return self._fatal_zone_failures(stored) >= min(2, nodes_required)
         return True
 
-    def _zones_to_lose(self, stored: Holdings) -> int:
+    def _fatal_zone_failures(self, stored: Holdings) -> int:
         """Return the smallest number of zones whose loss leaves too few of the stored pieces."""
         pieces = {
             node: [piece for piece in holdings.pieces_in(holding) if piece.k > 1]
@@ -383,26 +393,27 @@ class WritePlanner:
 
     @property
     def _disks_to_acknowledge(self) -> int:
-        """On how many disks a write must be before it is acknowledged: 1 or 2.
+        """The least number of disks that must have the body before a write is acknowledged.
 
-        With several nodes, `rule` provides the redundancy, and the answer is 1. A single node that
-        must survive a disk failure writes to 2 disks instead. The exception is a node whose
-        protection allows it to be left with one disk, such as two disks of which one may fail. That
-        node goes on writing when only one disk is usable.
+        The number is 2 for a single node that must survive a disk failure, and otherwise 1. With
+        several nodes, `rule` provides the redundancy.
+
+        There is one exception. Suppose that a single node has two disks, of which one may fail.
+        After that failure the node must still accept writes, so its last usable disk is enough.
         """
         if self.plan.pieces is None or not self.is_alone:
             return 1
         copies_wanted, disk_count = self.plan.pieces.copies, self._disk_count(self.own, 1)
-        # `copies_wanted` is 1 if no disk may fail, and both results below are then 1.
         if disk_count > copies_wanted:
-            # The tolerated `copies_wanted - 1` failures leave two disks, so there is no exception.
+            # At least two disks are left after the failures that the protection tolerates.
             return min(2, copies_wanted)
+        # The exception: the tolerated failures may leave the node with only one disk.
         usable_disks = max(1, self._capacity_now(self.own, 1))
         return min(2, copies_wanted, usable_disks)
 
     @property
     def _copies_wanted(self) -> int:
-        """How many whole copies a body should have if it is not erasure-coded."""
+        """The number of whole copies that a body should have if it is not erasure-coded."""
         if self.plan.pieces:
             return self.plan.pieces.copies
         node_count = len(self._ranked_nodes)

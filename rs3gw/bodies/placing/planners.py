@@ -6,14 +6,14 @@ a body as *files*: whole copies, or pieces of an erasure code. Any `k` files res
 
 The placement map (a `Plan`) names the nodes on which each body belongs, the body's *holders*. But a
 holder may be down or full, so a `WritePlanner` works out where the files can go now. That class
-does no I/O, and this module supplies its facts. The `Placer`, which sends the files, calls:
+does no I/O, and this module supplies its facts. The caller is the `Placer`, which sends the files:
 
-- `for_body`, to get a planner that knows the map, the members that are down, and each member's
-  *room* (free bytes);
-- `has_ample_room`, to learn whether an asynchronous write may be acknowledged with only a copy on
-  this node;
-- `record_overdue` and `record_full_disk`, when a member was too slow or had a full disk. This
-  process remembers both for a short time, so that later writes can allow for them.
+1. It passes the write's requirements (a `Need`) to `for_body`. The planner that it gets knows the
+   map, the members that are down, and each member's *room* (free bytes).
+2. For an asynchronous write, it asks `has_ample_room` whether one copy on this node is enough for
+   now. If not, it sends the files that the planner names.
+3. If a member is too slow (*overdue*) or has a full disk, it calls `record_overdue` or
+   `record_full_disk`. This process remembers both briefly, for steps 1 and 2 of later writes.
 """
 
 from collections.abc import Collection
@@ -134,18 +134,17 @@ def for_body(name: str, size_bytes: int, need: Need, learnt: Obstacles) -> Write
     """
     plan, own_id, now = body_holders.current_plan(), identity.load().node_id, clock.monotonic()
     others = [member.node_id for member in plan.members if member.node_id != own_id]
-    # `given_up` has the members that failed so long ago that their files are kept elsewhere.
+    # Members that failed long ago are not in `plan.members`, but in `plan.given_up`.
     unreachable = {node for node in (*others, *plan.given_up) if node not in need.reachable}
     room_by_node = {node: write_room.free_bytes(node) for node in others}
-    # The planner takes a member for full if it is listed here with too little room. A member that
-    # lacks room and has no working disk or is under maintenance is left out, and counts as down.
+    # The second case above. `has_its_disks` is False without a working disk or under maintenance.
     room_by_usable_node = {
         node: room_bytes
         for node, room_bytes in room_by_node.items()
         if room_bytes >= size_bytes or write_room.has_its_disks(node)
     }
-    without_usable_disks = room_by_node.keys() - room_by_usable_node.keys()
-    down = unreachable | learnt.down | without_usable_disks
+    down_for_lack_of_disks = room_by_node.keys() - room_by_usable_node.keys()
+    down = unreachable | learnt.down | down_for_lack_of_disks
     planner = WritePlanner(
         plan=plan,
         own=own_id,
@@ -166,7 +165,7 @@ def for_body(name: str, size_bytes: int, need: Need, learnt: Obstacles) -> Write
     # Iterate over a copy, because other threads may add to the dict.
     overdue = [node for node, until in _overdue_until.copy().items() if now < until]
     if overdue and planner.can_do_without(overdue, stored={}):
-        # The planner's obstacles hold this very set, so the update changes the planner.
+        # `down` is the same set as `planner.obstacles.down`, so this changes the planner.
         down.update(overdue)
     return planner
 
@@ -189,15 +188,13 @@ def has_full_disk(node_id: str) -> bool:
 def has_ample_room(planner: WritePlanner) -> bool:
     """Return whether the region has so much room that an asynchronous write need not wait.
 
-    Such a write keeps one copy on this node, and leaves the other files for later. With less room
-    the write waits for the other nodes, so that a full region can still refuse it.
+    An asynchronous write normally stores one whole copy on this node and is acknowledged. The
+    holders get their files later. The write must wait for the holders instead in two cases:
 
-    A node may fill up before this node hears of it, so only its room beyond a safety margin counts.
-    The room is ample if it passes two checks:
-
-    1. This node has room for its copy. That is checked only if the copy is temporary and all
-       holders are near, which means that the round trip to them is as short as within one site.
-    2. The other members have room for the body's files.
+    1. This node is short of room, and its copy would only be temporary. The write then goes
+       straight to the holders, provided that all of them are *near* (as close as within one site).
+    2. The files may not fit on the other members. A full region must refuse the write before the
+       client is told that it has succeeded.
     """
     plan, own_id, size_bytes = planner.plan, planner.own, planner.size_bytes
     holders = plan.holders(planner.name, planner.factor)
@@ -209,19 +206,19 @@ def has_ample_room(planner: WritePlanner) -> bool:
     backlog_bytes = (
         _encoding_backlog_bytes(own_id, int(clock.monotonic())) if is_erasure_coded else 0
     )
-    # The keys of `free_bytes` are the other members, except those that have no usable disks.
+    # The room of the other members, for case 2. `for_body` has put them in `free_bytes`.
     safe_room_by_node = {
         node: _room_beyond_margin(node, plan) - backlog_bytes
         for node in planner.obstacles.free_bytes
     }
-    # Check 1: this node.
+    # Case 1: this node is short of room.
     if (
         is_own_copy_temporary
         and _room_beyond_margin(own_id, plan) < size_bytes
         and all(map(is_near, holders))
     ):
         return False
-    # Check 2: the other members.
+    # Case 2: the files may not fit on the other members.
     if all(room >= size_bytes for room in safe_room_by_node.values()):
         return True
     # Some member is short of room. A trial plan shows whether the files fit nevertheless.
@@ -238,10 +235,11 @@ def has_ample_room(planner: WritePlanner) -> bool:
 def _room_beyond_margin(node_id: str, plan: Plan) -> int:
     """Return a node's free bytes minus a safety margin; the result may be negative.
 
-    The margin is a fraction of the node's capacity, and at least `MARGIN_BYTES` for a near node.
-    In a region with a protection goal (an operator's setting of how many disks and nodes may fail),
-    the result is 0 for a node that lately had a full disk.
+    The margin is needed because a node may fill up before this node hears of it. It is 1 % of the
+    node's capacity (`MARGIN_FRACTION`), and for a near node at least 512 MiB (`MARGIN_BYTES`).
     """
+    # `plan.pieces` is set once an operator has chosen how many disks and nodes may fail. A node
+    # that lately had a full disk then counts as short of room, whatever its total free space.
     has_protection_goal = plan.pieces is not None
     if has_protection_goal and has_full_disk(node_id):
         return 0
@@ -257,7 +255,7 @@ def _encoding_backlog_bytes(own_id: str, _second: int) -> int:
 
     The argument `_second` is only a cache key: the result is computed once a second.
     """
-    # This has the total size of the large bodies, grouped by the set of nodes that have them.
+    # `large_groups` sums the sizes of large bodies, grouped by the set of nodes that have them.
     totals_by_node_set = copy_counts.large_groups()
     only_here = totals_by_node_set.get(frozenset([own_id]))
     return only_here.size_bytes if only_here else 0

@@ -147,6 +147,7 @@ def is_this_machine() -> bool:
 
     Only then can the command run the chosen node's jobs in its own process.
     """
+    # "node" is the chosen node, which `_pin_requests_to` records.
     name = invocation.options().get("node")
     return invocation.is_local() and (name is None or name == region().answering)
 
@@ -219,7 +220,7 @@ def choose(find_owners: Callable[[], Sequence[str]] | None = None) -> None:
     if not could_hit_random_node:
         choose_answering()
         return
-    # `find_owners` asks the other nodes through the relay. Otherwise any node may be meant.
+    # `find_owners` needs the relay to ask the other nodes. If it cannot run, any node may be meant.
     possible_nodes = find_owners() if find_owners and region().has_relay else region().names
     if len(possible_nodes) != 1:
         raise RemoteError(
