@@ -1,8 +1,8 @@
 """Keeps this node from deleting files that look unused here, but that another node still needs.
 
 A *body* is the stored bytes of an object, named by their SHA-256. Nodes store it as whole copies,
-or as the *pieces* of an erasure code. The garbage collector (`steps.deletes`) deletes a body's
-files when nothing in this node's *index*, its database of objects, refers to the body.
+or as the *pieces* of an erasure code. The garbage collector (`rs3gw.bodies.steps.deletes`) deletes
+a body's files when nothing in this node's *index*, its database of objects, refers to the body.
 
 That test alone is not safe. For example, node a accepts a PUT and stores the body on node b at
 once, but the object reaches b's index only later, by replication. While b awaits the object, the
@@ -59,6 +59,7 @@ _NEVER_HAD_OBJECT = RegionBody.objects.filter(had_object=False).values_list("pk"
 _WITH_PIECES_OR_FURTHER_COPIES = RegionBody.objects.filter(nodes__contains="/").values_list(
     "pk", flat=True
 )
+# The two kinds of body that `among` asks the members about. Its docstring gives the reasons.
 _MUST_ASK_BEFORE_DELETE = _NEVER_HAD_OBJECT | _WITH_PIECES_OR_FURTHER_COPIES
 
 

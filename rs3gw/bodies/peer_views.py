@@ -17,8 +17,8 @@ region in three steps:
 Until step 3, no object refers to the bodies. Garbage collection deletes such a body once its file
 has reached a certain age, and `blobs.reset_age` restarts that grace period.
 
-Members also offer and upload bodies to each other, and only members may read bodies (`blob`,
-`read_body`, `spans`).
+Members also offer and upload bodies to each other. Only members may read bodies: `blob` streams one
+body, `spans` streams ranges of several bodies, and `read_body` returns a small body at once.
 
 `@serve` and `@signed` both admit only requests that another node has signed. `@serve` also decodes
 the request and encodes the result. The `#:` comments go into the generated manual.
@@ -88,68 +88,73 @@ def _caller_of(request: SignedRequest) -> Caller:
 def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
     """Return which of the offered bodies are needed, and which ranges of them are still missing.
 
-    There are three kinds of offer:
+    Which bodies are wanted depends on who calls:
 
-    - A member offers its own bodies. The answer is for this node alone.
-    - A paired region offers its bodies. The answer is for this whole region.
-    - A member forwards a paired region's offer, to find receivers for the bodies. It names that
-      region in `sent_by`, and lists all bodies in `take`. The answer is for this node alone.
+    - A member with its own bodies: the bodies that this node lacks and is to store, because the
+      placement map assigns them to this node or because the offer lists them in `take`.
+    - A paired region: the bodies that this whole region lacks, or that the caller must yet show.
+    - A member that forwards a paired region's offer to find receivers: the bodies that this node
+      lacks. Such an offer lists all its bodies in `take`.
 
     Args:
         offer: Has these fields, of which only the first is required:
             `bodies`: The hash and size of each body.
-            `take`: The hashes of the bodies that the caller asks this node to store, even if the
-                region's placement map assigns them to other nodes.
+            `take`: The hashes of the bodies that this node is to store whatever the placement map
+                says. A paired region leaves this list empty.
             `sent_by`: The name of the paired region, in a forwarded offer.
             `other_bytes`: If the sender has split its bodies into several offers, the total size
-                of the earlier offers, and that of the later offers.
+                of the offers before this one, and that of the offers after it.
 
     Returns:
         An answer with these fields:
             `wanted`: The hashes of the bodies to send.
             `missing`: The byte ranges that interrupted transfers to this node still lack.
             `full`: The wanted bodies of `take` for which this node has no room.
-        The answer for a paired region may have further fields; see `WantedBodies`.
+        The answer for a paired region may also name other receivers; see `body_receivers`.
     """
-    sizes = {sha256: size for sha256, size in offer["bodies"][:WANTED_MAX] if _SHA256.match(sha256)}
+    size_by_hash = {
+        sha256: size for sha256, size in offer["bodies"][:WANTED_MAX] if _SHA256.match(sha256)
+    }
 
-    # 1. Find the wanted bodies. A body of `take` is wanted unless this node has a reliable file of
-    # it: a file that is neither about to be deleted nor suspected of damage.
-    to_take = sizes.keys() & offer.get("take", [])
-    already_stored = own_files.keep_reliable_files(to_take) if to_take else set()
-    still_to_take = to_take - already_stored
+    # 1. Find the wanted bodies, beginning with those of `take`. `keep_reliable_files` resets the
+    # age of their files, and returns the files that are neither being deleted nor possibly damaged.
+    hashes_in_take = size_by_hash.keys() & offer.get("take", [])
+    stored_from_take = own_files.keep_reliable_files(hashes_in_take) if hashes_in_take else set()
+    lacking_from_take = hashes_in_take - stored_from_take
     if caller.is_member:
         # `from_member` adds the bodies that the placement map assigns to this node as whole copies,
         # if this node lacks them and has room.
         wanted = [
             sha256
-            for sha256, size in sizes.items()
-            if sha256 in still_to_take or wanted_bodies.from_member(sha256, size)
+            for sha256, size in size_by_hash.items()
+            if sha256 in lacking_from_take or wanted_bodies.from_member(sha256, size)
         ]
     else:
         # Add the bodies that this region cannot read from its nodes. The timeout keeps a hanging
         # member from delaying the sender. At worst, a body comes twice.
-        absent = stored_bodies.absent_from_region(sizes.items(), file_stream.OVERDUE_SECONDS)
-        wanted = list(still_to_take.union(sha256 for sha256, _ in absent))
+        absent = stored_bodies.absent_from_region(size_by_hash.items(), file_stream.OVERDUE_SECONDS)
+        wanted = list(lacking_from_take.union(sha256 for sha256, _ in absent))
 
-    # 2. Keep the files of the unwanted bodies until their objects arrive, which may take hours.
-    # For the bodies of `take`, `keep_reliable_files` has already reset the age.
-    unwanted = set(sizes).difference(wanted, to_take)
-    for sha256 in unwanted:
+    # 2. The other unwanted bodies will not be sent. Keep their files from garbage collection too,
+    # until their objects arrive, which may take hours.
+    other_unwanted = set(size_by_hash).difference(wanted, hashes_in_take)
+    for sha256 in other_unwanted:
         blobs.reset_age(sha256)
 
-    # 3. Build this node's answer. Partly received bodies are kept apart by the region that sends
-    # them; "" is this region.
+    # 3. Build this node's answer, with the ranges that let interrupted uploads resume. Partial
+    # uploads are stored separately for each sending region, where "" stands for this region.
     sending_region = offer.get("sent_by", "") if caller.is_member else caller.region
     is_forwarded = caller.is_member and bool(sending_region)
     # For a forwarded offer, report the missing ranges of unwanted bodies too. The paired region may
     # have begun to upload such a body in order to show it.
-    resumable = sizes if is_forwarded else wanted
+    hashes_to_resume = size_by_hash if is_forwarded else wanted
     missing_ranges = partial_bodies.missing_ranges(
-        ((sha256, sizes[sha256]) for sha256 in resumable), sending_region
+        ((sha256, size_by_hash[sha256]) for sha256 in hashes_to_resume), sending_region
     )
     answer = WantedBodies(wanted=wanted, missing=missing_ranges)
-    without_room = [sha256 for sha256 in still_to_take if incoming_files.is_full(sizes[sha256])]
+    without_room = [
+        sha256 for sha256 in lacking_from_take if incoming_files.is_full(size_by_hash[sha256])
+    ]
     if without_room:
         answer["full"] = without_room
     if caller.is_member:
@@ -158,9 +163,9 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
     # 4. For a paired region, choose the member that receives each wanted body (`share_out` forwards
     # the offer if necessary). Then add the stored bodies that the sender has yet to show.
     answer = body_receivers.share_out(
-        sizes, answer, offer.get("other_bytes", (0, 0)), sending_region
+        size_by_hash, answer, offer.get("other_bytes", (0, 0)), sending_region
     )
-    return region_bodies.with_bodies_to_show(caller.region, sizes, answer)
+    return region_bodies.with_bodies_to_show(caller.region, size_by_hash, answer)
 
 
 #: Takes a body; refused when the bytes have another hash.
@@ -245,7 +250,8 @@ def spans(request: SignedRequest) -> HttpResponseBase:
             write_room.require_room(max(first_span_lengths))
         return _store_and_respond(partial(_store_spans_from_region, request, named_spans, chunks))
     if sender.is_member and request.method == "GET":
-        # A missing or unreadable copy raises no error here: its span is empty or ends early.
+        # The response has the spans one after another, without compression or encryption (no
+        # `coding`). A missing or unreadable copy raises no error: its span is empty or ends early.
         content = span_streams.encode(named_spans, span_streams.read_locally, coding=None)
         # Only repairs read spans, so let the disk reads of clients go first.
         content = disk_priority.read_behind_clients(content)
@@ -267,22 +273,21 @@ def _store_spans_from_region(
     If this node cannot take all the bodies itself, it refuses them and asks for an offer.
     """
     sender = _caller_of(request)
-    # The size of each whole body, by its hash.
-    sizes = {span.sha256: span.size_bytes for span in named_spans}
+    size_by_hash = {span.sha256: span.size_bytes for span in named_spans}
     if "unoffered" in request.GET:
         # This node takes the bodies itself if it has ample room, or if no other member takes any.
-        if not body_receivers.takes_bodies_itself(sum(sizes.values())):
+        if not body_receivers.takes_bodies_itself(sum(size_by_hash.values())):
             # Read and discard the request. The sender then offers the bodies, and learns which
             # members have room for them.
             collections.deque(chunks, maxlen=0)
-            return SpanResults(stored=[], failed=dict.fromkeys(sizes, "must offer it first"))
-        # An offer would have reset the age of the files that are here already. Do that now for each
-        # body that begins a transfer of several spans. If the sender has shown that body before,
-        # the transfer relies on the existing file, which must last until the transfer ends.
-        starting_hashes = {
+            return SpanResults(stored=[], failed=dict.fromkeys(size_by_hash, "must offer it first"))
+        # Reset the age of existing files, as an offer would have done. This matters for a body that
+        # comes in several spans: if the sender has shown the body before, the transfer relies on
+        # the existing file, so garbage collection must not delete that file in the meantime.
+        multi_span_hashes = {
             span.sha256 for span in named_spans if span.start == 0 and not span.is_whole
         }
-        for sha256 in starting_hashes:
+        for sha256 in multi_span_hashes:
             blobs.reset_age(sha256)
     decryption_keys = list(link_keys(sender.region))
     # `PUSHED_BY_REGION` holds the functions with which `store` writes a body as copies or

@@ -83,19 +83,17 @@ def share_out(
 def add_stored_bodies(sizes: Mapping[str, int], answer: WantedBodies, sent_by: str) -> WantedBodies:
     """Return a copy of `answer` that also asks for some bodies that this region stores already.
 
-    Knowing a hash must not give the offering region access to stored data. So the region has to
+    Knowing a hash must not give the offering region access to stored data. So that region has to
     show that it has each body: it sends a *proof* (an HMAC of the bytes), or else the bytes.
 
-    This function chooses the receiver for each body. If the region has begun to send the bytes to a
-    member, that member is chosen, and otherwise the member with the most room. `RegionFull` is
-    never raised, because a proof needs no room.
+    `RegionFull` is never raised, because a proof needs no room.
 
     Args:
         sizes: The size of each body that needs a proof, by its hash.
         sent_by: The name of the offering region.
     """
     this_node = identity.load().node_id
-    # For each member that can be chosen, the missing ranges of the bodies that it has in part.
+    # 1. Find the possible receivers, each with the missing ranges of its partly received bodies.
     missing_by_node = {this_node: partial_bodies.missing_ranges(sizes.items(), sent_by)}
     if not takes_bodies_itself(sum(sizes.values())):
         # `level` stands for a node's release. A member that runs 0.5.0 would not record that the
@@ -103,6 +101,9 @@ def add_stored_bodies(sizes: Mapping[str, int], answer: WantedBodies, sent_by: s
         members = [node for node in _other_reachable_takers() if node.level >= Level.V0_6_0]
         for node, reply in _offer_to_members(members, sizes, sent_by).items():
             missing_by_node[node] = reply.get("missing", {})
+
+    # 2. Choose each body's receiver: a member that has a part of the body already, or else the
+    # member with the most room. `receivers` and `missing_at` list only members other than this one.
     free_bytes = {node: write_room.free_bytes(node) for node in missing_by_node}
     receivers, missing_at = dict(answer.get("receivers", {})), dict(answer.get("missing_at", {}))
     for sha256, size_bytes in sizes.items():
@@ -113,6 +114,8 @@ def add_stored_bodies(sizes: Mapping[str, int], answer: WantedBodies, sent_by: s
         if receiver != this_node:
             receivers[sha256] = receiver
             missing_at[receiver] = missing_at.get(receiver, {}) | missing_by_node[receiver]
+
+    # 3. Add the bodies and their receivers to the answer.
     extended = answer.copy()
     extended["wanted"] = [*answer["wanted"], *sizes]
     extended["missing"] = answer.get("missing", {}) | missing_by_node[this_node]
@@ -134,9 +137,10 @@ def takes_bodies_itself(total_bytes: int) -> bool:
 def _free_bytes_for_offer(earlier_offers_bytes: int, later_offers_bytes: int) -> dict[str, int]:
     """Return each taker's free bytes, less the room that the rest of the batch will need.
 
-    The bodies of the batch's earlier offers have one copy here already, and need room only for
-    their other copies. The bodies of its later offers need room for all copies. The reserved room
-    is divided among the takers in proportion to their free bytes.
+    The bodies of the batch's earlier offers have one copy in this region already, and need room
+    only for their other copies. The bodies of its later offers need room for all copies. For
+    example, with 3 copies, 10 GB offered earlier and 5 GB to come, 2 * 10 + 3 * 5 GB are reserved.
+    The reserved room is divided among the takers in proportion to their free bytes.
     """
     free_bytes = {node: write_room.free_bytes(node) for node in write_room.taker_ids()}
     copies = write_room.copies_needed(takers=free_bytes.keys())
@@ -152,14 +156,9 @@ def _choose_receivers(
 ) -> dict[str, str]:
     """Return the receiving member for each body that no member has yet, by the body's hash.
 
-    Each body goes through three steps:
-
-    1. Find the takers that can store the body.
-    2. Choose from them the nodes that will store its copies, and deduct the room for those copies,
-       so that the next body sees what is left.
-    3. Unless a member has the body already, choose its receiver. The order of preference is: a
-       member that has a part of the body, a node that will store a copy (this node first), any
-       taker with room, and last this node.
+    The function simulates the storing of all offered bodies, one after another, so that each body
+    sees only the room that the bodies before it have left. A body that a member has already gets no
+    receiver, but its other copies still take room.
 
     Args:
         answers: Each member's answer to the offer, by node ID.
@@ -173,39 +172,50 @@ def _choose_receivers(
     placement = body_holders.current_plan()
     takers = list(free_bytes)
     # A zone is a group of nodes that fail together.
-    zones = {member.node_id: member.failure_domain for member in placement.members}
+    zone_by_node = {member.node_id: member.failure_domain for member in placement.members}
     wanted_by_node = {node: set(answer["wanted"]) for node, answer in answers.items()}
     # A member's answer lists under `full` the bodies that the member lacks and has no room for.
     refused_by_node = {node: set(answer.get("full", ())) for node, answer in answers.items()}
     # A replication factor of 0 means a copy on every node.
-    copies = body_holders.replication_factor() or len(takers)
+    copy_count = body_holders.replication_factor() or len(takers)
     receivers = {}
     for sha256, size_bytes in sizes.items():
-        # Step 1. A taker that has not answered the offer counts as lacking the body.
-        with_body = {node for node in answers if sha256 not in wanted_by_node[node]}
-        with_part = [node for node in answers if sha256 in answers[node].get("missing", ())]
-        short_of_space = {
+        # 1. Find the takers that are too full for the body. A taker that has not answered the offer
+        # counts as lacking the body.
+        nodes_with_body = {node for node in answers if sha256 not in wanted_by_node[node]}
+        nodes_with_part = [node for node in answers if sha256 in answers[node].get("missing", ())]
+        takers_short_of_space = {
             node
             for node in takers
             if free_bytes[node] < size_bytes or sha256 in refused_by_node.get(node, ())
         }
         # A member that has the body or a part of it needs no further room.
-        cannot_store = short_of_space.difference(with_body, with_part)
-        # Step 2. With 0 as the number of copies, `holders` ranks all members for this body.
-        preferred_nodes = placement.holders(sha256, 0)
-        can_store = [
-            node for node in preferred_nodes if node in free_bytes and node not in cannot_store
+        full_takers = takers_short_of_space.difference(nodes_with_body, nodes_with_part)
+
+        # 2. Choose the nodes that will store the body's copies, and deduct the room for them.
+        # With 0 as the number of copies, `holders` ranks all members for this body.
+        ranked_members = placement.holders(sha256, 0)
+        takers_with_room = [
+            node for node in ranked_members if node in free_bytes and node not in full_takers
         ]
-        copy_nodes = spread_over_zones(can_store, zones, copies)
-        for node in set(copy_nodes).difference(with_body, with_part):
+        copy_nodes = spread_over_zones(takers_with_room, zone_by_node, copy_count)
+        for node in set(copy_nodes).difference(nodes_with_body, nodes_with_part):
             free_bytes[node] -= size_bytes
-        # Step 3.
-        if not with_body:
+
+        # 3. Choose the receiver.
+        if not nodes_with_body:
             # This raises `RegionFull` if the remaining takers are too few for the body's copies.
-            write_room.require_enough(takers, cannot_store)
+            write_room.require_enough(takers, full_takers)
             this_node_if_copy_node = [this_node] if this_node in copy_nodes else []
-            # The receiver must have answered the offer. This node is always in `answers`.
-            candidates = (*with_part, *this_node_if_copy_node, *copy_nodes, *can_store, this_node)
+            # The candidates are in order of preference, and the first that has answered the offer
+            # is chosen. This node is always in `answers`.
+            candidates = (
+                *nodes_with_part,
+                *this_node_if_copy_node,
+                *copy_nodes,
+                *takers_with_room,
+                this_node,
+            )
             receivers[sha256] = next(node for node in candidates if node in answers)
     return receivers
 

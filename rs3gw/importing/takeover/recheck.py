@@ -4,21 +4,26 @@ A node can take over the drives of a stopped MinIO, and import each bucket with 
 0.5.0 did not verify what it imported, so an object version may be wrong or missing here. The check
 makes up for that. It is a `HealingJob` of the kind `RECHECK`, on the node that has the drives.
 
-When the node starts, it calls `adopt_unrecorded_imports` to mark such buckets as unchecked, and
-then `start_if_needed`. A worker calls `work` for one time slice (`Turn`) after another, until these
-steps are done:
+The check saves its outcome for each version as a *record* (`TakenVersion`), in one of these states:
 
-1. Walk the keys of each unchecked bucket (`_BucketWalk`). Compare the imported versions with
-   MinIO's checksums, and fetch wrong or missing versions again. The *catalog*, a list of all
-   versions on the drives, says what should exist.
+- `VERIFIED`, `REPAIRED`: the version is here, and matches MinIO's checksums.
+- `REPLACED`: a client has deleted or overwritten the version here.
+- `WRONG`, `MISSING`: the version has wrong bytes or is absent, and could not be fetched again.
+- `UNVERIFIED`: the version is here, but MinIO recorded nothing that can verify it.
+- `UNEXPLAINED`: the version is absent, and it is unknown whether a client has deleted it.
+
+When the node starts, it calls `adopt_unrecorded_imports`, which gives each unverified bucket a
+`TakenBucket` row in the stage `UNCHECKED`, and then `start_if_needed`. A worker calls `work` for
+one time slice (`Turn`) after another, until three steps are done:
+
+1. Walk the keys of each unchecked bucket (`_BucketWalk`), verify their versions, and fetch wrong or
+   missing versions again. The *catalog*, a list of all versions on the drives, says what should
+   exist. The bucket is then `WALKED`.
 2. Search all buckets for copies that clients have made of wrong objects with S3's CopyObject
    (`client_copies`).
-3. Resend the repaired versions to the other regions (clusters), if necessary (`older_regions`).
-   A region refuses new bytes for a locked version as long as that region runs 0.5.0.
-
-A bucket's `TakenBucket` row is `UNCHECKED` at first, `WALKED` after step 1, and `CHECKED` after
-step 3. The outcome for each version is saved as a *record* (`TakenVersion`). A `CHECKED` bucket may
-still have versions that could not be repaired or verified; the job's result names them.
+3. Resend the repaired versions if another region (cluster) ran 0.5.0 during the repairs, because
+   0.5.0 refuses new bytes for a locked version (`older_regions`). The buckets are then `CHECKED`,
+   and the job's result names the versions that still have a problem.
 
 `check_again` repeats the check later, for example to fetch versions from a drive that was missing.
 """
@@ -77,28 +82,31 @@ Keys = Mapping[str, Sequence[ListedVersion]]
 def adopt_unrecorded_imports() -> list[CopyJob]:
     """Find the imports that have no `TakenBucket` row, and mark their buckets as unchecked.
 
-    Each such bucket gets a `TakenBucket` row with the outcome of its import (`EarlierImport`). The
-    check needs that outcome to tell a version that the import has missed from one that a client has
-    deleted. Call this before an import restarts, because a restart overwrites the job's outcome.
+    An import has no row in two cases: release 0.5.0 ran it and wrote none, or this node has lost
+    its rows since.
+
+    The new row keeps the outcome of the import (`EarlierImport`). The check needs that outcome to
+    tell a version that the import has missed from a version that a client has deleted. Call this
+    function before an import restarts, because a restart overwrites the job's outcome.
 
     Returns:
         The import jobs whose buckets were marked.
     """
-    recorded_buckets = set(TakenBucket.objects.values_list("name", flat=True))
-    adopted = [
+    buckets_with_row = set(TakenBucket.objects.values_list("name", flat=True))
+    unrecorded_imports = [
         job
         for job in takeover_status.jobs()
-        if job.bucket not in recorded_buckets and _must_check_here(job)
+        if job.bucket not in buckets_with_row and _must_check_here(job)
     ]
-    # A catalog in the present format was made by a release that keeps records. If an import has no
-    # records all the same, the node has lost them.
-    has_lost_records = bool(adopted) and _has_current_catalog()
-    for job in adopted:
+    # Tell the two cases apart. Release 0.5.0 cannot have written a catalog in the current format,
+    # and a release that writes this format also writes the rows. So the rows must have been lost.
+    has_lost_rows = bool(unrecorded_imports) and _has_current_catalog()
+    for job in unrecorded_imports:
         # The job's `sample` names some keys that had a problem, and `left` counts the failures.
         failed_keys = [
             problem["key"] for problem in job.sample if problem["cause"] in (NOT_READ, NOT_STORED)
         ]
-        earlier = EarlierImport(
+        import_outcome = EarlierImport(
             is_finished=job.state == JobState.DONE,
             was_cancelled=job.state == JobState.CANCELLED,
             # When the drives were listed, and up to which date the import skipped versions.
@@ -106,14 +114,14 @@ def adopt_unrecorded_imports() -> list[CopyJob]:
             since_ms=job.options.get("since_ms", 0),
             failed_count=job.left,
             failed_keys=failed_keys,
-            # The records are in the same database (the "index") as the imported versions. If the
-            # records were lost, versions may have been lost too, without any client's delete.
-            is_index_the_same=not has_lost_records,
+            # The rows were in the same database (the "index") as the imported versions. So versions
+            # may have been lost with the rows, without any client's delete.
+            is_index_the_same=not has_lost_rows,
         )
-        row = TakenBucket(job.bucket, CheckStage.UNCHECKED, earlier_import=asdict(earlier))
+        row = TakenBucket(job.bucket, CheckStage.UNCHECKED, earlier_import=asdict(import_outcome))
         # `commit.run` calls a function in a database transaction.
         commit.run(row.save)
-    return adopted
+    return unrecorded_imports
 
 
 def _has_current_catalog() -> bool:
@@ -129,18 +137,18 @@ def _has_minio_files(drives: Iterable[str]) -> bool:
 
 
 def _must_check_here(job: CopyJob) -> bool:
-    """Return whether this node must check an import for which it has no records.
+    """Return whether this node must check an import for which it has no `TakenBucket` row.
 
     The check is up to the node that has MinIO's drives. A node without the drives steps in only if
-    no other current node of the cluster can have run the import. Without the drives, the check can
-    only compare the objects with their entity tags, and cannot repair them.
+    no other node that is still in the cluster can have run the import. Without the drives, the
+    check can only compare the objects with their entity tags, and cannot repair them.
     """
     if job.options.get("verifies_all"):
-        # This import has verified every version, so only its records are missing. They are needed
-        # to remove MinIO's files, and must be rebuilt only if this node still has such files.
+        # The import verified each version as it copied, unlike an import of 0.5.0. The check would
+        # only rebuild the lost records, which are needed to remove MinIO's files from this node.
         return _has_minio_files(settings.RS3GW_MINIO_DRIVES)
     peer_ids = {node.node_id for node in cluster_selectors.registered_peers()}
-    # `job.node` is the node that has run the import. If it is "", any node may have.
+    # `job.node` is the ID of the node that ran the import. With "", any node may have run it.
     may_have_run_on_peer = bool(peer_ids) and (job.node == "" or job.node in peer_ids)
     has_drives = bool(settings.RS3GW_MINIO_DRIVES)
     return has_drives or not may_have_run_on_peer
@@ -149,8 +157,7 @@ def _must_check_here(job: CopyJob) -> bool:
 def check_again(buckets: Collection[str] | None = None) -> None:
     """Mark the named buckets, or all buckets, as unchecked, so that the check repeats them.
 
-    The check skips a version whose record says that it is verified or repaired, or that a client
-    has deleted or overwritten it.
+    The check skips the versions that are `VERIFIED`, `REPAIRED` or `REPLACED`.
     """
     all_rows = TakenBucket.objects.all()
     chosen_rows = all_rows if buckets is None else all_rows.filter(name__in=buckets)
@@ -160,8 +167,8 @@ def check_again(buckets: Collection[str] | None = None) -> None:
         # The buckets that were not chosen go back only to `WALKED`, and are not walked again.
         all_rows.filter(stage=CheckStage.CHECKED).update(stage=CheckStage.WALKED)
         chosen_rows.update(stage=CheckStage.UNCHECKED, cursor_key="")
-        # The job's own cursor is its position in step 2 or 3. A worker can save the job only while
-        # it holds the lease, so clearing the lease keeps a running turn from restoring the cursor.
+        # A bucket's `cursor_key` is the position in step 1, and the job's `cursor` is the position
+        # in step 2 or 3. Clearing the job's lease keeps a running turn from saving its old cursor.
         open_jobs = HealingJob.objects.filter(kind=JobKind.RECHECK, state__in=OPEN_STATES)
         open_jobs.update(cursor="", lease_token="", lease_until=None)
         # A job that has reached step 3 must go through step 2 again.
@@ -185,7 +192,7 @@ def decide_unexplained(*, should_fetch: bool) -> None:
 
 
 def start_if_needed(author: str = "") -> HealingJob | None:
-    """Start the check job unless it is open, and return it; None if all buckets are checked."""
+    """Return the unfinished check job, or else start a job; None if all buckets are checked."""
     if open_check := takeover_status.open_job(JobKind.RECHECK):
         return open_check
     unchecked_names = takeover_status.unchecked_buckets()
@@ -215,6 +222,7 @@ def _run_steps(turn: Turn[HealingJob]) -> None:
     has_current_catalog = _has_current_catalog()
     # Without MinIO's files the check still runs, but can only verify and mark what is stored here.
     has_files = _has_minio_files(open_drives.answering())
+    # With MinIO's files, the check also needs the catalog, which lists the versions in them.
     if has_files and not has_current_catalog:
         turn.set_error(_NO_CATALOG)
         return
@@ -233,7 +241,7 @@ def _run_steps(turn: Turn[HealingJob]) -> None:
         import_job = import_by_bucket[bucket_row.name]
         # An import that is still copying verifies the existing versions itself as it reaches them.
         if not takeover_status.is_copying(import_job):
-            # If MinIO's files are there, the catalog is usable too, as was tested above.
+            # With MinIO's files there is a catalog too, or the function would have returned above.
             _BucketWalk(turn, threads, bucket_row, import_job, has_catalog=has_files).run()
     _mark_imports_as_checked(import_by_bucket.values())
     # `first` queries the database again. If a bucket is still unchecked, the job stays open, and a
@@ -279,7 +287,7 @@ def _describe_problems() -> str:
         # `versions` has their number, and prints as the names of the first few.
         versions = taken_versions.named(state)
         if versions.count:
-            # A label continues the sentence, as "could not be copied" does.
+            # For example, `MISSING` gives "These could not be copied: ...".
             sentences.append(f"These {state.label}: {versions}.")
     return " ".join(sentences)
 
@@ -288,11 +296,12 @@ class _BucketWalk:
     """Checks one bucket in key order, covering the keys in the catalog and those stored here.
 
     Args:
-        threads: Runs the reads and transfers in parallel, and counts the job's progress.
+        threads: Runs the reads of MinIO's drives in parallel, and counts the job's progress. All
+            bytes are read through `threads.transfer`, which can limit and abort the reads.
         taken: The bucket's row. Its `cursor_key` is the last key that has been checked.
-        job: The bucket's import.
-        has_catalog: False if MinIO's files are gone or unreadable. Only the keys that are stored
-            here are checked then.
+        job: The job that imported the bucket.
+        has_catalog: False if MinIO's files are gone or unreadable. Only the keys that are
+            stored here are checked then.
     """
 
     def __init__(
@@ -304,19 +313,24 @@ class _BucketWalk:
         *,
         has_catalog: bool,
     ) -> None:
-        self._turn, self._threads, self._taken = turn, threads, taken
+        self._turn, self._threads, self._bucket_row = turn, threads, taken
         # This is None if the bucket was deleted after the import.
         self._bucket = takeover_status.bucket_of(job)
         self._has_catalog = has_catalog
         self._source = DriveSource(taken.name)
 
     def run(self) -> None:
-        """Check batches of keys from the bucket's cursor on, until the bucket or the turn ends."""
-        taken, threads = self._taken, self._threads
-        audit = CopyAudit(taken.name, self._bucket, threads.transfer, threads.parallel)
-        while taken.stage == CheckStage.UNCHECKED and self._turn.should_continue():
-            # This matches the bucket's row only as long as nobody else has changed its cursor.
-            unchanged_row = TakenBucket.objects.filter(pk=taken.pk, cursor_key=taken.cursor_key)
+        """Check batches of keys from the bucket's cursor on, until the bucket or the turn ends.
+
+        The cursor is saved after each batch. When no keys are left, the bucket becomes `WALKED`.
+        """
+        bucket_row, threads = self._bucket_row, self._threads
+        audit = CopyAudit(bucket_row.name, self._bucket, threads.transfer, threads.parallel)
+        while bucket_row.stage == CheckStage.UNCHECKED and self._turn.should_continue():
+            # The save below is a compare-and-set: it updates no row if the cursor was changed.
+            unchanged_row = TakenBucket.objects.filter(
+                pk=bucket_row.pk, cursor_key=bucket_row.cursor_key
+            )
             if keys := self._next_keys():
                 # Limit the bytes that may be fetched to the room that imports may still use.
                 threads.transfer.room_bytes = room_for_objects()
@@ -325,14 +339,16 @@ class _BucketWalk:
                 records = audit.check(keys, fetched)
                 self._turn.job.done_bodies += len(keys)
                 threads.count_checked(records)
-                taken.cursor_key = max(keys)
+                bucket_row.cursor_key = max(keys)
             else:
                 # All keys are checked. Drop the `MISSING` records of versions that the catalog no
                 # longer lists, because there is nothing to copy for them.
                 if self._has_catalog:
-                    taken_versions.forget_unlisted(taken.name)
-                taken.stage = CheckStage.WALKED
-            save = partial(unchanged_row.update, stage=taken.stage, cursor_key=taken.cursor_key)
+                    taken_versions.forget_unlisted(bucket_row.name)
+                bucket_row.stage = CheckStage.WALKED
+            save = partial(
+                unchanged_row.update, stage=bucket_row.stage, cursor_key=bucket_row.cursor_key
+            )
             saved_rows = commit.run(save)
             if not saved_rows:
                 # `check_again` has reset the bucket's cursor in the meantime.
@@ -340,15 +356,15 @@ class _BucketWalk:
 
     def _next_keys(self) -> Keys:
         """Return the next batch of keys after the cursor, from the catalog and the database."""
-        name, after = self._taken.name, self._taken.cursor_key
-        listed = []
+        bucket_name, cursor_key = self._bucket_row.name, self._bucket_row.cursor_key
+        version_lists = []
         if self._has_catalog:
-            listed = minio_catalog.keys_from(
-                name, minio_catalog.position_after(after), KEYS_PER_STEP
+            version_lists = minio_catalog.keys_from(
+                bucket_name, minio_catalog.position_after(cursor_key), KEYS_PER_STEP
             )
-        # `listed` has one list of versions for each key.
-        in_catalog = {versions[0].key: versions for versions in listed}
-        rows = ObjectVersion.objects.filter(bucket=self._bucket, key__gt=after).order_by("key")
+        in_catalog = {versions[0].key: versions for versions in version_lists}
+        # If the bucket was deleted (`_bucket` is None), no rows match.
+        rows = ObjectVersion.objects.filter(bucket=self._bucket, key__gt=cursor_key).order_by("key")
         in_database = rows.values_list("key", flat=True).distinct()[:KEYS_PER_STEP]
         next_keys = sorted({*in_catalog, *in_database})[:KEYS_PER_STEP]
         return {key: in_catalog.get(key, []) for key in next_keys}
@@ -357,14 +373,14 @@ class _BucketWalk:
         """Fetch the versions of `keys` that the import has missed; return the fetched versions."""
         stored_by_key = copy_audit.versions_here(bucket, list(keys))
         # One list of versions for each key that MinIO has, and whose name is valid here.
-        listed = [
+        version_lists = [
             list(versions) for key, versions in keys.items() if not key_problem(key) and versions
         ]
         # Keep the keys that lack a version here. `without_deleted` first removes the versions that
         # a client may have deleted here, because those must not come back.
-        incomplete_keys = [
+        incomplete_version_lists = [
             versions
-            for versions in self._source.without_deleted(listed)
+            for versions in self._source.without_deleted(version_lists)
             if any(is_missing(version, stored_by_key[version.key]) for version in versions)
         ]
 
@@ -379,5 +395,5 @@ class _BucketWalk:
                 history.sync(versions)
             return history.fetched
 
-        fetched_per_key = self._threads.parallel.run(fetch, incomplete_keys)
+        fetched_per_key = self._threads.parallel.run(fetch, incomplete_version_lists)
         return {version for versions in fetched_per_key for version in versions}

@@ -35,13 +35,19 @@ def require_mounted(path: str, old: Disk | None, *, allow_shared: bool | None) -
     """Raise `DiskNotMounted` if a new folder is on a file system that has another purpose.
 
     A file system has another purpose if it holds the operating system, the data directory (which
-    has the node's database), another disk, or the mount points of other disks.
+    has the node's database), another disk, or the mount points of other disks. The folder passes
+    nevertheless in these cases:
+
+    - The folder replaces a disk on the same file system.
+    - The folder is an additional disk on a file system where the node has plain folders already.
+      The strict check also demands that all working disks are on that file system.
+    - The folder is the node's first disk, and the check is lenient.
 
     Args:
         old: The disk that the folder replaces; None for an additional disk.
         allow_shared: The operator's option to accept a shared file system. True skips the check,
-            and False applies it. None means that the request omits the option. That makes the check
-            more lenient, so that scripts which do not know the option keep working.
+            and False applies the strict check. None, for a request that omits the option, applies
+            the lenient check, so that scripts which do not know the option keep working.
     """
     if allow_shared:
         return
@@ -64,12 +70,10 @@ def require_mounted(path: str, old: Disk | None, *, allow_shared: bool | None) -
     # share this file system, or if one disk shares it with the system or the data directory.
     has_plain_folders = len(disks_here) > 1 or bool(disks_here and other_use)
     adds_plain_folder = old is None and has_plain_folders
-    # The strict check also demands that the node has no working disk on another file system.
     are_all_disks_here = disks_here == working_disks
     if adds_plain_folder and (are_all_disks_here or is_lenient):
         return
 
-    # The lenient check accepts a node's first disk on any file system.
     is_first_disk = not used_disks
     if is_first_disk and is_lenient:
         return
