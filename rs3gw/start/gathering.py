@@ -275,7 +275,8 @@ def _read_database(evidence: Evidence) -> Database:
     # This opens the database, unless it is an SQLite file that does not exist.
     state = newer_index.database_state()
     # `state` says whether the database is this node's own, another's, empty or damaged, with the
-    # same names as `Contents`. `Tables.OLDER` means that migrations are needed, and is the default.
+    # same names as `Contents`. The tables count as `OLDER` (in need of migrations) unless one of
+    # the checks below finds otherwise.
     database = replace(evidence.database, contents=Contents[state.name], tables=Tables.OLDER)
     if state is newer_index.Database.DAMAGED:
         # A damaged database cannot be asked for its migrations, so none count as pending.

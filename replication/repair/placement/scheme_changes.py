@@ -1,26 +1,25 @@
 """Decides whether the region (the cluster) has room to rewrite its data in another scheme.
 
-The *scheme* is the erasure code, or the whole copies, in which large objects are kept. A new node,
-a new disk or a new setting can call for another scheme or for more copies. Such a change must not
-begin unless it fits on the disks. So the placement map, which all nodes follow, records what has
-been found to fit:
+The *scheme* is the erasure code, or the whole copies, in which large objects are kept. It follows
+from the nodes and from the *goal*, the operator's setting of how many disks and nodes may fail.
+Without a goal, objects are whole copies, as many as the replication factor says.
 
-- The scheme.
-- The *admitted* nodes. A new node that would add copies *waits*, without data, until admitted.
-- The replication factor *in force*. A higher configured factor applies only once it is recorded.
+For example, two nodes join, which calls for another scheme. The rewriting must not begin unless it
+fits on the disks. So the new nodes *wait*, without data, until the region *admits* them. `decide`
+first tries the *full change*, which admits both. If that does not fit, it tries to admit only the
+larger node. If nothing fits, both go on waiting. A raised replication factor waits in the same way.
 
-`map_versions` calls `decide` before it stores the next map. For example, two new nodes call for
-another scheme. `decide` first tries the *full change*, which admits both. If that does not fit, it
-tries smaller *options*, such as admitting only the larger node. If no option fits, the record stays
-as it is. The other public functions give previews. Nothing here stores anything.
+`map_versions` calls `decide`, and stores the result in the placement map, which all nodes follow.
+The other public functions give previews. Nothing here stores anything.
 
-The present state and each option are a `PlanInputs`, with these members:
+The present state is a `PlanInputs`. Each *option* for the next state is a copy of it that differs
+only in `stored_pieces`, the map's record of three things:
 
-- `nodes`, `factor`: The region's nodes, and the configured replication factor.
-- `goal`: How many disks and nodes may fail, if a person has set that. It overrules the factor.
-- `stored_pieces`: The map with the record above, which is all that an option changes. `admitted`,
-  `waiting_nodes` and `factor_in_force` are read from that record.
-- `piece_plan()`: Computes the resulting *plan*: the scheme, and the failures that it survives.
+- The admitted nodes (`admitted`), from which `waiting_nodes` follows.
+- The replication factor that applies now (`factor_in_force`). `factor` is the configured one.
+- The scheme. `with_best_scheme()` returns a copy with the best scheme for the admitted nodes.
+
+`piece_plan()` computes an option's *plan*: the scheme, and the failures that the data survives.
 """
 
 from collections.abc import Iterator, Sequence
@@ -62,14 +61,19 @@ def decide(present: PlanInputs) -> PlanInputs:
 def is_about_to_begin() -> bool:
     """Return whether a change of the scheme or the copies fits, and only awaits the next map."""
     present = body_holders.current_inputs()
+    # `admitted` is None until the region has made its first decision.
     return bool(present.admitted and first_that_fits(present))
 
 
 def for_goal(goal: Goal) -> PlanInputs:
     """Return the inputs that the region would use if a person set this protection goal.
 
-    If no option fits, the result is the best scheme on the present nodes, which the caller must
-    check for room.
+    The result is the first of these that applies:
+
+    1. If a node is too full to begin the full change: a *fallback*, which has fewer nodes or a
+       lower factor, and fits.
+    2. The best option that fits.
+    3. The best scheme for the nodes that are admitted now. The caller must check it for room.
     """
     present = replace(body_holders.current_inputs(), goal=goal)
     if present.admitted is None:
@@ -80,9 +84,9 @@ def for_goal(goal: Goal) -> PlanInputs:
         # Rewriting an object needs room for its old and its new files at once, which a node lacks.
         # With fewer nodes or a lower factor, the full node can give its copies to the others first.
         # The nodes that this leaves out then wait, until a later `decide` finds room for them.
-        smaller_option = next(_smaller_options_that_fit(full_change), None)
-        if smaller_option is not None:
-            return smaller_option
+        fallback = next(_fallbacks_that_fit(full_change), None)
+        if fallback is not None:
+            return fallback
     fitting = (option for option in _options(present) if _fits_with_spare_room(option, present))
     return next(fitting, _unchanged(present).with_best_scheme())
 
@@ -135,7 +139,7 @@ def _options(present: PlanInputs) -> Iterator[PlanInputs]:
     done with the configured factor, and then again with the factor in force, if the two differ.
     """
     waiting = present.waiting_nodes
-    # `storing` lists the nodes that offer to store data, the largest first.
+    # `storing` lists the nodes that have a weight above 0 and are not leaving, the largest first.
     waiting_largest_first = [name for name in admissions.storing(present.nodes) if name in waiting]
     # `dict.fromkeys` drops the second factor if both are equal.
     for factor in dict.fromkeys((present.factor, present.factor_in_force)):
@@ -152,7 +156,7 @@ def _unchanged(present: PlanInputs) -> PlanInputs:
 
 
 def _admit(present: PlanInputs, without: Sequence[str], factor: int) -> PlanInputs:
-    """Return the inputs with this factor, admitting all storing nodes that are not in `without`.
+    """Return the inputs with this factor, admitting all nodes that take data, except `without`.
 
     A node that was admitted before stays admitted while it is a member, even while it is leaving or
     joining again, unless its weight is 0, which means that it takes no new data.
@@ -161,9 +165,8 @@ def _admit(present: PlanInputs, without: Sequence[str], factor: int) -> PlanInpu
     weightless = {node.node_id for node in present.nodes if not node.weight}
     admitted_before = present.admitted.nodes if present.admitted else ()
     staying = (members - weightless).intersection(admitted_before)
-    # The storing nodes are those that have a weight and are not leaving.
-    names = staying.union(admissions.storing(present.nodes)).difference(without)
-    admitted = Admitted(tuple(sorted(names)), factor)
+    admitted_ids = staying.union(admissions.storing(present.nodes)).difference(without)
+    admitted = Admitted(tuple(sorted(admitted_ids)), factor)
     return replace(present, stored_pieces=replace(present.stored_pieces, admitted=admitted))
 
 
@@ -175,7 +178,7 @@ def _first_decision(present: PlanInputs) -> PlanInputs:
 
     That is a new region, or a region just upgraded from release 0.5.0 or before, which did not
     check for room. Normally all its nodes are admitted. But if that release has begun a change that
-    cannot be completed for lack of room, the region goes back to a smaller option that fits.
+    cannot be completed for lack of room, the region goes back to fewer nodes or a lower factor.
 
     Returning `present` puts the decision off until a later map. Meanwhile no node waits.
     """
@@ -190,21 +193,21 @@ def _first_decision(present: PlanInputs) -> PlanInputs:
         return decide(_unchanged(present))
     if not _has_counted_all_files(present):
         return present
-    return _full_change_or_smaller_option(present, full_change)
+    return _full_change_or_fallback(present, full_change)
 
 
-def _full_change_or_smaller_option(present: PlanInputs, full_change: PlanInputs) -> PlanInputs:
-    """Return the full change if it fits, or else a smaller option.
+def _full_change_or_fallback(present: PlanInputs, full_change: PlanInputs) -> PlanInputs:
+    """Return the full change if it fits, or else a fallback with fewer nodes or a lower factor.
 
     If a failed node or disk may be why the full change does not fit, return `present`, and so put
-    the decision off. If no smaller option fits either, return the full change after all.
+    the decision off. If no fallback fits either, return the full change after all.
     """
     # Without a goal there is no erasure coding, so no rewriting into pieces can be stuck.
     if present.goal is None or _fits_without_spare_room(full_change):
         return full_change
     if _may_lack_room_by_failure(full_change.piece_plan()):
         return present
-    return next(_smaller_options_that_fit(full_change), full_change)
+    return next(_fallbacks_that_fit(full_change), full_change)
 
 
 def _may_lack_room_by_failure(plan: PiecePlan) -> bool:
@@ -216,17 +219,18 @@ def _may_lack_room_by_failure(plan: PiecePlan) -> bool:
     return len(plan.machines) > 1 and bool(cluster.absent_peers() or has_failed_disk)
 
 
-# Going back from a change that does not fit, for the first decision and for `for_goal`
+# Fallbacks from a change that does not fit, for the first decision and for `for_goal`
 
 
-def _smaller_options_that_fit(stuck: PlanInputs) -> Iterator[PlanInputs]:
-    """Yield the smaller options to go back to from `stuck`, a change that does not fit.
+def _fallbacks_that_fit(stuck: PlanInputs) -> Iterator[PlanInputs]:
+    """Yield the fallbacks from `stuck`, a change that does not fit.
 
-    Unlike `_options`, this can take back what is recorded already. For example, with three nodes
-    and a factor of 3, it tries the two largest nodes, the largest node alone, and then all nodes
-    with the factors 2 and 1. An option is yielded only if it has room for all data, and gives up no
-    protection that the objects have had. If the goal sets how many nodes may fail, every option
-    keeps that number.
+    A *fallback* has fewer nodes or a lower factor. Unlike `_options`, it may leave out nodes that
+    are admitted already. For example, with three nodes and a factor of 3, the candidates are the
+    two largest nodes, the largest node alone, and then all nodes with the factors 2 and 1.
+
+    A candidate is yielded only if it has room for all data, and loses no protection that the
+    objects have had.
     """
     stuck_plan, stored_bodies = stuck.piece_plan(), plan_room.stored()
     largest_first = admissions.storing(stuck.nodes)
@@ -235,7 +239,7 @@ def _smaller_options_that_fit(stuck: PlanInputs) -> Iterator[PlanInputs]:
         (largest_first[kept_count:], stuck.factor)
         for kept_count in range(len(largest_first) - 1, 0, -1)
     ]
-    # `node_copies` is the factor that the plan amounts to: one more than the nodes that may fail.
+    # Count down from the factor that the stuck plan amounts to, which is its `node_copies`.
     lower_factors = [((), factor) for factor in range(stuck_plan.node_copies - 1, 0, -1)]
     for without, factor in (*fewer_nodes, *lower_factors):
         option = _admit(stuck, without, factor).with_best_scheme()
@@ -247,17 +251,17 @@ def _smaller_options_that_fit(stuck: PlanInputs) -> Iterator[PlanInputs]:
             yield option
 
 
-def _loses_no_protection(stuck: PiecePlan, smaller: PiecePlan, stored_bodies: Stored) -> bool:
-    """Return whether going back to a smaller plan keeps the protection that the objects have.
+def _loses_no_protection(stuck: PiecePlan, fallback: PiecePlan, stored_bodies: Stored) -> bool:
+    """Return whether the plan of a fallback keeps the protection that the objects have.
 
-    The smaller plan must survive as many failed disks. It may survive fewer failed nodes only if
+    The fallback must survive as many failed disks. It may survive fewer failed nodes only if
     the stored objects show that they have never had the protection of the `stuck` plan.
     """
     # `copies` and `node_copies` are one more than the disks and the nodes that may fail.
-    survives_as_many_disks = smaller.copies == stuck.copies
-    survives_as_many_nodes = smaller.node_copies == stuck.node_copies
+    survives_as_many_disks = fallback.copies == stuck.copies
+    survives_as_many_nodes = fallback.node_copies == stuck.node_copies
     return survives_as_many_disks and (
-        survives_as_many_nodes or change_room.was_never_reached(stuck, smaller, stored_bodies)
+        survives_as_many_nodes or change_room.was_never_reached(stuck, fallback, stored_bodies)
     )
 
 

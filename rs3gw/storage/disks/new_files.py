@@ -51,8 +51,12 @@ _Arrivals = Mapping[Piece, tuple[Folder, Path]]
 class NewFiles:
     """The new files of one body on this node, which all have the same size.
 
-    Call `install`, and then `record`. To save a commit, a caller that stores the object between the
-    two may call `record_in_transaction` in the object's transaction.
+    Call `install`, and then `record`. The rows are *pending* until they are committed, and `record`
+    does nothing once they are. So a caller can save a commit by adding the rows to a transaction of
+    its own, between the two calls:
+
+    - `record_in_transaction` is for the transaction that stores the object.
+    - `record_without_object` is for any other transaction.
 
     Attributes:
         folders: The folder of each file that is in place. A whole copy may have got another number
@@ -76,9 +80,9 @@ class NewFiles:
         self.has_older_files = False
         self._has_pending_rows = False
         self.error: OSError | None = None
-        # A client's write on a lone node needs marks only if there are older files. Otherwise its
-        # rows are committed together with the object, so no object can have files without rows.
-        self._always_needs_marks = not is_lone_node or terms.purpose is Purpose.REPAIR
+        # The only write without marks is a client's write of a new body on a lone node. Its rows
+        # are committed together with the object, so no object can have files without rows.
+        self._needs_marks_for_new_body = not is_lone_node or terms.purpose is Purpose.REPAIR
         self._marks: dict[Piece, file_marks.Mark] = {}
 
     def install(self, files: Mapping[Piece, TemporaryFile]) -> None:
@@ -92,14 +96,14 @@ class NewFiles:
                 confirmed.
         """
         try:
-            self._install(self._on_working_disks(files))
+            self._install_arrivals(self._on_working_disks(files))
         finally:
             # Skip the cleanup in the normal case: a new body whose files were all renamed.
             if self.has_older_files or len(self.folders) < len(files):
                 segment_writes.discard(files.values())
 
     def record_in_transaction(self) -> None:
-        """Add the files' rows to the caller's transaction. Call `record` afterwards in any case."""
+        """Add the pending rows to the caller's transaction. Call `record` afterwards anyway."""
         rows = self._new_rows() if self._has_pending_rows else []
         # `record_first` adds a row unless the file has one, and returns whether it did.
         were_added = [body_locations.record_first(disk, name, size) for name, disk, size in rows]
@@ -108,29 +112,30 @@ class NewFiles:
             database.thread_connection().on_commit(self._on_rows_committed)
 
     def record(self) -> None:
-        """Commit the files' rows, unless a transaction of the caller has already added them.
+        """Commit the files' rows, if they are still pending.
 
         Raises:
             BodyLocked: As in `install`.
         """
         if self._has_pending_rows:
-            # Try to add the rows in a new transaction. Success clears `_has_pending_rows`.
+            # The normal case: insert the rows in a new transaction. That ends their pending state.
             commit.run(self.record_without_object)
         if self._has_pending_rows:
-            # Another request has stored the same body meanwhile, and added a row first. Replace its
-            # rows, unless a file of this request is gone. In that case its rows stay, and so do any
-            # marks, by which a background task later finds the files that have no row.
+            # A concurrent request has stored the same body, and inserted a row first.
             with self._replacing_older_files(self.folders):
+                # A file counts as a spare copy while its row names another disk, so one of the new
+                # files may have been deleted. Then the other request's rows and files stay. So do
+                # the marks, by which a background task later finds the files that have no row.
                 if self._are_all_on_disk():
                     self._replace_rows()
             self._has_pending_rows = False
 
     def record_without_object(self) -> None:
-        """Add the files' rows to the caller's transaction, when that stores no object."""
+        """Add the pending rows to a transaction of the caller that stores no object."""
         if self._has_pending_rows:
             self.record_in_transaction()
-            # A starting node needs the time of the database's last change, because newer files may
-            # lack rows. Storing an object records that time; here `note_change` has to record it.
+            # Record the time of this change, as storing an object would. After a restart, that time
+            # tells the node which files are newer than the database, and so may lack rows.
             first_folder = next(iter(self.folders.values()))
             disk_totals.note_change(first_folder.id)
 
@@ -174,7 +179,7 @@ class NewFiles:
                 self.error = no_disk_error()
         return arrivals
 
-    def _install(self, arrivals: _Arrivals) -> None:
+    def _install_arrivals(self, arrivals: _Arrivals) -> None:
         """Move the arriving files into place; if there are older files, commit the rows too."""
         if settings.RS3GW_BODY_ENDPOINT is not None and list(arrivals) == [WHOLE]:
             # This node keeps its bodies at an S3 endpoint, where each body has a single copy.
@@ -187,17 +192,17 @@ class NewFiles:
         self.has_older_files = bool(older)
         arrivals = self._choose_files_to_install(arrivals, older)
         if not older:
-            self._move(arrivals)
+            self._mark_and_rename(arrivals)
             self._has_pending_rows = bool(self.folders)
             return
         with self._replacing_older_files(
             {piece: folder for piece, (folder, _) in arrivals.items()}
         ):
-            self._move(arrivals)
+            self._mark_and_rename(arrivals)
             self._replace_rows()
 
     def _recorded_disks(self) -> dict[Piece, str]:
-        """Return the ID of the disk of each file that the table lists for this body."""
+        """Return the ID of the disk of each file of this body that has a row."""
         return body_locations.files_of([self.sha256]).get(self.sha256, {})
 
     def _choose_files_to_install(
@@ -217,14 +222,18 @@ class NewFiles:
         """
         # All arriving files have the same `k`, so any of them tells it.
         k = min(arrivals, default=WHOLE).k
-        working = body_locations.working_ids() if older else ()
+        working_disk_ids = body_locations.working_ids() if older else ()
         # Only older files of the same code, and on working disks, matter.
-        older = {piece: disk for piece, disk in older.items() if piece.k == k and disk in working}
+        older = {
+            piece: disk
+            for piece, disk in older.items()
+            if piece.k == k and disk in working_disk_ids
+        }
         if self._terms.purpose is Purpose.REPAIR:
             return arrivals
         if k == 1:
-            # The table may list a first copy whose file is lost. Forget such a copy, so that a new
-            # copy becomes `WHOLE`.
+            # The first copy may have a row although its file is lost. Forget such a copy, so that a
+            # new copy becomes `WHOLE`.
             if WHOLE in older and not blobs.is_on_disk(self.sha256):
                 del older[WHOLE]
             # A write that only adds missing copies lists the existing copies in `apart_from`.
@@ -247,9 +256,9 @@ class NewFiles:
         self._marks[piece] = file_marks.mark_for(folder.id, piece.file_name(self.sha256))
         self._marks[piece].create()
 
-    def _move(self, arrivals: _Arrivals) -> None:
-        """Rename the files on all disks in parallel, and set `folders` and `error`."""
-        if self.has_older_files or self._always_needs_marks:
+    def _mark_and_rename(self, arrivals: _Arrivals) -> None:
+        """Mark the files if needed, rename them in parallel, and set `folders` and `error`."""
+        if self.has_older_files or self._needs_marks_for_new_body:
             for piece, (folder, _) in arrivals.items():
                 self._create_mark(piece, folder)
         jobs = {
@@ -275,11 +284,12 @@ class NewFiles:
 
         A rename overwrites an older file on the same disk, but an older file on another disk has to
         be deleted. Such a file gets a mark before the block, in case of a crash. It is deleted
-        after the block, if its replacement is in place.
+        after the block, but only if its row then names another disk.
 
         Args:
             target_folders: The folder of each new file, whether or not it has been moved there yet.
         """
+        # This lock lets only one writer at a time replace files of the body.
         lock = NamedLock(body_locations.LOCK_NAME, f"files {self.sha256}")
         # Do not hold a pooled database connection while waiting for the locks.
         database.release_connections()
@@ -290,6 +300,7 @@ class NewFiles:
             older_disks = self._recorded_disks()
             for piece, folder in target_folders.items():
                 name = piece.file_name(self.sha256)
+                # This lock keeps the new file from being deleted as a spare before it has its row.
                 locks.enter_context(body_locations.BodyLock(folder, name))
                 body_locations.mark_former_copy(name, older_disks.get(piece, ""), folder.id)
             yield
@@ -327,7 +338,9 @@ def _number_copies(
     older: Mapping[Piece, str],
     copies_to_keep: Collection[Piece],
 ) -> _Arrivals:
-    """Number the arriving whole copies. A new copy replaces the older copy with the same number.
+    """Return the arriving whole copies, each under the `Piece` that it is to be stored as.
+
+    A new copy replaces the older copy with the same number. The numbers are chosen as follows:
 
     - A new copy on the device of an older copy gets that copy's number.
     - Any other new copy gets the lowest number that no new copy and none of `copies_to_keep` has.
@@ -350,9 +363,11 @@ def _number_copies(
             numbered[min(on_same_device)] = folder, path
         else:
             unnumbered.append((folder, path))
-    all_copies = (Piece(1, number) for number in count())
-    free = (piece for piece in all_copies if piece not in numbered and piece not in copies_to_keep)
-    numbered |= dict(zip(free, unnumbered, strict=False))
+    all_numbers = (Piece(1, number) for number in count())
+    free_numbers = (
+        piece for piece in all_numbers if piece not in numbered and piece not in copies_to_keep
+    )
+    numbered |= dict(zip(free_numbers, unnumbered, strict=False))
     if numbered and WHOLE not in older and WHOLE not in numbered:
         # Reads and other nodes ask for the first copy, so one of the copies must be `WHOLE`.
         numbered[WHOLE] = numbered.pop(min(numbered))
