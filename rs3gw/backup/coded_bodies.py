@@ -38,7 +38,7 @@ def own_share(
 
 def _is_ours(sha256: str) -> bool:
     plan = body_holders.current_plan()
-    holders = plan.holders(sha256, plan.pieces.node_copies if plan.pieces else 0)
+    holders = plan.holders(sha256, plan.protection.node_copies if plan.protection else 0)
     return not cluster.registered_peers() or identity.load().node_id in holders
 
 

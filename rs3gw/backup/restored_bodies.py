@@ -107,7 +107,7 @@ class RestoredBodies:
         placement_map = map_versions.MAPS.read(map_versions.PIECES)
         plan = body_holders.plan_if_alone(self._node_id, goal, placement_map)
         # This part of the plan has the erasure code and the number of copies that meet the goal.
-        redundancy = plan.pieces
+        redundancy = plan.protection
         return plan if redundancy and _has_room_for_all(redundancy) else None
 
 
@@ -226,7 +226,7 @@ class _BodyWriter:
             return [WHOLE]
         size_bytes = self._gatherer.size_bytes
         # A `k` of 1 means whole copies, which is all that a node without erasure coding can write.
-        k = write_plans.code_for(self._plan, size_bytes) if erasure_code.works() else 1
+        k = write_plans.data_piece_count_for(self._plan, size_bytes) if erasure_code.works() else 1
         # Use the planner of ordinary writes, for this node alone.
         planner = WritePlanner(
             plan=self._plan,

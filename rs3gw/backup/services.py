@@ -188,7 +188,7 @@ def _body_records(writer: Writer, needed_files: bytes) -> Iterator[bytes]:
     location_fill.finish()
     for prefix in PREFIXES:
         names = _file_names(prefix)
-        if body_holders.current_plan().pieces or any(map(_is_piece, names)):
+        if body_holders.current_plan().protection or any(map(_is_piece, names)):
             files = list(filter(pieces.is_file_name, names))
             for body in coded_bodies.own_share(prefix, files, is_needed):
                 if not _comes_from_endpoint(body[0]):

@@ -65,7 +65,7 @@ def back_up_index(**_: object) -> NextRun:
         # No backups are wanted just now, but they have not ended either. Stop updating them, and
         # leave the files on the disks.
         opening.give_up_backups()
-        opening.end()
+        opening.turn_off()
         spare_drives.keep_room(())
     # The task never goes idle, because a disk can fail without a commit that would wake the task.
     return AGAIN

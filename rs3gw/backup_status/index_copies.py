@@ -120,7 +120,7 @@ class IndexBackup:
                 f" The index was backed up to {', '.join(self.disks)} at {self.made_at:%F %T} UTC, "
                 "and a journal there has each later change."
             )
-        if is_key_on_disks():
+        if should_copy_key_to_disks():
             yield f"The theft of a drive: the node's key lies beside its index.{where}"
         else:
             yield (
@@ -240,7 +240,7 @@ def _problems(state: State, disks: list[Disk]) -> Iterator[str]:
         yield f"A backup has been due for more than {LATE_SECONDS / 60:g} minutes."
 
 
-def is_key_on_disks() -> bool:
+def should_copy_key_to_disks() -> bool:
     """Return whether the node copies its secret key to the disks that have a backup.
 
     It does so if it has generated the key itself, and its data directory is one of its disks.

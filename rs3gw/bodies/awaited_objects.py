@@ -8,14 +8,15 @@ That test alone is not safe. For example, node a accepts a PUT and stores the bo
 once, but the object reaches b's index only later, by replication. While b awaits the object, the
 body looks unused there. So the garbage collector first asks the other nodes (the *members*):
 
-1. `among`: does any member's index refer to the body?
+1. `referenced_by_members`: does any member's index refer to the body?
 2. `needed_by_backups`: if not, does any member's backup need the body's pieces?
 
 Both send the request `REFERENCED_BODIES`, which `handle_reference_request` answers. Only running
 members are asked; the module `absent_writers` deals with members that are down.
 
-Two more functions build on `among`. A write calls `expect`, so that `among` will ask about the
-write's body. A node that leaves the cluster calls `is_any_only_here`.
+Two more functions build on `referenced_by_members`. A write calls `expect`, so that
+`referenced_by_members` will ask about the write's body. A node that leaves the cluster calls
+`is_any_only_here`.
 """
 
 from collections.abc import Collection, Sequence
@@ -59,7 +60,8 @@ _NEVER_HAD_OBJECT = RegionBody.objects.filter(had_object=False).values_list("pk"
 _WITH_PIECES_OR_FURTHER_COPIES = RegionBody.objects.filter(nodes__contains="/").values_list(
     "pk", flat=True
 )
-# The two kinds of body that `among` asks the members about. Its docstring gives the reasons.
+# The two kinds of body that `referenced_by_members` asks the members about. Its docstring gives the
+# reasons.
 _MUST_ASK_BEFORE_DELETE = _NEVER_HAD_OBJECT | _WITH_PIECES_OR_FURTHER_COPIES
 
 
@@ -76,7 +78,7 @@ class BackupNeeds(NamedTuple):
     is_certain: bool
 
 
-def among(names: Collection[str]) -> set[str]:
+def referenced_by_members(names: Collection[str]) -> set[str]:
     """Return the hashes, among `names`, of the bodies that a running member's index refers to.
 
     `names` are the hashes of bodies that look unused on this node. The caller postpones the delete
@@ -108,12 +110,13 @@ def needed_by_backups(hashes: Sequence[str]) -> BackupNeeds:
     bodies in that backup; the backup is said to *hold* them. But one member's pieces cannot restore
     a body, so this node must keep its pieces too, unless their disk is nearly full.
 
-    Call `among` first, and pass only the hashes that it has not returned. A member that still has
-    the object could answer "not needed" here, and then begin a backup that includes the object.
+    Call `referenced_by_members` first, and pass only the hashes that it has not returned. A member
+    that still has the object could answer "not needed" here, and then begin a backup that includes
+    the object.
     """
     # There is a plan for pieces only if the operator has set how many disks or nodes may fail.
     # Without that setting, the cluster uses no erasure coding.
-    piece_plan = body_holders.current_plan().pieces
+    piece_plan = body_holders.current_plan().protection
     peers = body_requests.reachable_peers() if piece_plan else []
     if not peers:
         return BackupNeeds(set(), is_certain=True)
@@ -159,15 +162,16 @@ def is_any_only_here() -> bool:
     own_node_id = identity.load().node_id
     # If `nodes` is just this node's ID, the body's only file is a whole copy on this node.
     only_here = list(_NEVER_HAD_OBJECT.filter(pk__in=queued_for_delete, nodes=own_node_id))
-    return any(among(batch) for batch in body_queue.batches(only_here))
+    return any(referenced_by_members(batch) for batch in body_queue.batches(only_here))
 
 
 def expect(names: Collection[str]) -> None:
     """Record that new objects will refer to the bodies with these hashes.
 
     Code that stores or reuses files for a write calls this. It matters if a client uploads the same
-    bytes as those of a deleted object. That body has `had_object` set, so `among` would not ask
-    about it, and it could be deleted before the new object arrives. So `had_object` is cleared.
+    bytes as those of a deleted object. That body has `had_object` set, so `referenced_by_members`
+    would not ask about it, and it could be deleted before the new object arrives. So `had_object`
+    is cleared.
     """
     # Read first, so that a write of new bytes needs no transaction here.
     hashes_of_deleted_objects = [
@@ -185,7 +189,7 @@ def handle_reference_request(_: Caller, names: list[str]) -> list[str]:
 
     Each name asks one of two questions:
 
-    - A hash, from `among`, asks whether this node's index refers to the body.
+    - A hash, from `referenced_by_members`, asks whether this node's index refers to the body.
     - A piece's file name, from `needed_by_backups`, asks whether a backup here holds the body.
 
     Invalid names are ignored, and so are all names after the first 400 (`BATCH_ROWS`).

@@ -92,10 +92,10 @@ class PlanInputs:
             plan = apply_map(ranked, nodes, self.stored, factor)
             return plan if factor == self.factor else replace(plan, held_factor=factor)
         pieces = apply_goal(self.goal, nodes, ranked.given_up, self.stored_pieces, factor)
-        return replace(apply_map(ranked, nodes, self.stored, pieces.factor), pieces=pieces)
+        return replace(apply_map(ranked, nodes, self.stored, pieces.factor), protection=pieces)
 
     def piece_plan(self) -> PiecePlan:
-        """Compute the plan for the protection goal, which is `plan().pieces` if a goal is set.
+        """Compute the plan for the protection goal, which is `plan().protection` if a goal is set.
 
         Without a goal, the result describes the copies that the replication factor asks for.
         """
@@ -142,8 +142,8 @@ def plan_if_alone(node_id: str, goal: Goal, piece_map: StoredMap | None) -> Plan
 def replication_factor(plan: Plan | None = None) -> int:
     """Return how many members get a whole copy of a body; 0 for all."""
     plan = plan or current_plan()
-    if plan.pieces:
-        return plan.pieces.factor
+    if plan.protection:
+        return plan.protection.factor
     return plan.held_factor or int(settings.RS3GW_REPLICATION_FACTOR)
 
 

@@ -102,7 +102,7 @@ def modest_remote_body(entry: Entry, start: int, length: int) -> bytes | None:
         return None
     data = hot_bodies.find(sha256)
     is_worth_it = 2 * length > size_bytes and settings.RS3GW_BODY_ENDPOINT is None
-    if size_bytes >= CODED_BYTES_MIN and (plan := body_holders.current_plan().pieces):
+    if size_bytes >= CODED_BYTES_MIN and (plan := body_holders.current_plan().protection):
         is_worth_it &= plan.scheme is None
     if data is None and is_worth_it and (data := member_copies.read_modest(sha256, size_bytes)):
         hot_bodies.offer(sha256, data)

@@ -11,7 +11,7 @@ from rs3gw.storage.disks.body_locations import Body
 def groups_of(bodies: Collection[Body]) -> dict[str, holdings.Group]:
     """Return who has those of these bodies that have a coded piece."""
     large = [name for name, size_bytes in bodies if size_bytes >= CODED_BYTES_MIN]
-    if not large or body_holders.current_plan().pieces is None:
+    if not large or body_holders.current_plan().protection is None:
         return {}
     groups = copy_counts.nodes_with(large).items()
     return {name: group for name, group in groups if holdings.counts_in(group).keys() - {1}}

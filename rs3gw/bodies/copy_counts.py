@@ -137,8 +137,8 @@ def tally() -> Tally:
     plan = current_plan()
     down = frozenset(member.node_id for member in plan.members) - up
     copies = copy_tally.wanted_copies(plan, body_holders.replication_factor(plan))
-    wanted = copies, plan.pieces.node_copies if plan.pieces else 0
-    if plan.pieces and any(piece_room.lack(plan.pieces, is_coded=False)):
+    wanted = copies, plan.protection.node_copies if plan.protection else 0
+    if plan.protection and any(piece_room.lack(plan.protection, is_coded=False)):
         # With too few disks, new bodies wait in vain too.
         down |= {own}
     found = _cached_tally(own, up, down, wanted, member_tables.failed_disks())

@@ -122,12 +122,12 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
     stored_from_take = own_files.keep_reliable_files(hashes_in_take) if hashes_in_take else set()
     lacking_from_take = hashes_in_take - stored_from_take
     if caller.is_member:
-        # `from_member` adds the bodies that the placement map assigns to this node as whole copies,
-        # if this node lacks them and has room.
+        # `wants_copy_from_member` adds the bodies that the placement map assigns to this node as
+        # whole copies, if this node lacks them and has room.
         wanted = [
             sha256
             for sha256, size in size_by_hash.items()
-            if sha256 in lacking_from_take or wanted_bodies.from_member(sha256, size)
+            if sha256 in lacking_from_take or wanted_bodies.wants_copy_from_member(sha256, size)
         ]
     else:
         # Add the bodies that this region cannot read from its nodes. The timeout keeps a hanging

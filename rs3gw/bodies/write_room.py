@@ -45,7 +45,7 @@ def taker_ids() -> list[str]:
 
 def copies_needed(takers: Collection[str]) -> int:
     """Return how many members must have room; a majority if every one is to have a copy."""
-    if plan := body_holders.current_plan().pieces:
+    if plan := body_holders.current_plan().protection:
         return min(piece_room.nodes_for_write(plan), len(takers))
     return int(min(body_holders.replication_factor() or len(takers) // 2 + 1, len(takers)))
 
@@ -60,12 +60,12 @@ def require_enough(takers: Collection[str], full: set[str]) -> None:
     """Raise `RegionFull` if too few of the nodes in `takers` have room for the copies of a body."""
     if not full:
         return
-    needed, full = copies_needed(takers), set(filter(has_its_disks, full.intersection(takers)))
+    needed, full = copies_needed(takers), set(filter(has_usable_disks, full.intersection(takers)))
     if len(takers) - len(full) < needed:
         raise RegionFull.of(needed=needed, with_room=len(takers) - len(full))
 
 
-def has_its_disks(node_id: str) -> bool:
+def has_usable_disks(node_id: str) -> bool:
     """Return whether a member has working disks, and is not under maintenance.
 
     A member whose disks have failed or are being changed counts as down, and not as full.
@@ -88,6 +88,6 @@ def has_stand_ins() -> bool:
     # A restore writes files before the node has a table of members.
     if not settings.RS3GW_CLUSTER_ENABLED or not node_confirmation.is_confirmed():
         return False
-    plan = body_holders.current_plan().pieces
+    plan = body_holders.current_plan().protection
     needed = piece_room.nodes_for_write(plan) if plan else body_holders.replication_factor()
     return bool(0 < needed < len(cluster_selectors.registered_members()))

@@ -161,9 +161,14 @@ def _choose_nodes(operation: Operation, fields: dict[str, Any]) -> bool:
     if operation.command == "tasks" and _asks_older_node_for_another():
         fields["node"] = node_choice.given_node()
     elif operation.method == "GET":
-        # `lists_region` decides for a list, and `shows_each` for any other response. Each returns
-        # True to ask all nodes, or else chooses the single node and returns False.
-        return node_choice.lists_region() if operation.columns else node_answers.shows_each()
+        # `show_all_nodes_or_choose_one` decides for a list, and `shows_each` for any other
+        # response. Each returns True to ask all nodes, or else chooses the single node and returns
+        # False.
+        return (
+            node_choice.show_all_nodes_or_choose_one()
+            if operation.columns
+            else node_answers.shows_each()
+        )
     elif operation.path.startswith("/api/disks/{id}"):
         owners.choose_for_disk(fields["id"])
     else:

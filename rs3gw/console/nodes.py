@@ -237,7 +237,7 @@ def _activity_note(node: NodeInfo) -> str:
     row, plan = selectors.snapshot().rows.get(node.node_id), body_holders.current_plan()
     if node.liveness != Liveness.FAILED or row is None or not node.is_member:
         return ""
-    if plan.pieces and any(piece_room.lack(plan.pieces, [node.node_id], is_coded=True)):
+    if plan.protection and any(piece_room.lack(plan.protection, [node.node_id], is_coded=True)):
         return "The other nodes cannot take all its pieces. Start, replace or remove it."
     if node.node_id in plan.given_up:
         return "Its copies are being rebuilt on the other nodes."
@@ -305,12 +305,12 @@ def quorum_tile() -> Tile:
 
 
 def _replication_factor_tile(plan: Plan) -> Tile:
-    if plan.pieces:
-        is_unmet = any(piece_room.lack(plan.pieces, is_coded=True))
+    if plan.protection:
+        is_unmet = any(piece_room.lack(plan.protection, is_coded=True))
         goal = "for the wanted protection"
         return Tile(
             label="Large objects",
-            value=plan_texts.form(plan.pieces),
+            value=plan_texts.form(plan.protection),
             detail=f"too few disks or nodes {goal}" if is_unmet else goal,
             tone="warn" if is_unmet else "off",
         )

@@ -21,7 +21,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import operator_lines
 from rs3gw.server.broker import EmbeddedBroker
 from rs3gw.start import starting
-from rs3gw.start.core.evidence import Way
+from rs3gw.start.core.evidence import StartCommand
 
 
 @cache
@@ -39,7 +39,7 @@ def prepare() -> EmbeddedBroker | None:
     operator_lines.log_what_python_prints()
     # Under `rs3gw serve`, the main process has started the node before it forked this worker.
     if not shared_state.has_supervisor():
-        starting.start(Way.WORK)
+        starting.start(StartCommand.WORK)
     member_streams.enabled.set()
     clock_jumps.start_watching()
     live_columns.copy_from_other_processes()

@@ -20,7 +20,7 @@ from rs3gw.server import data_volume, free_memory, minio_command, runserver_comm
 from rs3gw.server.devcluster import demo_node
 from rs3gw.start import drive_layout, folders
 from rs3gw.start.core import new_nodes
-from rs3gw.start.core.evidence import Reach, Way
+from rs3gw.start.core.evidence import Reach, StartCommand
 
 if TYPE_CHECKING:
     from rs3gw.command_line.client import LocalNode
@@ -123,14 +123,14 @@ def _open_local_api(command: str, *, is_demo_shell: bool) -> LocalNode:
     data_location.detect_copy()
     if not data_location.may_be_in_use():
         try:
-            _ask_for_start(Way.COMMAND)
+            _ask_for_start(StartCommand.COMMAND)
         except Rs3gwError as error:
             raise click.ClickException(error.message) from None
         sys.stderr.write(NOT_RUNNING)
     return LocalApi(command)
 
 
-def _way_of_lower_command(args: list[str]) -> Way | None:
+def _way_of_lower_command(args: list[str]) -> StartCommand | None:
     """Return the kind of start that `join` or `backup restore` needs; None for other commands.
 
     These two commands live in packages that may not import `rs3gw.start`, so they are started here.
@@ -138,11 +138,11 @@ def _way_of_lower_command(args: list[str]) -> Way | None:
     if offline_commands.is_offline(args):
         return None
     if args[:1] == ["join"]:
-        return Way.JOIN
-    return Way.RESTORE if args[:2] == ["backup", "restore"] else None
+        return StartCommand.JOIN
+    return StartCommand.RESTORE if args[:2] == ["backup", "restore"] else None
 
 
-def _ask_for_start(way: Way) -> None:
+def _ask_for_start(way: StartCommand) -> None:
     """Load Django and run the start; raise `Rs3gwError` if the start is refused."""
     import django
     from django.apps import apps

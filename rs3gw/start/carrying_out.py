@@ -43,7 +43,7 @@ from rs3gw.common.environment import generated_key, minio_variables, rehearsal_m
 from rs3gw.common.node_confirmation import Cause
 from rs3gw.start import first_key, first_login, folders, migrating, serving_steps
 from rs3gw.start.core import report
-from rs3gw.start.core.evidence import Contents, Evidence, Tables, Way
+from rs3gw.start.core.evidence import Contents, Evidence, StartCommand, Tables
 from rs3gw.start.core.verdict import Action, Doubt, Verdict, why_unmappable
 from rs3gw.start.first_key import FirstKey
 from rs3gw.storage import clock_shards, unseen_writes
@@ -87,7 +87,7 @@ def carry_out(evidence: Evidence, verdict: Verdict, say: Say) -> Started | Next:
     `RECOVER` only restores the index. Every other start takes up to four steps:
 
     1. Prepare the data directory. The start ends here for the action `JOIN`, for `migrate`, and
-       for the other commands that run while the server is stopped (`Way.COMMAND`).
+       for the other commands that run while the server is stopped (`StartCommand.COMMAND`).
     2. Create or migrate the tables. The start ends here for the action `UPGRADE`.
     3. Open the node.
     4. Create the first admin and S3 access key, if the command `initialises` (`serve --init` does).
@@ -96,7 +96,7 @@ def carry_out(evidence: Evidence, verdict: Verdict, say: Say) -> Started | Next:
         `Started` if the start is finished, or else what the caller must do next.
     """
     command, action = evidence.way, verdict.action
-    if command is Way.RESTORE:
+    if command is StartCommand.RESTORE:
         return Started(action=action)
     if action is Action.RECOVER:
         # A failure causes no loop: `starting` sees to it that the next verdict is not `RECOVER`.
@@ -119,7 +119,7 @@ def carry_out(evidence: Evidence, verdict: Verdict, say: Say) -> Started | Next:
     if verdict.doubt and not evidence.is_new:
         # A new node is marked later, in `_open_node`, once it has an identity.
         _mark_unconfirmed(verdict.doubt)
-    if action is Action.JOIN or command in {Way.MIGRATE, Way.COMMAND}:
+    if action is Action.JOIN or command in {StartCommand.MIGRATE, StartCommand.COMMAND}:
         return Started(action=action)
 
     # Step 2: create or migrate the tables. Missing tables count as `OLDER` too.
@@ -163,7 +163,7 @@ def _try_set_up_data_directory(evidence: Evidence, action: Action, say: Say) -> 
     data_dir = settings.RS3GW_DATA_DIR
     # `is_named` means that RS3GW_DATABASE_URL is set. `migrate` then needs the data directory only
     # if the database's file is in it.
-    if evidence.way is Way.MIGRATE and evidence.database.is_named:
+    if evidence.way is StartCommand.MIGRATE and evidence.database.is_named:
         if Path(connection.settings_dict["NAME"]).is_relative_to(data_dir):
             make_data_directory()
         return True
@@ -177,7 +177,7 @@ def _try_set_up_data_directory(evidence: Evidence, action: Action, say: Say) -> 
         from rs3gw.importing.minio import volume_import, volume_survey
 
         # Both calls raise an error if objects would be left out, or if their copy does not fit.
-        survey = volume_import.look_first(say)
+        survey = volume_import.survey_for_first_takeover(say)
         volume_survey.parity_that_fits(survey)
     # `RS3GW_LACKS_KEY` means that no secret key was configured or stored, so this process has made
     # up a random key. Store that key. `store` returns the key that is in the file afterwards.
@@ -285,7 +285,7 @@ def _separate_from_original_if_unconfirmed() -> None:
     if _is_database_in_data_directory():
         # Stop numbering the database's changes for the journal. A database at change 90 is known to
         # be outdated if the disks' journal is at 100, but ten new changes would hide that.
-        opening.end()
+        opening.turn_off()
         # Give a copied node its own writer ID. In a cluster of several nodes this does nothing: the
         # node asks the other members later whether it needs a new ID.
         confirming.renew_shared_writer_id()

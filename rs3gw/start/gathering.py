@@ -49,8 +49,8 @@ from rs3gw.start.core.evidence import (
     History,
     Peers,
     Settings,
+    StartCommand,
     Tables,
-    Way,
 )
 from rs3gw.storage.core.disk_states import DiskUse
 from rs3gw.storage.disks import disk_list, disk_stamps
@@ -63,12 +63,12 @@ CLUSTER_ADDRESSES = ("RS3GW_CLUSTER_SEED_NODES", "RS3GW_CLUSTER_ADVERTISE_ADDR")
 BITNAMI_VOLUME = Path("/bitnami/minio/data")
 
 
-def gather(way: Way) -> Evidence:
+def gather(way: StartCommand) -> Evidence:
     """Return all the evidence for a start by the command `way`, such as `serve`."""
     return add_database(read_files(way))
 
 
-def read_files(way: Way) -> Evidence:
+def read_files(way: StartCommand) -> Evidence:
     """Return the evidence from folders and settings, without using the database or a thread.
 
     The database's `contents` are `UNKNOWN` until `add_database` has opened it. If the data
@@ -106,7 +106,7 @@ def add_database(evidence: Evidence) -> Evidence:
     reason goes into `database.problem`. The evidence is returned unchanged for a restore or a join,
     or if the data directory or the node's identity cannot be used.
     """
-    is_restore_or_join = evidence.way in {Way.RESTORE, Way.JOIN}
+    is_restore_or_join = evidence.way in {StartCommand.RESTORE, StartCommand.JOIN}
     if is_restore_or_join or evidence.data_dir.is_unknown or evidence.settings.name_problem:
         return evidence
     try:

@@ -27,7 +27,7 @@ from rs3gw.bodies import copy_counts
 from rs3gw.common.crypto import keyring
 from rs3gw.common.errors import SettingError
 from rs3gw.start import database_checks, first_buckets
-from rs3gw.start.core.evidence import Way
+from rs3gw.start.core.evidence import StartCommand
 from rs3gw.storage.core import erasure_code
 from rs3gw.storage.disks import abandoned_files, location_fill, s3_bodies, unused_bodies
 from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused
@@ -54,7 +54,7 @@ def prepare() -> None:
     unused_bodies.create_lock_file()
 
 
-def begin(way: Way, say: Callable[[str], None]) -> None:
+def begin(way: StartCommand, say: Callable[[str], None]) -> None:
     """Start the node's work after its ports have opened.
 
     This sets up new drives or takes over MinIO's drives, starts to join the cluster, and creates
@@ -67,7 +67,7 @@ def begin(way: Way, say: Callable[[str], None]) -> None:
         say: Shows one line to the operator.
     """
     # `SERVE_DRIVES` is the command `rs3gw server` with several drives.
-    if way is Way.SERVE_DRIVES or settings.RS3GW_MINIO_DRIVES:
+    if way is StartCommand.SERVE_DRIVES or settings.RS3GW_MINIO_DRIVES:
         _prepare_drives(say)
     # The cleanup of leftover files needs to know for how long, without a break, this node has seen
     # all writes wait for a majority of the nodes. The downtime was a break, so the period restarts.
@@ -125,7 +125,7 @@ def _prepare_drives(say: Callable[[str], None]) -> None:
         _protect_new_node(say, disks=None)
     # This many drives are to have a backup of the index. The node may copy its secret key to them.
     backup_drive_count = index_copies.wanted_count()
-    if backup_drive_count > 0 and index_copies.is_key_on_disks():
+    if backup_drive_count > 0 and index_copies.should_copy_key_to_disks():
         say(
             "The node's key lies on its drives, so whoever has them can read all objects and "
             "secrets. To keep it elsewhere, see docs/guide/recover-from-disks.md."

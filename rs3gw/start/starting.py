@@ -1,7 +1,8 @@
 """Starts a node: examines its folders and database, then decides and acts on the findings.
 
 Every `rs3gw` command that needs a node calls `start`. The argument `way` says which command that
-is, such as `Way.SERVE` or `Way.MIGRATE`; `way.serves` is true for those that run the server.
+is, such as `StartCommand.SERVE` or `StartCommand.MIGRATE`; `way.serves` is true for those that run
+the server.
 
 A start goes through *rounds* of three steps:
 
@@ -31,7 +32,7 @@ from rs3gw.common.environment import join_grant, silent_drives
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.start import carrying_out, database_checks, folder_locks, gathering
 from rs3gw.start.carrying_out import Say, Started
-from rs3gw.start.core.evidence import Evidence, Peers, Reach, Way
+from rs3gw.start.core.evidence import Evidence, Peers, Reach, StartCommand
 from rs3gw.start.core.verdict import Action, Verdict, decide
 from rs3gw.storage.core.erasure_code import CodeBroken
 
@@ -61,7 +62,7 @@ def _run_here[Result](work: Callable[[], Result]) -> Result:
     return work()
 
 
-def start(way: Way, say: Say = logger.info, run: Runner = _run_here) -> Started:
+def start(way: StartCommand, say: Say = logger.info, run: Runner = _run_here) -> Started:
     """Gather the evidence, get the verdict, and carry the verdict out.
 
     The server and `backup restore` keep the node's folders locked when this function returns.
@@ -90,12 +91,12 @@ def start(way: Way, say: Say = logger.info, run: Runner = _run_here) -> Started:
             "drive of its folder. This shows the state of all its stores:\n  rs3gw check"
         ) from error
     finally:
-        keeps_locks = way.serves or way is Way.RESTORE
+        keeps_locks = way.serves or way is StartCommand.RESTORE
         if not keeps_locks:
             folder_locks.release_all()
 
 
-def _start(way: Way, say: Say, run: Runner) -> Started:
+def _start(way: StartCommand, say: Say, run: Runner) -> Started:
     """Run rounds until the node has started; refuse the start after `ROUNDS_MAX` rounds."""
     for _ in range(ROUNDS_MAX):
         # Release the previous round's locks, or the evidence might show them as another node's.
@@ -114,16 +115,16 @@ def _start(way: Way, say: Say, run: Runner) -> Started:
         # The outcome asks for another round, as after an upgrade or a failed recovery.
         if verdict.action is Action.RECOVER:
             # The recovery has failed, or the process would have restarted above. Only the command
-            # `rs3gw server` recovers automatically. `Way.CREATE_AND_SERVE`, the way of
+            # `rs3gw server` recovers automatically. `StartCommand.CREATE_AND_SERVE`, the way of
             # `rs3gw serve --init`, does not, so the next round will not try again.
-            way = Way.CREATE_AND_SERVE
+            way = StartCommand.CREATE_AND_SERVE
     raise StartRefused(
         "The folders of this node cannot all be locked. Another process may keep starting on them, "
         "or two of their paths may lead to one folder. This shows them:\n  rs3gw check"
     )
 
 
-def _wait_for_verdict(way: Way, say: Say, run: Runner) -> tuple[Evidence, Verdict]:
+def _wait_for_verdict(way: StartCommand, say: Say, run: Runner) -> tuple[Evidence, Verdict]:
     """Gather evidence until the verdict is no longer to wait, and return evidence and verdict.
 
     A server waits, for example, while another process has locked its folders. Without a wait, the
@@ -193,14 +194,14 @@ def _lock_folders_if_needed(evidence: Evidence) -> bool:
     folder since the evidence was gathered, so the caller must gather the evidence again.
     """
     way, data_dir = evidence.way, evidence.data_dir
-    needs_locks = way.serves or way in {Way.INITIALISE, Way.RESTORE}
+    needs_locks = way.serves or way in {StartCommand.INITIALISE, StartCommand.RESTORE}
     if not needs_locks:
         return True
     if data_dir.holder:
         # The node is running already. The verdict has allowed this command to run beside it, as
         # `init-node` may, so the command goes on without locks.
         return True
-    is_restore = way is Way.RESTORE
+    is_restore = way is StartCommand.RESTORE
     if not is_restore:
         carrying_out.make_data_directory()
     # `is_new` means that the data directory contains no node yet. A restore then locks only the

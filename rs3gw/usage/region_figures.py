@@ -97,7 +97,7 @@ def storage_figures(room: RoomLeft | None = None) -> StorageFigures:
     heard = {own_id, *(peer.node_id for peer in peers)} - {one.node_id for one in silent}
     fresh = [answers[node_id].figures for node_id in heard]
     growth = room_left.growth_bytes_per_day()
-    plan = body_holders.current_plan().pieces
+    plan = body_holders.current_plan().protection
     return StorageFigures(
         **_totals.get(),
         free_bytes=room.free_bytes,

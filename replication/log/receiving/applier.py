@@ -398,7 +398,9 @@ def _check_bodies(
         elif body_reads.is_inline(size_bytes):
             is_missing = not body_reads.has_body(sha256)
         else:
-            is_missing = not batch.are_placed and wanted_bodies.from_member(sha256, size_bytes)
+            is_missing = not batch.are_placed and wanted_bodies.wants_copy_from_member(
+                sha256, size_bytes
+            )
         if not is_missing:
             continue
         code = _obsolete_code(event)

@@ -115,7 +115,8 @@ def _choose_stream(lane: Lane, parcel: OutgoingEvent, small_bytes_max: int) -> s
         wanted = [
             (name, size)
             for name, size in wanted
-            if planners.code_for(size) > 1 or lane.destination in body_holders.holder_ids(name)
+            if planners.data_piece_count_for(size) > 1
+            or lane.destination in body_holders.holder_ids(name)
         ]
     sizes = [size for _, size in wanted]
     if max(sizes, default=0) > throttling.BATCH_BYTES_MIN:

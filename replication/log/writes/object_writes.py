@@ -398,7 +398,7 @@ def delete_objects(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> None:
         else:
             ordered_keys.append(delete.key)
     orders = write_order.fetch_earlier_writes_of_keys(bucket, ordered_keys)
-    checks = {key: order.is_kept_by for key, order in orders.items()}
+    checks = {key: order.follows_earlier_writes for key, order in orders.items()}
     sent = []
     for shard, some in by_shard.items():
         done = short_transactions.run_in_batches(some, partial(_store_deletes, bucket, shard))
@@ -582,7 +582,11 @@ def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
             _tell_keepers_of_pieces(stored, event)
         return stored
     # A claim fetches the earlier writes from a majority itself.
-    is_in_order = None if is_exclusive else write_order.fetch_earlier_writes(bucket, key).is_kept_by
+    is_in_order = (
+        None
+        if is_exclusive
+        else write_order.fetch_earlier_writes(bucket, key).follows_earlier_writes
+    )
     with key_claims.lock_key(bucket, key) if is_exclusive else nullcontext():
         write_modes.require_not_closed_by_leave()
         stored, event = commit.run(change, may_wait=True)

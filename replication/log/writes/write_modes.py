@@ -75,7 +75,7 @@ def need_of(mode: ReplicationMode) -> Need:
     return Need(
         rule=copy_rule(mode, current_layout()),
         reachable=reachable_member_ids(),
-        waits=mode != ReplicationMode.ASYNCHRONOUS,
+        is_synchronous=mode != ReplicationMode.ASYNCHRONOUS,
     )
 
 

@@ -15,7 +15,7 @@ calls this module twice:
 
 1. Before the write, `fetch_earlier_writes` fetches the key's writes and returns a `WriteOrder`.
 2. After the write, if a member reports that another version of the key may win there,
-   `WriteOrder.is_kept_by` checks whether step 1 has missed an earlier write.
+   `WriteOrder.follows_earlier_writes` checks whether step 1 has missed an earlier write.
 
 Both steps apply to the write modes `quorum` and `sync`, in which a majority or all of the members
 must confirm a write. A write in the mode `async` only calls `fetch_promised_writes`.
@@ -56,7 +56,7 @@ class WriteOrder:
     bucket: Bucket
     evidence: Evidence
 
-    def is_kept_by(self, event: ReplicationEvent) -> bool:
+    def follows_earlier_writes(self, event: ReplicationEvent) -> bool:
         """Return whether the write `event` certainly keeps the order of acknowledged writes.
 
         A *rival* is a write that wins over `event`, although neither write has seen the other. That
@@ -155,7 +155,7 @@ def _fetch_from_majority(bucket: Bucket, key: str) -> Evidence:
 
 
 def _rivals_in_region(bucket: Bucket, event: ReplicationEvent) -> list[Entry]:
-    """Return the rivals of `event` (see `is_kept_by`) that were written in this region."""
+    """Return the rivals of `event` (see `follows_earlier_writes`) written in this region."""
     current_bucket = selectors.find_bucket(bucket.name) or bucket
     # Concurrent writes leave several values (`Sibling`s) of a key. Read the values that can win.
     stored_values = key_heads.read_heads(current_bucket.pk, event.key, [event.version_id])

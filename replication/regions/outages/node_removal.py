@@ -191,11 +191,13 @@ def _protection_effect(before: Plan, after: Plan) -> Effect | None:
 
     `before` and `after` are placement maps. The result is None if the region uses no erasure code.
     """
-    if before.pieces is None or after.pieces is None:
+    if before.protection is None or after.protection is None:
         return None
-    wanted = plan_texts.failures(before.pieces)
-    then = region_answers.expected_text(after.pieces)
-    if region_answers.expected_margin(after.pieces) != failure_margins.wanted(before.pieces):
+    wanted = plan_texts.failures(before.protection)
+    then = region_answers.expected_text(after.protection)
+    if region_answers.expected_margin(after.protection) != failure_margins.wanted(
+        before.protection
+    ):
         return Effect("warn", f"Objects are then not protected against {wanted}: {then}.")
     return Effect("ok", f"The other nodes have enough disks to survive {wanted}.")
 

@@ -31,8 +31,8 @@ from rs3gw.bodies.core.schemes import Machine
 # A change that costs space must leave room for the stored data to grow by 25%. But this rule never
 # demands more than 90% of the capacity before the change, so that a nearly full region may still
 # make a change that costs little space. `needed_bytes` has examples.
-GROWTH_SHARE = 0.25
-KEPT_SHARE = 0.9
+GROWTH_FRACTION = 0.25
+FILL_FRACTION_MAX = 0.9
 # Before a conversion to an erasure code begins, each node needs free space for its pieces of this
 # many large bodies. A node may receive pieces of several bodies in a row without having old files
 # of them to delete, and the conversion would stall if the node filled up. A much larger number
@@ -103,12 +103,12 @@ def needed_bytes(stored_bytes: int, room_before_bytes: int) -> int:
     """Return the capacity that a change must leave: the stored bytes, plus room to grow.
 
     For example, with a capacity of 100 TB before the change, 40 TB of bodies need 50 TB afterwards,
-    80 TB need only 90 TB (`KEPT_SHARE`), and 95 TB need just their own 95 TB.
+    80 TB need only 90 TB (`FILL_FRACTION_MAX`), and 95 TB need just their own 95 TB.
 
     Args:
         room_before_bytes: The region's capacity without the change.
     """
-    with_growth = min((1 + GROWTH_SHARE) * stored_bytes, KEPT_SHARE * room_before_bytes)
+    with_growth = min((1 + GROWTH_FRACTION) * stored_bytes, FILL_FRACTION_MAX * room_before_bytes)
     return max(stored_bytes, int(with_growth))
 
 

@@ -18,7 +18,7 @@ class File(NamedTuple):
 
 def files_of(plan: Plan, shard: int, *, is_large: bool) -> list[File]:
     """Return the files of a body in its final form."""
-    pieces, prefix = plan.pieces, f"{shard:03x}"
+    pieces, prefix = plan.protection, f"{shard:03x}"
     assert pieces is not None
     if is_large and pieces.scheme:
         slots = enumerate(pieces.slots(prefix))

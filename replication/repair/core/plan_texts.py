@@ -37,9 +37,9 @@ def lack(plan: PiecePlan, disks: int, nodes: int) -> str:
 
 def unmet(plan: Plan) -> tuple[str, ...]:
     """Say why the machines that work cannot give the goal in any form."""
-    assert plan.pieces is not None
-    text = lack(plan.pieces, *piece_room.lack(plan.pieces, is_coded=False))
-    return (text,) if text else violations(plan, plan.pieces.node_copies)
+    assert plan.protection is not None
+    text = lack(plan.protection, *piece_room.lack(plan.protection, is_coded=False))
+    return (text,) if text else violations(plan, plan.protection.node_copies)
 
 
 def change(before: PiecePlan, after: PiecePlan) -> str:

@@ -149,7 +149,7 @@ def writable_bytes(facts: RoomFacts) -> int | None:
     portions = {name: _portion_of(facts, name, takers) for name in takers if name in facts.spaces}
     rooms = {name: space.room for name, space in portions.items()}
     has_unlimited_node = UNLIMITED in rooms.values()
-    piece_plan = facts.plan.pieces
+    piece_plan = facts.plan.protection
     room_bytes: int | None
     if piece_plan and piece_plan.machines and not has_unlimited_node:
         # The region has a protection goal, and the space of all takers is known.
@@ -269,7 +269,7 @@ def _detail(facts: RoomFacts, free_bytes: int | None, disk_free_bytes: int | Non
         return "" if facts.unreported_nodes else "Objects are stored at an S3 endpoint."
     copies = wanted_copies(facts.plan, facts.replication_factor)
     protection_clause = f", with {copies} copies of each object" if copies > 1 else ""
-    if facts.plan.pieces and facts.plan.pieces.scheme:
+    if facts.plan.protection and facts.plan.protection.scheme:
         # A `scheme` is an erasure code, so large objects are stored as pieces.
         protection_clause = ", with all copies or pieces"
     is_shared = any(facts.sharing.neighbours_of(name) for name in facts.spaces)

@@ -88,7 +88,9 @@ def _start_regular(view: View) -> None:
     _take_up_leftovers(job)
     # Bodies that are in the queue stay with their jobs.
     queued = HealingItem.objects.filter(sha256__in=names).values_list("sha256", flat=True)
-    recording.look_at(dict.fromkeys(set(names).difference(queued), job), view, requested=Step.STAT)
+    recording.count_and_queue(
+        dict.fromkeys(set(names).difference(queued), job), view, requested=Step.STAT
+    )
 
 
 def _take_up_leftovers(job: int) -> None:

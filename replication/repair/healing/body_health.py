@@ -99,7 +99,7 @@ def summary() -> Summary:
         queued = _long_queue.get()
     damaged, damaged_entries = database.fetch_all(_DAMAGED, ())[0]
     return Summary(
-        violations=plan_texts.unmet(plan) if plan.pieces else current_violations(),
+        violations=plan_texts.unmet(plan) if plan.protection else current_violations(),
         withheld=plan.withheld,
         given_up=plan.given_up,
         missing=Load(queued.missing, queued.missing_bytes),
@@ -114,7 +114,7 @@ def summary() -> Summary:
 def _count_queue(items_max: int = 2**62) -> _Queued:
     wanted = wanted_copies(current_plan(), body_holders.replication_factor())
     with_goal = _IS_PIECE_REPAIR.format(copies=min(wanted, body_queue.COPIES_MAX))
-    query = _QUEUED.format(is_repair=with_goal if current_plan().pieces else _IS_REPAIR)
+    query = _QUEUED.format(is_repair=with_goal if current_plan().protection else _IS_REPAIR)
     row = database.fetch_all(query, (wanted, body_queue.ATTEMPTS_MAX, items_max))[0]
     return _Queued(*(int(value or 0) for value in row))
 

@@ -115,13 +115,13 @@ def drain(name: str, *, limit_bytes_per_second: int = 0, author: str = "") -> He
 
 def preview_drain(disk_id: str) -> RoomCheck | None:
     """Return what a drain means for the protection goal; None if that is not concerned."""
-    plan = current_plan().pieces
+    plan = current_plan().protection
     return goal_checks.without_disk(plan, disk_id) if plan and disk_list.find(disk_id) else None
 
 
 def remove(name: str) -> None:
     """Give up a drained or failed disk; raises `DiskError` if its pieces have nowhere to go."""
-    disk, plan = disk_changes.named(name), current_plan().pieces
+    disk, plan = disk_changes.named(name), current_plan().protection
     if plan and not disk.is_working and body_locations.bodies_on(disk.id, limit=1):
         check = goal_checks.check(plan)
         if not check.fits:

@@ -144,7 +144,7 @@ def _update_emptying(job: HealingJob) -> None:
         result = ""
         if is_counted and not is_refill:
             disk_list.update_disk(job.disk, use=DiskUse.DRAINED)
-    elif folder.disk and (plan := body_holders.current_plan().pieces):
+    elif folder.disk and (plan := body_holders.current_plan().protection):
         problem = _problem_with_goal(job, plan, left) if is_counted else job.last_error
         _save(job, phase=RETRYING if problem else 0, last_error=problem)
     else:
@@ -210,7 +210,7 @@ def _update_spread(job: HealingJob, view: View) -> None:
     contents = {disk.id: body_locations.contents_of(disk.id) for disk in disks}
     stored = {name: one.size_bytes for name, one in contents.items()}
     most_bytes = math.inf
-    if view.plan.pieces:
+    if view.plan.protection:
         most_bytes = copy_tally.bytes_on(copy_counts.groups(), view.region.own, files_max=1)
     owed = bytes_to_move(disks, stored, job.disk, most_bytes)
     if not job.cursor:
@@ -246,7 +246,9 @@ def _queue_moves(
         if size_bytes <= 2 * owed_bytes and pieces.hash_of(name) not in skipped:
             chosen.append(name)
             owed_bytes -= size_bytes
-    recording.look_at(dict.fromkeys(chosen, job.pk), view, requested=Step.MOVE, disk=disk_id)
+    recording.count_and_queue(
+        dict.fromkeys(chosen, job.pk), view, requested=Step.MOVE, disk=disk_id
+    )
     # What is owed may be too little for any file.
     has_more = len(page) == limit and min(size for _, size in page) <= 2 * owed_bytes
     return (page[-1][0], owed_bytes) if has_more else (after, 0)

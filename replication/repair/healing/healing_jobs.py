@@ -76,7 +76,7 @@ def _job_for_map(view: View, share: float, given_up: list[str]) -> int:
     total = copy_counts.total()
     load = Load(round(share * total.bodies), round(share * total.size_bytes))
     kind, reason = JobKind.AUDIT, "the nodes that store objects have changed"
-    if view.plan.pieces:
+    if view.plan.protection:
         reason = "the protection, the nodes or their disks have changed"
     if given_up:
         kind, reason = JobKind.REBUILD, f"{', '.join(given_up)} failed and did not come back"

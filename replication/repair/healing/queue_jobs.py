@@ -71,7 +71,7 @@ def needs_repair_job(items: Sequence[HealingItem]) -> bool:
     """Return whether these are fetches without a job, other than first attempts at new writes."""
     if (items[0].kind, items[0].job) != (ItemKind.FETCH, NO_JOB):
         return False
-    if body_holders.current_plan().pieces and items[0].disk in ("", coding.WORKER):
+    if body_holders.current_plan().protection and items[0].disk in ("", coding.WORKER):
         rows = HealingItem.objects.filter(pk__in=[item.pk for item in items])
         return items[0].disk == coding.WORKER and _without_coding(rows).exists()
     new = RegionBody.objects.filter(was_protected=False, since_ms__gt=clock.now_ms() - OLDER_MS)
@@ -81,7 +81,7 @@ def needs_repair_job(items: Sequence[HealingItem]) -> bool:
 
 def _without_coding(items: QuerySet[HealingItem]) -> QuerySet[HealingItem]:
     """Keep the items of bodies that are damaged, or have lost protection that they had."""
-    plan = body_holders.current_plan().pieces
+    plan = body_holders.current_plan().protection
     if plan is None:
         return items
     had_all = Exists(RegionBody.objects.filter(pk=OuterRef("sha256"), was_protected=True))

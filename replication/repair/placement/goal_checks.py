@@ -78,7 +78,9 @@ def check(plan: PiecePlan, down: Collection[str] = (), *, disk_id: str = "") -> 
         return RoomCheck(total_bytes, 0, False, lack)
     if not total_bytes:
         return RoomCheck()
-    room_bytes = piece_room.storable_bytes(plan, plan_room.usable(plan, down, disk_id), share)
+    room_bytes = piece_room.storable_bytes(
+        plan, plan_room.drive_capacities(plan, down, disk_id), share
+    )
     fits, room = total_bytes <= room_bytes, format_bytes(room_bytes)
     room = "them" if room_bytes > UNLIMITED.free_bytes // 16 else room
     verdict = f"and there is room for {room}" if fits else f"but there is room for only {room}"

@@ -105,9 +105,9 @@ def _offered_plan() -> Plan | None:
 
 
 def _capacity(plan: Plan) -> int | None:
-    if plan.pieces and plan.pieces.scheme:
+    if plan.protection and plan.protection.scheme:
         # Pieces are placed by size under either map.
-        return piece_room.storable_bytes(plan.pieces, plan.pieces.machines, large_share=1)
+        return piece_room.storable_bytes(plan.protection, plan.protection.machines, large_share=1)
     sizes = tuple((node.node_id, node.size_bytes) for node in cluster.members())
     return _capacity_of(plan, sizes, body_holders.replication_factor())
 

@@ -40,7 +40,7 @@ def preview(plan: Plan | None = None) -> Preview:
     now, factor = current_plan(), body_holders.replication_factor()
     after = plan or now
     shards = shard_loads()
-    if now.pieces and after.pieces:
+    if now.protection and after.protection:
         share = copy_counts.large_share()
         return Preview(
             before=piece_loads.load_by_member(shards, now, share),
@@ -73,7 +73,7 @@ def plan_with_weight(node_id: str, *, weight: float) -> Plan:
 
 def plan_without(node_id: str) -> Plan:
     """Return the placement plan that the region would have without a node."""
-    if current_plan().pieces is None:
+    if current_plan().protection is None:
         return core.without_member(current_plan(), node_id)
     return inputs_without(node_id).plan()
 
@@ -87,7 +87,7 @@ def inputs_without(node_id: str) -> PlanInputs:
 
 def shares_of(plan: Plan) -> Mapping[str, float]:
     """Return the bytes that each member holds for each byte of all bodies."""
-    if plan.pieces:
+    if plan.protection:
         return _shares_of_pieces(plan, round(copy_counts.large_share(), 2))
     return _shares_of_copies(plan, body_holders.replication_factor(plan))
 
@@ -150,7 +150,7 @@ def _total_by_usage() -> Load:
     rooms = [room_of(member.node_id) for member in current_plan().members]
     if rooms and UNLIMITED not in rooms:
         copies = min(body_holders.replication_factor() or len(rooms), len(rooms))
-        plan = current_plan().pieces
+        plan = current_plan().protection
         cost = plan.scheme.cost if plan and plan.scheme else copies
         size_bytes = min(size_bytes, sum(r.total_bytes - r.free_bytes for r in rooms) // cost)
     return Load(versions, size_bytes)

@@ -49,7 +49,7 @@ USABLE_SHARE = 1 - CLIENT_SHARE - RESERVE_FRACTION
 NewRooms = Mapping[str, Room] | None
 
 
-def stored() -> Stored:
+def stored_body_totals() -> Stored:
     """Return the number and total size of the stored bodies, separately for small and large bodies.
 
     The totals are per *group*: all bodies that have the same copies or pieces on the same nodes.
@@ -72,7 +72,7 @@ def lack_of_room(
         rooms: The space of nodes that are about to join, by their names.
         disk_id: A disk of this node that is to be drained, and so does not count; "" for none.
     """
-    plan, stored_bodies = after.piece_plan(), stored()
+    plan, stored_bodies = after.piece_plan(), stored_body_totals()
     large_bytes_fraction = copy_counts.large_share()
     needed_bytes = stored_bytes = move_previews.total_load().size_bytes
     if not stored_bytes:
@@ -85,8 +85,8 @@ def lack_of_room(
     # Second, all bodies must fit once the change is complete.
     # `to_write` counts the copies and pieces that the change must create, and not just move.
     if before and stored_bodies.to_write(plan).bodies > 0:
-        # Such a change must also leave room for the data to grow by `change_room.GROWTH_SHARE`, or
-        # by less if the cluster is nearly full even without the change.
+        # Such a change must also leave room for the data to grow by `change_room.GROWTH_FRACTION`,
+        # or by less if the cluster is nearly full even without the change.
         needed_bytes = change_room.needed_bytes(
             stored_bytes, _cluster_capacity_bytes(before, rooms)
         )
@@ -141,7 +141,7 @@ def spare_bytes() -> int:
 def nodes_too_full_to_begin(inputs: PlanInputs) -> list[str]:
     """Return the nodes that are too full to hold a body's old and new files at once."""
     return change_room.nodes_too_full_to_begin(
-        inputs.piece_plan(), _measure_space(inputs), stored()
+        inputs.piece_plan(), _measure_space(inputs), stored_body_totals()
     )
 
 
@@ -174,7 +174,7 @@ def _measure_space(
     }
     own_drive_rooms = member_room.own_devices().values()
     free_on_own_drives = [free_for_new_files(room) for room in own_drive_rooms]
-    capacities = usable(plan, down=(), disk_id=drained_disk_id, new=joining_rooms)
+    capacities = drive_capacities(plan, down=(), disk_id=drained_disk_id, new=joining_rooms)
     return Space(
         # The capacity of each drive, which decides whether all bodies fit in the end.
         usable=[_without_leftover_files(machine, planned_k) for machine in capacities],
@@ -243,7 +243,7 @@ def _rooms_by_node(plan: PiecePlan, joining_rooms: NewRooms) -> dict[str, Room]:
     return rooms
 
 
-def usable(
+def drive_capacities(
     plan: PiecePlan, down: Collection[str], disk_id: str, new: NewRooms = None
 ) -> list[Machine]:
     """Return each node with the capacity of each of its drives.

@@ -18,7 +18,7 @@ from rs3gw.storage.core.pieces import Piece
 
 def room_after(node_id: str, *, is_leave: bool = False) -> RoomCheck:
     """Like `room_without`, for a node that goes for good: then the scheme may change."""
-    if plan := current_plan().pieces:
+    if plan := current_plan().protection:
         return goal_checks.without_node(plan, node_id, is_leave=is_leave)
     return room_without([node_id], is_leave=is_leave)
 
@@ -29,7 +29,7 @@ def room_without(node_ids: Collection[str], *, is_leave: bool = False) -> RoomCh
     Args:
         is_leave: Whether the nodes hand their bodies over. Otherwise what only they have is lost.
     """
-    if plan := current_plan().pieces:
+    if plan := current_plan().protection:
         has_rebuild = node_ids and piece_room.working(plan, node_ids)
         return goal_checks.check(plan, node_ids) if has_rebuild else RoomCheck()
     groups = estimated_groups() if copy_counts.coverage().incomplete else copy_counts.groups()
@@ -46,7 +46,7 @@ def room_without(node_ids: Collection[str], *, is_leave: bool = False) -> RoomCh
 
 def room_for_rebuild() -> RoomCheck:
     """Return whether the copies that are missing now will fit."""
-    if plan := current_plan().pieces:
+    if plan := current_plan().protection:
         tally, lacks_disks = copy_counts.tally(), any(piece_room.lack(plan, is_coded=True))
         has_rebuild = tally.is_counted and tally.short.bodies and not lacks_disks
         return goal_checks.check(plan) if has_rebuild else RoomCheck()
@@ -63,7 +63,7 @@ def room_for_rebuild() -> RoomCheck:
 
 def require_room_to_leave(node_id: str) -> None:
     check = room_after(node_id, is_leave=True)
-    if not check.fits and current_plan().pieces:
+    if not check.fits and current_plan().protection:
         raise ClusterConflict(f"{node_id} cannot leave. {check.sentence} {plan_texts.CURE}")
     if not check.fits:
         raise ClusterConflict(
@@ -87,7 +87,7 @@ def estimated_groups() -> dict[frozenset[str], Load]:
     plan, groups = current_plan(), dict[frozenset[str], Load]()
     for shard, load in move_previews.shard_loads().items():
         nodes = frozenset(plan.holders(f"{shard:03x}", body_holders.replication_factor()))
-        if plan.pieces:
+        if plan.protection:
             files = piece_loads.files_of(plan, shard, is_large=True)
             # Each piece is taken to be on a disk of its own.
             held = {

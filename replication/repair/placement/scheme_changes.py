@@ -48,7 +48,7 @@ def decide(present: PlanInputs) -> PlanInputs:
     if present.admitted is None:
         # The map has no record of admitted nodes yet.
         return _first_decision(present)
-    full_change = wanted(present)
+    full_change = plan_full_change(present)
     if not is_change(present, full_change):
         # The protection and the scheme stay the same, so new nodes are admitted without a check.
         return full_change
@@ -79,7 +79,7 @@ def for_goal(goal: Goal) -> PlanInputs:
     if present.admitted is None:
         # The region has made no first decision yet, so no node waits and no factor is held back.
         return present
-    full_change = wanted(present)
+    full_change = plan_full_change(present)
     if plan_room.nodes_too_full_to_begin(full_change):
         # Rewriting an object needs room for its old and its new files at once, which a node lacks.
         # With fewer nodes or a lower factor, the full node can give its copies to the others first.
@@ -91,7 +91,7 @@ def for_goal(goal: Goal) -> PlanInputs:
     return next(fitting, _unchanged(present).with_best_scheme())
 
 
-def wanted(present: PlanInputs) -> PlanInputs:
+def plan_full_change(present: PlanInputs) -> PlanInputs:
     """Return the full change, without checking whether it fits.
 
     The result admits all nodes, and has the configured factor and the best scheme for these nodes.
@@ -184,7 +184,7 @@ def _first_decision(present: PlanInputs) -> PlanInputs:
     """
     if copy_counts.total().size_bytes < CHECKED_BYTES_MIN:
         return present
-    full_change = wanted(present)
+    full_change = plan_full_change(present)
     scheme_in_use, best_scheme = present.stored_pieces.scheme, full_change.stored_pieces.scheme
     if scheme_in_use is not None and scheme_in_use != best_scheme:
         # The upgrade itself calls for another scheme, as when it finds that two of a node's disks
@@ -232,7 +232,7 @@ def _fallbacks_that_fit(stuck: PlanInputs) -> Iterator[PlanInputs]:
     A candidate is yielded only if it has room for all data, and loses no protection that the
     objects have had.
     """
-    stuck_plan, stored_bodies = stuck.piece_plan(), plan_room.stored()
+    stuck_plan, stored_bodies = stuck.piece_plan(), plan_room.stored_body_totals()
     largest_first = admissions.storing(stuck.nodes)
     # Each candidate is a pair of the nodes to leave out and a factor.
     fewer_nodes = [

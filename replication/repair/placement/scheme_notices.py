@@ -50,7 +50,7 @@ def held_back(inputs: PlanInputs | None = None, rooms: NewRooms = None) -> str:
         # The region has not recorded any admitted nodes yet, and until then nothing waits.
         return ""
     # The inputs with all nodes and the best scheme, whether or not there is room for that.
-    wanted_inputs = scheme_changes.wanted(inputs)
+    wanted_inputs = scheme_changes.plan_full_change(inputs)
     if not scheme_changes.is_change(inputs, wanted_inputs):
         return ""
     # With `before`, the check also demands spare room for new objects, as a change that begins by
@@ -184,7 +184,7 @@ def for_any_join() -> str:
     imagined_node = NodeView(
         node_id="+", size_bytes=largest.size_bytes, disks=tuple(map(abs, largest.disks))
     )
-    new_plan = scheme_changes.wanted(_with_node(inputs, imagined_node)).piece_plan()
+    new_plan = scheme_changes.plan_full_change(_with_node(inputs, imagined_node)).piece_plan()
     change = plan_texts.change(inputs.piece_plan(), new_plan)
     if not change:
         return ""

@@ -83,7 +83,7 @@ def preview(goal: Goal) -> ProtectionChange:
     """Return what setting a goal would change and cost, and what prevents it; change nothing."""
     check_numbers(goal)
     before, after = body_holders.current_inputs(), scheme_changes.for_goal(goal)
-    now, then, bodies = before.piece_plan(), after.piece_plan(), plan_room.stored()
+    now, then, bodies = before.piece_plan(), after.piece_plan(), plan_room.stored_body_totals()
     is_change = goal != protection_goal.current()
     return ProtectionChange(
         before=goal_status.describe(before, bodies),

@@ -68,12 +68,12 @@ class WantedProtection:
 
 
 def current() -> WantedProtection:
-    return describe(body_holders.current_inputs(), plan_room.stored())
+    return describe(body_holders.current_inputs(), plan_room.stored_body_totals())
 
 
 def current_plan() -> PiecePlan:
     """Return the present plan. Without a goal, the plan describes the replication factor."""
-    return body_holders.current_plan().pieces or body_holders.current_inputs().piece_plan()
+    return body_holders.current_plan().protection or body_holders.current_inputs().piece_plan()
 
 
 def plan_for(goal: Goal) -> PiecePlan:

@@ -71,7 +71,7 @@ def _with_asked(found: Tally, names: Sequence[str]) -> Tally | None:
     return replace(found, groups=dict(groups), under_way=under_way, asked=asked)
 
 
-def _is_here(body: body_states.Known, own: str) -> bool:
+def _is_here(body: body_states.BodySnapshot, own: str) -> bool:
     if body.state.place is Place.NOWHERE:
         return body_locations.recorded_size(body.sha256) is not None
     return own in body.state.nodes

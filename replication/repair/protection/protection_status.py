@@ -88,7 +88,7 @@ def current() -> CountedProtection:
 def _from_tally(tally: Tally) -> Protection:
     if not tally.is_counted:
         return _not_counted(tally)
-    wanted, plan = tally.wanted_copies, current_plan().pieces
+    wanted, plan = tally.wanted_copies, current_plan().protection
     whole = _when_whole(tally, plan)
     degraded = object_counts.below(tally, wanted)
     if (
@@ -149,7 +149,7 @@ def _when_whole(tally: Tally, plan: PiecePlan | None) -> Protection:
 
 
 def _wanted_nodes(tally: Tally) -> int:
-    plan = current_plan().pieces
+    plan = current_plan().protection
     return plan.factor if plan else tally.wanted_copies
 
 
@@ -224,7 +224,7 @@ def _repair_facts(tally: Tally, down_since: dict[str, datetime]) -> RepairFacts:
     }
     wait = timedelta(seconds=settings.RS3GW_REBUILD_AFTER_SECONDS)
     rebuilds_at = {name: down_since[name] + wait for name in down.difference(plan.given_up)}
-    with_failed_disks = frozenset(_failed_disks(plan.pieces) if plan.pieces else ()) - down
+    with_failed_disks = frozenset(_failed_disks(plan.protection) if plan.protection else ()) - down
     for name, one in node_maintenance.current().items() if plan.maintained else ():
         # Nobody stands in for it either while its disks are pulled.
         if name in down | with_failed_disks or not room_of(name).rebuild_bytes:
@@ -232,12 +232,14 @@ def _repair_facts(tally: Tally, down_since: dict[str, datetime]) -> RepairFacts:
     rate = sum(one["bytes_per_second"] for one in progress.values())
     has_outside = tally.below(1) and outside_copies.may_exist()
     short, lack = tally.below(tally.wanted_copies), ""
-    if plan.pieces:
+    if plan.protection:
         # A body that is still whole can get copies instead.
         is_coded = any(max(holdings.counts_in(group), default=1) > 1 for group in short)
-        lack = plan_texts.lack(plan.pieces, *piece_room.lack(plan.pieces, down, is_coded=is_coded))
-        is_enough = not any(piece_room.lack(plan.pieces, down, is_coded=True))
-        room = goal_checks.check(plan.pieces, down) if is_enough else RoomCheck()
+        lack = plan_texts.lack(
+            plan.protection, *piece_room.lack(plan.protection, down, is_coded=is_coded)
+        )
+        is_enough = not any(piece_room.lack(plan.protection, down, is_coded=True))
+        room = goal_checks.check(plan.protection, down) if is_enough else RoomCheck()
     else:
         room = check_room(short, rooms, tally.wanted_copies)
     return RepairFacts(

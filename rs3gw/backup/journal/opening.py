@@ -16,8 +16,8 @@ journal is written, and a phase, which this module sets:
   database, and then sets ON or OFF.
 - ON: Changes are appended to the journal. The backup task ensures this with `begin_if_off` before
   it makes a backup.
-- OFF: No journal is written. `end` and `give_up_backups` set this phase when the backups stop, when
-  the database's schema changes, and when the node is unconfirmed.
+- OFF: No journal is written. `turn_off` and `give_up_backups` set this phase when the backups stop,
+  when the database's schema changes, and when the node is unconfirmed.
 
 An *unconfirmed* node may be a restored or copied one. It deletes and sends nothing until it is
 confirmed.
@@ -84,7 +84,7 @@ def begin_if_off() -> None:
     _set_phase(Phase.ON, position)
 
 
-def end() -> None:
+def turn_off() -> None:
     """Turn the journal off and remove its triggers, unless the database has no such trigger.
 
     Changes then leave no more notes, so the database stays at its last position.
@@ -98,7 +98,7 @@ def give_up_backups() -> None:
     """Forget the backups on the disks, and turn the journal off. No file on the disks is deleted.
 
     Call this if the database may not be the one that those backups and their journal belong to,
-    or if the backups will not be kept current. The triggers stay; call `end` to remove them.
+    or if the backups will not be kept current. The triggers stay; call `turn_off` to remove them.
     If no backup is recorded, nothing changes.
     """
     # `index_copies` is the node's record of its backups. `copies` has them by the ID of their disk.

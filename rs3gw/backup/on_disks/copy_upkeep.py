@@ -76,7 +76,7 @@ def end(state: State) -> None:
     for disk in _compared_disks():
         with suppress(BackupError):
             copy_writing.mark_ended(disk, state.serial)
-    opening.end()
+    opening.turn_off()
     spare_drives.keep_room(())
     _erase_others(state, [], "")
     index_copies.save(State(serial=state.serial))

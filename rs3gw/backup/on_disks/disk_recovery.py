@@ -206,7 +206,7 @@ class Recovery:
             recovered_node.await_confirmation(state, doubt, self._journal.last_position())
         else:
             state.copies = self._backups_to_continue()
-            recovered_node.go_on(state, source.link)
+            recovered_node.resume_service(state, source.link)
         return summary
 
     def _require_configured_disks(self) -> None:

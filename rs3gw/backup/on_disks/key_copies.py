@@ -32,14 +32,14 @@ def renew(disk: Disk) -> None:
     """Bring the key file on a disk up to date: write the secret key, or remove a needless copy.
 
     The key is written only if the node has generated it and its data directory is one of its disks.
-    `is_key_on_disks` tests these two conditions, and does not look for existing copies.
+    `should_copy_key_to_disks` tests these two conditions, and does not look for existing copies.
     """
 
     def write(folder: Path) -> None:
         if generated_key.read(folder) != settings.SECRET_KEY:
             write_durably(folder / generated_key.FILE_NAME, f"{settings.SECRET_KEY}\n")
 
-    should_copy_key = index_copies.is_key_on_disks()
+    should_copy_key = index_copies.should_copy_key_to_disks()
     if should_copy_key:
         _change_key_file(disk, write)
     else:

@@ -5,7 +5,7 @@ changed since. If the database is lost, `disk_recovery` restores a backup, repla
 then finishes in one of two ways:
 
 - If the disks prove that no acknowledged write is missing, it calls `continue_journal` and then
-  `go_on`. The node then runs as before.
+  `resume_service`. The node then runs as before.
 - Otherwise it calls `await_confirmation`. The node is then *unconfirmed*: it serves reads, but
   deletes nothing and sends nothing to other servers until an operator confirms it.
 
@@ -48,7 +48,7 @@ def continue_journal(end: int) -> None:
     notes.set_positions(end, next_position)
 
 
-def go_on(state: State, link: JournalLink) -> None:
+def resume_service(state: State, link: JournalLink) -> None:
     """Let a node that has lost no write run normally, and keep using the backups on its disks.
 
     Args:

@@ -39,7 +39,7 @@ from rs3gw.bodies.core.body_facts import (
 )
 from rs3gw.bodies.core.body_placement import Plan
 from rs3gw.bodies.core.body_steps import Decision
-from rs3gw.bodies.core.write_plans import code_for
+from rs3gw.bodies.core.write_plans import data_piece_count_for
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.core.disk_states import DiskUse
 from rs3gw.storage.core.pieces import WHOLE, Piece, piece_of
@@ -62,7 +62,7 @@ _read_open_jobs = prepared(
 
 
 @dataclass(slots=True)
-class Known:
+class BodySnapshot:
     """The present state of one body, as `read` returns it.
 
     Attributes:
@@ -121,10 +121,10 @@ def _region_state(plan: Plan) -> RegionState:
 
     The operator can set the redundancy in two ways:
 
-    - As a replication factor, which is the number of nodes that get a whole copy. `plan.pieces` is
-      then None, and each node counts as one disk.
-    - As the numbers of disks and of nodes that may fail. `plan.pieces` then spreads the files over
-      single disks, and may have an erasure code (its `scheme`).
+    - As a replication factor, which is the number of nodes that get a whole copy. `plan.protection`
+      is then None, and each node counts as one disk.
+    - As the numbers of disks and of nodes that may fail. `plan.protection` then spreads the files
+      over single disks, and may have an erasure code (its `scheme`).
     """
     snapshot = cluster_selectors.snapshot()
     own_id = snapshot.own.node_id
@@ -152,33 +152,33 @@ def _region_state(plan: Plan) -> RegionState:
             is_known=node_id in ids_with_known_files,
             is_under_maintenance=node_id in plan.maintained,
             is_leaving=node_id in nodes and nodes[node_id].lifecycle == Lifecycle.LEAVING,
-            working_disks=plan.pieces.working_disks.get(node_id, 0) if plan.pieces else 1,
+            working_disks=plan.protection.working_disks.get(node_id, 0) if plan.protection else 1,
         )
         for node_id, zone in zone_by_node.items()
     }
     region = RegionState(own=own_id, members=members, factor=body_holders.replication_factor(plan))
-    if plan.pieces is None:
+    if plan.protection is None:
         return region
     return replace(
         region,
         # One more than the number of disks that may fail.
-        copies=plan.pieces.copies,
+        copies=plan.protection.copies,
         # One more than the number of nodes that may fail.
-        node_copies=plan.pieces.node_copies,
+        node_copies=plan.protection.node_copies,
         # How many files it takes to restore a body.
-        k=plan.pieces.scheme.k if plan.pieces.scheme else 1,
+        k=plan.protection.scheme.k if plan.protection.scheme else 1,
         # The free space on each of this node's devices.
         devices=member_room.own_devices(),
     )
 
 
-def read(names: Sequence[str], view: View) -> list[Known]:
+def read(names: Sequence[str], view: View) -> list[BodySnapshot]:
     """Read the state of each body whose SHA-256 is in `names` from the database.
 
     Invalid hashes are left out, and so is the empty body, which has no files.
     """
     return [
-        Known(body.sha256, state_of(body, view), body.facts.is_marked, body.facts.last_count)
+        BodySnapshot(body.sha256, state_of(body, view), body.facts.is_marked, body.facts.last_count)
         for body in body_rows.read(names)
     ]
 
@@ -221,10 +221,10 @@ def state_of(body: Body, view: View) -> BodyState:
         # False while the body is a new write whose files are still on their way.
         was_protected=facts.was_protected,
     )
-    data_piece_count = code_for(view.plan, body.size_bytes)
-    if view.plan.pieces and data_piece_count > 1:
+    data_piece_count = data_piece_count_for(view.plan, body.size_bytes)
+    if view.plan.protection and data_piece_count > 1:
         # The body is to be erasure-coded, and `slots` names the node for each piece.
-        state.slots = view.plan.pieces.slots(body.sha256)
+        state.slots = view.plan.protection.slots(body.sha256)
 
     # The body's item in the repair queue may request a step, and may cast doubt on files here.
     suspect_files = _set_request_and_find_suspects(state, item) if item else ()

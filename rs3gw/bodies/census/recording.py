@@ -2,13 +2,13 @@
 
 A *body* is the stored bytes of an object. Its *files* are whole copies or erasure-coded pieces,
 spread over the members (nodes) of this region (cluster). The census, a background task, calls
-`look_at` with the bodies whose files or use may have changed.
+`count_and_queue` with the bodies whose files or use may have changed.
 
 Suppose that a body belongs on nodes A and B, and that this node, A, has lost its copy:
 
-1. `look_at` reads the `Body` from the database, and gets a `Verdict` from the module `verdicts`.
-   The verdict has the body's new *count* ("only B has a copy") and this node's next *step*
-   ("fetch a copy").
+1. `count_and_queue` reads the `Body` from the database, and gets a `Verdict` from the module
+   `verdicts`. The verdict has the body's new *count* ("only B has a copy") and this node's next
+   *step* ("fetch a copy").
 2. `_Changes.count` records the count, and a report of the loss for the other members.
 3. `_Changes.queue` puts an *item* for the step into the repair queue, which has at most one item
    for each body. An item may belong to a *job*, such as the refill of a replaced disk, through
@@ -139,7 +139,7 @@ class _ItemFields(NamedTuple):
     live_copies: int
 
 
-def look_at(
+def count_and_queue(
     jobs: Mapping[str, int],
     view: View,
     *,

@@ -57,8 +57,8 @@ def take_changes(view: View, finished: set[str]) -> bool:
     if drain and view.region.members[view.region.own].is_leaving:
         # The sweep of the leave may have passed these already.
         unsent = {name: jobs.pop(name) for _, name, _ in changes if jobs.get(name, drain) != drain}
-        recording.look_at(unsent, view, reported=reported, requested=Step.SEND)
-    recording.look_at(jobs, view, reported=reported)
+        recording.count_and_queue(unsent, view, reported=reported, requested=Step.SEND)
+    recording.count_and_queue(jobs, view, reported=reported)
 
     def save_positions() -> None:
         database.execute_many(_DELETE, [(change_id,) for change_id, _, _ in changes])

@@ -73,7 +73,7 @@ def start_for_map(view: View, job_for: Callable[[float, list[str]], int]) -> Non
 
 
 def _layout_of(prefix: str, view: View) -> str:
-    holders, plan = view.plan.holders(prefix, view.region.factor), view.plan.pieces
+    holders, plan = view.plan.holders(prefix, view.region.factor), view.plan.protection
     text = " ".join(sorted(holders))
     if plan is None:
         return text
@@ -169,7 +169,9 @@ def advance(view: View) -> bool:
         if is_open and not _must_wait(name, job):
             sweep = BodySweep.objects.get(name=name)
             names = _next_names(sweep)
-            recording.look_at(dict.fromkeys(names, job), view, requested=_REQUESTS.get(name))
+            recording.count_and_queue(
+                dict.fromkeys(names, job), view, requested=_REQUESTS.get(name)
+            )
             sweep.is_open, sweep.cursor = len(names) >= PAGE_ROWS, names[-1] if names else ""
             sweep.notes["pages"] = sweep.notes.get("pages", 0) + sweep.is_open
             sweep.save()

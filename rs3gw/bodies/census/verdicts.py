@@ -31,7 +31,7 @@ from rs3gw.bodies.core.body_steps import Decision
 from rs3gw.bodies.core.holdings import Holding
 from rs3gw.bodies.core.likeness import Likeness
 from rs3gw.bodies.core.present_files import strength
-from rs3gw.bodies.core.write_plans import code_for
+from rs3gw.bodies.core.write_plans import data_piece_count_for
 
 # How many verdicts are cached at most. Each takes a few kilobytes, and the new writes of twenty
 # nodes with two copies produce about this many different cases.
@@ -147,7 +147,7 @@ class Verdicts:
 
 def _is_erasure_coded(body: Body, view: View) -> bool:
     """Return whether a body of this size is to be stored as pieces instead of whole copies."""
-    data_piece_count = code_for(view.plan, body.size_bytes)
+    data_piece_count = data_piece_count_for(view.plan, body.size_bytes)
     return data_piece_count > 1
 
 

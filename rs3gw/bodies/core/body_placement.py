@@ -58,7 +58,8 @@ class Plan:
         withheld: Why failed members are not given up; "" if they are.
         maintained: Members under maintenance, which are never given up.
         shard_map: None if the holders are the members that rank highest.
-        pieces: None until a person has set the region's protection.
+        protection: How many copies or pieces each body gets, and on which nodes. It is None until a
+            person has set the region's protection.
         held_factor: The replication factor while a higher one waits for room; otherwise 0.
     """
 
@@ -67,7 +68,7 @@ class Plan:
     withheld: str = ""
     maintained: tuple[str, ...] = ()
     shard_map: ShardMap | None = None
-    pieces: PiecePlan | None = None
+    protection: PiecePlan | None = None
     held_factor: int = 0
 
     @cached_property
@@ -77,10 +78,10 @@ class Plan:
 
     def key(self) -> str:
         """Return a fingerprint that changes if bodies have to move."""
-        if self.pieces is None:
+        if self.protection is None:
             return self._key_of_copies()
-        seats, disks = self.pieces.seat_map, sorted(self.pieces.working_disks.items())
-        return f"{self._key_of_copies()}\n{self.pieces.form} {seats and seats.digest} {disks}"
+        seats, disks = self.protection.seat_map, sorted(self.protection.working_disks.items())
+        return f"{self._key_of_copies()}\n{self.protection.form} {seats and seats.digest} {disks}"
 
     def _key_of_copies(self) -> str:
         if self.shard_map is not None:

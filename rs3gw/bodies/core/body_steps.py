@@ -373,7 +373,7 @@ class Decision:
         region, wanted = self._region, self.wanted
         if self._is_conversion and self.room.is_ample(region.own, self.to_make):
             # These are the nodes that have not made all their pieces yet.
-            candidates = wanted.late_coders
+            candidates = wanted.nodes_lacking_pieces
         elif self.step is Step.DROP and self.gives_up_form:
             candidates = self.present.nodes_with_other_form(region.k)
         else:

@@ -81,8 +81,8 @@ class Tally:
 
 def wanted_copies(plan: Plan, replication_factor: int) -> int:
     """Return the copies that each body should have. A node that is down does not lower them."""
-    if plan.pieces:
-        return plan.pieces.copies
+    if plan.protection:
+        return plan.protection.copies
     takers = sum(member.weight > 0 for member in plan.members)
     return max(1, min(replication_factor or takers, takers + len(plan.given_up)))
 

@@ -96,7 +96,7 @@ class FileRoom:
         total_file_count = min(node_state.working_disks, existing_file_count + new_file_count)
         return max(existing_file_count, total_file_count)
 
-    def keeps(self, node: str, wanted: Sequence[Piece]) -> int:
+    def count_that_fit(self, node: str, wanted: Sequence[Piece]) -> int:
         """Return how many of the `wanted` files a node already has, or has room for."""
         k = wanted[0].k
         return min(len(wanted), self.files_max(node, k, wanted))

@@ -194,9 +194,9 @@ class WantedFiles:
     def can_complete(self, files: Files) -> bool:
         """Return whether the nodes have or can make all these files, and the files are enough."""
         # A plain body needs no check of the room, because only nodes with room were chosen for it.
-        # `room.keeps` is how many of the wanted files a node has already or has room for.
+        # `room.count_that_fit` is how many of the wanted files a node has already or has room for.
         do_all_fit = self.is_plain or all(
-            self._room.keeps(node, wanted) == len(wanted) for node, wanted in files.items()
+            self._room.count_that_fit(node, wanted) == len(wanted) for node, wanted in files.items()
         )
         return do_all_fit and self.are_enough(files)
 
@@ -298,7 +298,9 @@ class WantedFiles:
 
         # Step 1: find the nodes that may be too full for their pieces.
         possibly_full_nodes = {
-            node for node, wanted in mapped.items() if self._room.keeps(node, wanted) < len(wanted)
+            node
+            for node, wanted in mapped.items()
+            if self._room.count_that_fit(node, wanted) < len(wanted)
         }
         # `codes` has the `k` of every present file, with 1 for a whole copy.
         if self._present.codes != {region.k}:
@@ -334,7 +336,7 @@ class WantedFiles:
     # When to make pieces
 
     @cached_property
-    def late_coders(self) -> list[str]:
+    def nodes_lacking_pieces(self) -> list[str]:
         """The nodes that still have to make some of their `pieces`, sorted by name.
 
         Each node computes its own pieces. A piece counts as made only if it does not share a disk
@@ -356,9 +358,9 @@ class WantedFiles:
         A node with ample room does not wait, and neither does the repair of lost pieces.
         """
         this_node = self._region.own
-        if this_node not in self.late_coders:
+        if this_node not in self.nodes_lacking_pieces:
             return False
-        first_in_turn = self.late_coders[0]
+        first_in_turn = self.nodes_lacking_pieces[0]
         if this_node == first_in_turn:
             return True
         is_repair = not self._present.has_whole_copy and not self.is_protected
@@ -376,7 +378,9 @@ class WantedFiles:
         if self._present.codes == {k} or self.can_complete(self.pieces):
             return True
         possible_pieces = sum(
-            self._room.keeps(node, wanted) for node, wanted in self.pieces.items() if node in up
+            self._room.count_that_fit(node, wanted)
+            for node, wanted in self.pieces.items()
+            if node in up
         )
         # The body is lost when only k - 1 pieces are left.
         worth_in_copies = possible_pieces - k + 1
@@ -399,7 +403,7 @@ class WantedFiles:
         # complete, so the copies would stay beside them and fill the disks.
         has_node_for_each_piece = "" not in self.pieces
         is_any_node_blocked = has_node_for_each_piece and any(
-            map(self._is_blocked_by_obsolete_pieces, self.late_coders)
+            map(self._is_blocked_by_obsolete_pieces, self.nodes_lacking_pieces)
         )
         if is_any_node_blocked and self.can_complete(self._copy_plan):
             return False
@@ -433,4 +437,4 @@ class WantedFiles:
         This is False for a body without any whole copy, whose lost pieces are repaired as pieces.
         """
         has_too_few_copies = self._present.has_whole_copy and not self.is_protected
-        return has_too_few_copies and bool(self.late_coders) and not self.is_own_turn
+        return has_too_few_copies and bool(self.nodes_lacking_pieces) and not self.is_own_turn

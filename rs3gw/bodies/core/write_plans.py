@@ -76,9 +76,9 @@ class NoRoom(Exception):
         self.fitting, self.needed, self.files = fitting, needed, files
 
 
-def code_for(plan: Plan, size_bytes: int) -> int:
+def data_piece_count_for(plan: Plan, size_bytes: int) -> int:
     """Return the `k` that the placement map asks for at this body size; 1 for whole copies."""
-    scheme = plan.pieces.scheme if plan.pieces else None
+    scheme = plan.protection.scheme if plan.protection else None
     return scheme.k if scheme and size_bytes >= CODED_BYTES_MIN else 1
 
 
@@ -95,8 +95,9 @@ class WritePlanner:
 
     Attributes:
         plan: The cluster's placement map, which says on which nodes each body belongs. Despite its
-            name, `plan.pieces` is the *protection*: how many disks and nodes may fail without loss.
-            It is None until an operator sets it. For example, if two disks or one node may fail:
+            name, `plan.protection` is the *protection*: how many disks and nodes may fail without
+            loss. It is None until an operator sets it. For example, if two disks or one node may
+            fail:
 
             - `copies` is 3: a body may be lost only when 3 disks have failed.
             - `node_copies` is 2: a body may be lost only when 2 nodes have failed.
@@ -188,7 +189,7 @@ class WritePlanner:
 
         If it does not, the write can send the files before the hash is known.
         """
-        node_count, protection = len(self._ranked_nodes), self.plan.pieces
+        node_count, protection = len(self._ranked_nodes), self.plan.protection
         if node_count <= 1:
             return False
         if protection and protection.scheme and self.k > 1:
@@ -218,15 +219,15 @@ class WritePlanner:
         Args:
             if_repaired: Plan as if all nodes were up and all disks worked.
         """
-        assert self.plan.pieces is not None
+        assert self.plan.protection is not None
         # `slots` returns the map's node for each piece, such as ["A", "B", "A"]. `pieces_on` groups
         # the pieces by node, and lets each node keep the pieces that it has stored already.
-        pieces_by_node = file_sets.pieces_on(self.plan.pieces.slots(self.name), self.k, stored)
+        pieces_by_node = file_sets.pieces_on(self.plan.protection.slots(self.name), self.k, stored)
         # The map may lack a node for some pieces (the name is then ""), or for all (no slots).
         if "" in pieces_by_node or not pieces_by_node:
             return None
         # `node_copies` rules out stand-ins that would put too many pieces in one node or zone.
-        stand_ins = StandIns(self._ranked_nodes, self._zones, self.plan.pieces.node_copies)
+        stand_ins = StandIns(self._ranked_nodes, self._zones, self.plan.protection.node_copies)
         capacity_of = self._capacity_if_repaired if if_repaired else self._capacity_now
 
         def max_pieces_on(node: str) -> int:
@@ -268,8 +269,8 @@ class WritePlanner:
         # nodes or disks are too few for the erasure code, and the write stores whole copies.
         on_empty_nodes = replace(self, obstacles=Obstacles())
         if on_empty_nodes._assign_pieces({}, if_repaired=True):
-            assert self.plan.pieces is not None and self.plan.pieces.scheme is not None
-            scheme = self.plan.pieces.scheme
+            assert self.plan.protection is not None and self.plan.protection.scheme is not None
+            scheme = self.plan.protection.scheme
             room_in_pieces = sum(
                 min(scheme.per_node, self._capacity_if_repaired(node, self.k))
                 for node in self._ranked_nodes
@@ -284,7 +285,7 @@ class WritePlanner:
 
         Nodes that are down and disks that have failed count as if they worked.
         """
-        nodes, protection = self._ranked_nodes, self.plan.pieces
+        nodes, protection = self._ranked_nodes, self.plan.protection
         # How many copies each node can keep, which is at least as many as it has.
         capacities = [
             max(self._capacity_if_repaired(node, k=1), disks_with_code(stored.get(node, ()), k=1))
@@ -315,7 +316,7 @@ class WritePlanner:
         The plan knows the disks only if a protection is set. A node for which the plan has no disks
         counts as able to keep one whole copy, and no pieces.
         """
-        disk_count = self.plan.pieces.disk_counts.get(node) if self.plan.pieces else None
+        disk_count = self.plan.protection.disk_counts.get(node) if self.plan.protection else None
         if disk_count:
             return disk_count
         return 1 if k == 1 else 0
@@ -331,7 +332,7 @@ class WritePlanner:
         """Return how many files with this `k` a node can take now, given all obstacles."""
         if node in self.obstacles.down:
             return 0
-        usable, protection = self._capacity_if_repaired(node, k), self.plan.pieces
+        usable, protection = self._capacity_if_repaired(node, k), self.plan.protection
         if protection and protection.disk_counts.get(node):
             # The count so far includes failed disks, so limit it to the working disks.
             full = self.obstacles.full_disks.get((node, k), 0)
@@ -354,7 +355,7 @@ class WritePlanner:
         pieces on each of three nodes is lost with 3 disks, or with 2 nodes. As n whole copies are
         lost with n failures, these numbers can be compared with numbers of copies.
         """
-        protection = self.plan.pieces
+        protection = self.plan.protection
         if protection is None:
             return False
         # `group_of` names each stored file with a string, leaving out duplicates and files that
@@ -401,9 +402,9 @@ class WritePlanner:
         There is one exception. Suppose that a single node has two disks, of which one may fail.
         After that failure the node must still accept writes, so its last usable disk is enough.
         """
-        if self.plan.pieces is None or not self.is_alone:
+        if self.plan.protection is None or not self.is_alone:
             return 1
-        copies_wanted, disk_count = self.plan.pieces.copies, self._disk_count(self.own, 1)
+        copies_wanted, disk_count = self.plan.protection.copies, self._disk_count(self.own, 1)
         if disk_count > copies_wanted:
             # At least two disks are left after the failures that the protection tolerates.
             return min(2, copies_wanted)
@@ -414,8 +415,8 @@ class WritePlanner:
     @property
     def _copies_wanted(self) -> int:
         """The number of whole copies that a body should have if it is not erasure-coded."""
-        if self.plan.pieces:
-            return self.plan.pieces.copies
+        if self.plan.protection:
+            return self.plan.protection.copies
         node_count = len(self._ranked_nodes)
         return min(self.factor or node_count, node_count)
 

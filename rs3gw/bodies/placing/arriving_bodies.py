@@ -192,7 +192,7 @@ def _keeps_one_local_file() -> bool:
     """Return whether every body is kept as just one file on this node, and needs no plan."""
     # `protection` is None unless the operator has set how many disks and nodes may fail. To survive
     # the failure of N disks, `protection.copies` is N + 1.
-    protection = body_holders.current_plan().pieces
+    protection = body_holders.current_plan().protection
     own_id = identity.load().node_id
     if protection and protection.copies > 1 and protection.disk_counts.get(own_id, 0) > 1:
         # The body gets files on several disks of this node.
@@ -327,7 +327,9 @@ class Arrival:
                 break
             # A spool needs no fsync (`Purpose.SPOOL`) if it is gone before the client is answered.
             # That is so if the client waits for the final files, and those are pieces (`k` > 1).
-            is_short_lived_spool = not skips_spool and self.placer.need.waits and planner.k > 1
+            is_short_lived_spool = (
+                not skips_spool and self.placer.need.is_synchronous and planner.k > 1
+            )
             self._stream = stream = self.placer.open_stream(
                 files,
                 planner,
@@ -367,14 +369,16 @@ class Arrival:
             return False
         # Has no file failed? `asked` is the files that a node was asked to write, and `pieces` is
         # the files that it is still writing.
-        if all(len(share.pieces) == len(share.asked) for share in stream.shares):
+        if all(len(share.being_written) == len(share.asked) for share in stream.shares):
             return True
         self.placer.learn(stream)
         if not skips_spool:
             # A spool is a single file, so nothing is left of this stream.
             return False
         planner = self._new_planner(name)
-        surviving_files = {share.node_id: share.pieces for share in stream.shares if share.pieces}
+        surviving_files = {
+            share.node_id: share.being_written for share in stream.shares if share.being_written
+        }
         new_plan = self.placer.next_files(planner)
         # A new plan may switch between pieces and whole copies. Count only the stream's kind.
         new_plan_file_count = sum(

@@ -155,7 +155,7 @@ def store_before_events(
 def _is_to_be_coded(body: Body) -> bool:
     """Return whether a body of this size is stored as erasure-coded pieces, and not as copies."""
     _, size_bytes = body
-    pieces_needed_to_read = planners.code_for(size_bytes)
+    pieces_needed_to_read = planners.data_piece_count_for(size_bytes)
     return pieces_needed_to_read > 1
 
 
@@ -203,10 +203,10 @@ def _send_without_asking(node_id: str, bodies: Sequence[Body], paced: Paced) -> 
     """
     medium = [(sha256, size) for sha256, size in bodies if size <= MEDIUM_BYTES_MAX]
     plan = body_holders.current_plan()
-    # `plan.pieces` is the operator's redundancy setting, or None. It asks for `copies` whole copies
-    # on `factor` nodes; for example, 3 copies on 2 nodes.
+    # `plan.protection` is the operator's redundancy setting, or None. It asks for `copies` whole
+    # copies on `factor` nodes; for example, 3 copies on 2 nodes.
     has_several_copies_per_node = (
-        plan.pieces is not None and plan.pieces.copies > plan.pieces.factor
+        plan.protection is not None and plan.protection.copies > plan.protection.factor
     )
     if not medium or has_several_copies_per_node or settings.RS3GW_BODY_ENDPOINT:
         return set()
@@ -408,7 +408,7 @@ def _store_missing_files(body: Body, need: Need, paced: Paced) -> None:
         placer.record_own_files()
     # Only if no piece existed before were all pieces made, and so verified, by this call.
     if _has_pieces(placer.stored) and not _has_pieces(stored_before):
-        pieces_needed_to_read = planners.code_for(size_bytes)
+        pieces_needed_to_read = planners.data_piece_count_for(size_bytes)
         checked_codes.record({sha256: pieces_needed_to_read})
 
 

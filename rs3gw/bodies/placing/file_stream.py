@@ -78,8 +78,9 @@ class Share:
     Attributes:
         terms: The node's instructions: how to choose its disks, and how many files it may lose.
         asked: The files that the node was asked to store.
-        pieces: The files of `asked` that are still being written. A file that fails is removed.
-        temporary: The temporary file of each of `pieces`; None before the node's first answer.
+        being_written: The files of `asked` that are still being written. A file that fails is
+            removed.
+        temporary: The temporary file of each of these files; None before the node's first answer.
         result: The node's last answer. Its `full_disks` (how many disks had no room) and its
             `error` also cover the earlier answers.
         is_overdue: Whether the node was dropped because it was too slow.
@@ -91,7 +92,7 @@ class Share:
     node_id: str
     terms: Terms
     asked: Sequence[Piece]
-    pieces: Sequence[Piece]
+    being_written: Sequence[Piece]
     temporary: Mapping[Piece, TemporaryFile] | None = None
     result: Result = field(default_factory=Result)
     is_overdue: bool = False
@@ -102,8 +103,8 @@ class Share:
         """Update the share with the node's answer to a segment."""
         # `result.files` has the temporary files that have received the segment. It is empty after
         # the last segment, which has moved the files into place.
-        self.pieces = [piece for piece in self.pieces if piece in result.files]
-        self.temporary = {piece: result.files[piece] for piece in self.pieces}
+        self.being_written = [piece for piece in self.being_written if piece in result.files]
+        self.temporary = {piece: result.files[piece] for piece in self.being_written}
         # The new answer replaces the previous answer, so carry over the problems reported before.
         result.full_disks += self.result.full_disks
         result.error = result.error or self.result.error
@@ -136,7 +137,8 @@ class FileStream:
         may_give_up: Callable[[Collection[str]], bool] | None,
     ) -> None:
         self.shares = [
-            Share(node, terms[node], asked=pieces, pieces=pieces) for node, pieces in files.items()
+            Share(node, terms[node], asked=pieces, being_written=pieces)
+            for node, pieces in files.items()
         ]
         for share in self.shares:
             share.patience_seconds = OVERDUE_SECONDS
@@ -156,7 +158,9 @@ class FileStream:
 
     def file_count(self, without: Collection[str] = ()) -> int:
         """Return how many files are still being written, not counting those on nodes `without`."""
-        return sum(len(share.pieces) for share in self.shares if share.node_id not in without)
+        return sum(
+            len(share.being_written) for share in self.shares if share.node_id not in without
+        )
 
     def send_all(self, chunks: Iterable[bytes], sha256: str) -> None:
         """Send a whole body, and finish the stream. If reading fails, nothing is stored.
@@ -208,7 +212,7 @@ class FileStream:
     def _send_segment(self, segment: Segment) -> None:
         """Start sending a segment to the other nodes, and meanwhile write this node's share."""
         own_share = own_request = None
-        for share in (share for share in self.shares if share.pieces):
+        for share in (share for share in self.shares if share.being_written):
             request = _request_for(share, segment)
             if share.node_id == self._own_node_id:
                 own_share, own_request = share, request
@@ -234,7 +238,9 @@ class FileStream:
         """
         # Patience rule 1: bytes earn time.
         for share in self.shares:
-            share.patience_seconds += size_bytes * len(share.pieces) / OVERDUE_BYTES_PER_SECOND
+            share.patience_seconds += (
+                size_bytes * len(share.being_written) / OVERDUE_BYTES_PER_SECOND
+            )
         full_timeout = seconds_max_for(size_bytes) if self._may_give_up else PATIENT_SECONDS_MAX
         blocking = self._take_answers_and_find_blocking(in_flight_max)
         # Each round waits for one answer from any blocking node, with a new timeout.
@@ -285,7 +291,7 @@ class FileStream:
                 temporary_before = share.temporary
                 share.take(share.under_way.popleft().result())
                 # A node that is neither writing nor finished has failed; see `Share`.
-                has_lost_all_files = not share.pieces and not share.result.holding
+                has_lost_all_files = not share.being_written and not share.result.holding
                 if has_lost_all_files:
                     # `take` has cleared the temporary names, but `_drop` needs them for deleting.
                     share.temporary = temporary_before
@@ -309,7 +315,7 @@ class FileStream:
         named its temporary files yet, or misses the request, it deletes them when they are old.
         """
         files = list((share.temporary or {}).values())
-        share.pieces, share.temporary = [], {}
+        share.being_written, share.temporary = [], {}
         share.under_way.clear()
         if files and share.node_id == self._own_node_id:
             segment_writes.discard(files)
@@ -332,11 +338,11 @@ def seconds_max_for(size_bytes: int) -> float:
 
 def _request_for(share: Share, segment: Segment) -> SegmentWrite:
     """Return the request that has a node write its part of a segment."""
-    data = {piece: segment.data[piece] for piece in share.pieces}
+    data = {piece: segment.data[piece] for piece in share.being_written}
     # `may_lose` is how many files the node may give up because their disks are slow. The files that
     # it has lost already count against that number.
     terms = share.terms
-    if lost_count := len(share.asked) - len(share.pieces):
+    if lost_count := len(share.asked) - len(share.being_written):
         terms = replace(terms, may_lose=terms.may_lose - lost_count)
     return SegmentWrite(
         Segment(segment.offset, segment.size_bytes, data, segment.ending),

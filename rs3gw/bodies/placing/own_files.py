@@ -58,7 +58,7 @@ _UNKNOWN_DEVICE = -1
 _THREAD_POOL_KEY = ("own", "WRITE", "files")
 # For how many seconds a batch is written sequentially, before the rest of it is written in
 # parallel. A hard disk needs about this long for the two syncs of a single body.
-IN_TURN_SECONDS_MAX = 0.025
+SEQUENTIAL_SECONDS_MAX = 0.025
 # The minimum time for which a batch waits for a write that lags behind the others. This is
 # well below the two seconds after which the sender gives up on this node.
 BEHIND_SECONDS = 0.5
@@ -227,7 +227,7 @@ def _write_batch(batch: Sequence[SegmentWrite]) -> list[Result]:
     if len(batch) > 1 and len(disk_list.all_disks()) > 1:
         return _write_in_parallel(batch)
     results: list[Result] = []
-    sequential_until = clock.monotonic() + IN_TURN_SECONDS_MAX
+    sequential_until = clock.monotonic() + SEQUENTIAL_SECONDS_MAX
     for number, segment_write in enumerate(batch):
         are_several_left = len(batch) - number > 1
         if are_several_left and clock.monotonic() > sequential_until:

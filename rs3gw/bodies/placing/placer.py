@@ -68,9 +68,10 @@ class Placer:
     """Stores the files of one body. Call `record_own_files` at the end, even after an error.
 
     Attributes:
-        need: What the write requires. `rule.copies` is how many nodes must have the body. `waits`
-            is False for an asynchronous write, which may store other nodes' files later.
-            `is_patient` is True for background copying, which gives slow nodes much more time.
+        need: What the write requires. `rule.copies` is how many nodes must have the body.
+            `is_synchronous` is False for an asynchronous write, which may store other nodes' files
+            later. `is_patient` is True for background copying, which gives slow nodes much more
+            time.
         own: The ID of this node.
         stored: By node ID, the files that the node has safely on disk so far. A `Holding` groups a
             node's files by disk. The caller may pass in the files that exist already.
@@ -132,7 +133,7 @@ class Placer:
         An asynchronous write is acknowledged after one local copy, and its other files are stored
         later. This node must be able to take the copy, and the region must have plenty of room.
         """
-        must_wait_for_other_nodes = self.need.waits
+        must_wait_for_other_nodes = self.need.is_synchronous
         if must_wait_for_other_nodes or not planner.takes_copy(self.own):
             return False
         # If no other node takes bodies, the final form is on this node and is written at once.
@@ -275,7 +276,7 @@ class Placer:
         Call this when the stream has ended, or midway when some of its files have failed.
 
         The stream has a `Share` for each node. `share.asked` lists the files that the node was
-        asked to write. `share.pieces` lists the files still in progress: it starts equal to
+        asked to write. `share.being_written` lists the files still in progress: it starts equal to
         `asked`, and a file leaves it when the file is stored or has failed.
         """
         if not self.stored:
@@ -285,7 +286,7 @@ class Placer:
         for share in stream.shares:
             if share.is_overdue:
                 self._avoid_slow_node(share.node_id)
-            elif len(share.pieces) < len(share.asked):
+            elif len(share.being_written) < len(share.asked):
                 # At least one file is stored or has failed. The node's last answer tells which.
                 self._learn_from_answer(share, stream.k)
 
@@ -312,7 +313,7 @@ class Placer:
         # Check whether any file has failed. Only stored files with the stream's `k` count, and
         # files on the same disk count as one, because they fail together.
         stored_count = holdings.disks_with_code(self.stored.get(node, ()), k)
-        stored_or_writing_count = stored_count + len(share.pieces)
+        stored_or_writing_count = stored_count + len(share.being_written)
         if stored_or_writing_count >= planned_count:
             return
 

@@ -53,8 +53,8 @@ class Need:
     Attributes:
         rule: On how many nodes and zones the body must be before the write is acknowledged.
         reachable: The members that may be asked now.
-        waits: Whether the write waits for other nodes. If False, the write is asynchronous: a copy
-            on this node is enough for now, as long as `has_ample_room` agrees.
+        is_synchronous: Whether the write waits for other nodes. If False, the write is
+            asynchronous: a copy on this node is enough for now, as long as `has_ample_room` agrees.
         is_accepted: Whether an object already refers to the body. Such a body is never refused for
             lack of room.
         is_patient: Whether to wait for a slow or interrupted connection, because no client waits.
@@ -62,7 +62,7 @@ class Need:
 
     rule: CopyRule
     reachable: Collection[str]
-    waits: bool = True
+    is_synchronous: bool = True
     is_accepted: bool = False
     is_patient: bool = False
 
@@ -70,7 +70,7 @@ class Need:
 def need_without_client(*, is_accepted: bool, copies: int = 1) -> Need:
     """Return the requirements for a body that no client writes, such as a body from a backup.
 
-    Such a write is synchronous (`Need.waits`), so the placer stores all the body's files if it can.
+    Such a write is synchronous, so the placer stores all the body's files if it can.
 
     Args:
         is_accepted: Whether an object already refers to the body; see `Need`.
@@ -84,12 +84,12 @@ def need_without_client(*, is_accepted: bool, copies: int = 1) -> Need:
     return Need(rule=CopyRule(copies), reachable=reachable, is_accepted=is_accepted)
 
 
-def code_for(size_bytes: int) -> int:
+def data_piece_count_for(size_bytes: int) -> int:
     """Return the `k` with which a new body of this size is stored; 1 for whole copies.
 
     The result is also 1 if erasure coding does not work on this node.
     """
-    k = write_plans.code_for(body_holders.current_plan(), size_bytes)
+    k = write_plans.data_piece_count_for(body_holders.current_plan(), size_bytes)
     return k if k > 1 and erasure_code.works() else 1
 
 
@@ -137,11 +137,11 @@ def for_body(name: str, size_bytes: int, need: Need, learnt: Obstacles) -> Write
     # Members that failed long ago are not in `plan.members`, but in `plan.given_up`.
     unreachable = {node for node in (*others, *plan.given_up) if node not in need.reachable}
     room_by_node = {node: write_room.free_bytes(node) for node in others}
-    # The second case above. `has_its_disks` is False without a working disk or under maintenance.
+    # The second case above. The disks of a node under maintenance do not count as usable.
     room_by_usable_node = {
         node: room_bytes
         for node, room_bytes in room_by_node.items()
-        if room_bytes >= size_bytes or write_room.has_its_disks(node)
+        if room_bytes >= size_bytes or write_room.has_usable_disks(node)
     }
     down_for_lack_of_disks = room_by_node.keys() - room_by_usable_node.keys()
     down = unreachable | learnt.down | down_for_lack_of_disks
@@ -150,7 +150,7 @@ def for_body(name: str, size_bytes: int, need: Need, learnt: Obstacles) -> Write
         own=own_id,
         name=name,
         size_bytes=size_bytes,
-        k=code_for(size_bytes),
+        k=data_piece_count_for(size_bytes),
         # The number of nodes that get a whole copy, where 0 means all nodes.
         factor=body_holders.replication_factor(plan),
         rule=need.rule,
@@ -238,9 +238,9 @@ def _room_beyond_margin(node_id: str, plan: Plan) -> int:
     The margin is needed because a node may fill up before this node hears of it. It is 1 % of the
     node's capacity (`MARGIN_FRACTION`), and for a near node at least 512 MiB (`MARGIN_BYTES`).
     """
-    # `plan.pieces` is set once an operator has chosen how many disks and nodes may fail. A node
+    # `plan.protection` is set once an operator has chosen how many disks and nodes may fail. A node
     # that lately had a full disk then counts as short of room, whatever its total free space.
-    has_protection_goal = plan.pieces is not None
+    has_protection_goal = plan.protection is not None
     if has_protection_goal and has_full_disk(node_id):
         return 0
     margin_bytes = write_room.MARGIN_FRACTION * member_room.room_of(node_id).total_bytes

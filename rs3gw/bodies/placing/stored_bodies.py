@@ -143,8 +143,8 @@ def is_here(sha256: str, size_bytes: int) -> bool:
 
 def _keep_and_find_readable(bodies: Sequence[Body], seconds_max: float) -> set[str]:
     """Ask the region's nodes to keep some bodies; return the hashes of the readable bodies."""
-    # `code_for` gives the number of pieces that restore a body of that size; 1 means whole copies.
-    is_any_coded = any(planners.code_for(size_bytes) > 1 for _, size_bytes in bodies)
+    # A body with one data piece is stored as whole copies.
+    is_any_coded = any(planners.data_piece_count_for(size_bytes) > 1 for _, size_bytes in bodies)
     # A single node without erasure coding has only whole copies, which `is_here` has looked for.
     if not is_any_coded and not cluster_selectors.registered_peers():
         return set()

@@ -3,7 +3,7 @@
 The metadata of each write is replicated to all nodes of the cluster, its *members*. The object's
 bytes, the *body*, belong only on the few nodes that the placement map names for that body.
 
-This node calls `from_member` in two situations:
+This node calls `wants_copy_from_member` in two situations:
 
 - A member offers bodies before it sends them. This node answers with the bodies that it wants.
 - A member replicates a write whose body it has not distributed yet. If this node wants the body, it
@@ -16,15 +16,15 @@ from rs3gw.common import identity
 from rs3gw.storage.disks import incoming_files
 
 
-def from_member(sha256: str, size_bytes: int) -> bool:
+def wants_copy_from_member(sha256: str, size_bytes: int) -> bool:
     """Return whether this node wants a member to send it a whole copy of a body."""
     body_as_list = [(sha256, size_bytes)]
     return (
         # The placement map assigns the body to this node.
         identity.load().node_id in body_holders.holder_ids(sha256)
-        # A body of this size is stored as whole copies: `code_for` is the number of files needed to
-        # restore it. The sender of an erasure-coded body stores the pieces itself.
-        and planners.code_for(size_bytes) == 1
+        # A body of this size is stored as whole copies. The sender of an erasure-coded body stores
+        # the pieces itself.
+        and planners.data_piece_count_for(size_bytes) == 1
         # This node does not have the body yet.
         and not stored_bodies.is_here(sha256, size_bytes)
         # The cluster does not already have the body safely as erasure-coded pieces.

@@ -90,7 +90,7 @@ def _from_database(span: Span, _: _Search) -> Iterable[bytes]:
 
 
 def _from_pieces(span: Span, _: _Search) -> Iterable[bytes]:
-    if body_holders.current_plan().pieces is None:
+    if body_holders.current_plan().protection is None:
         return ()
     own = body_locations.files_of([span.sha256]).get(span.sha256, {})
     own.pop(WHOLE, None)
@@ -105,7 +105,7 @@ def _from_pieces(span: Span, _: _Search) -> Iterable[bytes]:
 def _from_any_pieces(span: Span, search: _Search) -> Iterator[bytes]:
     """An index from before the protection was set must still read this node's pieces."""
     own = body_locations.search_pieces(span.sha256)
-    has_goal = body_holders.current_plan().pieces is not None
+    has_goal = body_holders.current_plan().protection is not None
     if not has_goal and own.keys() <= {WHOLE}:
         return
     found = piece_places.in_folders(own) + piece_places.by_asking(span.sha256)

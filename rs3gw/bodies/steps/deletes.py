@@ -33,7 +33,7 @@ WAKE_SECONDS_MAX = 20.0
 def run(items: Sequence[HealingItem]) -> None:
     """Carry out items of one disk. Those for which time runs out stay due."""
     by_hash = {item.sha256: item for item in items}
-    awaited = awaited_objects.among(list(by_hash))
+    awaited = awaited_objects.referenced_by_members(list(by_hash))
     unused = [name for name in by_hash if name not in awaited]
     held, is_certain = awaited_objects.needed_by_backups(unused)
     delays = _delete_files(items[0].disk, [name for name in unused if name not in held])

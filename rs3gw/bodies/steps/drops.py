@@ -11,7 +11,7 @@ from contextlib import suppress
 from replication.models import DropMark, HealingItem
 from rs3gw.bodies import body_queue, checked_codes, indexed_sizes
 from rs3gw.bodies.census import body_states, recording
-from rs3gw.bodies.census.body_states import Known
+from rs3gw.bodies.census.body_states import BodySnapshot
 from rs3gw.bodies.core.body_facts import RegionState
 from rs3gw.bodies.core.body_steps import Decision
 from rs3gw.bodies.steps import file_proofs
@@ -62,7 +62,7 @@ def run(items: Sequence[HealingItem]) -> None:
             body_queue.note_changes(hashes)
 
 
-def _spare_files(body: Known, region: RegionState) -> list[str]:
+def _spare_files(body: BodySnapshot, region: RegionState) -> list[str]:
     """Return the names of this node's files of a body that the plan no longer wants."""
     return [piece.file_name(body.sha256) for piece in Decision(body.state, region).spare]
 

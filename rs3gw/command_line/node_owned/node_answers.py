@@ -187,8 +187,9 @@ def shows_each() -> bool:
     """
     has_node_option = bool(node_choice.given_node())
     if invocation.reader() is Reader.PERSON or has_node_option:
-        # `lists_region` returns True for all nodes, or else chooses the one node. A script without
-        # `--node` skips the call, which would give it all nodes behind a load balancer.
-        return node_choice.lists_region()
+        # `show_all_nodes_or_choose_one` returns True for all nodes, or else chooses the one node. A
+        # script without `--node` skips the call, which would give it all nodes behind a load
+        # balancer.
+        return node_choice.show_all_nodes_or_choose_one()
     node_choice.choose_answering()
     return False

@@ -11,7 +11,7 @@ to the command's first request for the list of nodes. A command calls one of the
 - `name_node` chooses a node by its name.
 - `choose_answering` chooses the node of `--node`, or else the answering node.
 - `choose` does the same for an action, but refuses to act on a random node behind a load balancer.
-- `lists_region` is for reading. It decides between showing all nodes and choosing one.
+- `show_all_nodes_or_choose_one` is for reading.
 
 Nodes of release 0.5.0 ignore `?node=` and cannot relay, which needs care during a rolling upgrade.
 `@fallback_for` marks the functions that exist only for such nodes. It does not change them.
@@ -158,7 +158,7 @@ def chosen_name() -> str:
     return str(name or invocation.api().send("GET", "/api/cluster/status")["node_id"])
 
 
-def lists_region() -> bool:
+def show_all_nodes_or_choose_one() -> bool:
     """Decide whether a read-only command shows all nodes (True), or a single node (False).
 
     If the result is False, this call has also chosen the single node, with `choose_answering`.

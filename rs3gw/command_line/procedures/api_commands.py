@@ -100,7 +100,7 @@ def _choose_node(method: str, path: str) -> dict[str, str]:
             raise click.UsageError(f"{path} does not belong to one node. Leave --node out.")
     elif method != "GET":
         node_choice.choose()
-    elif name and node_choice.lists_region():
+    elif name and node_choice.show_all_nodes_or_choose_one():
         return {"node": node_choice.ALL}
     return {}
 

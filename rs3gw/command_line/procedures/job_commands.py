@@ -52,9 +52,9 @@ def list_jobs() -> None:
     # fields, so it gets node jobs only if it asks for them with `--node`.
     is_script_with_url = invocation.reader() is Reader.SCRIPT_WITH_URL
     if node_choice.given_node() or not is_script_with_url:
-        # `lists_region` returns True if all nodes are to be shown, as with `--node all`. Otherwise
-        # it chooses the one node to show, and returns False.
-        if node_choice.lists_region():
+        # `show_all_nodes_or_choose_one` returns True if all nodes are to be shown, as with
+        # `--node all`. Otherwise it chooses the one node to show, and returns False.
+        if node_choice.show_all_nodes_or_choose_one():
             answers = _unfinished_jobs_of_each_node()
             jobs += node_answers.rows_of(answers)
         else:

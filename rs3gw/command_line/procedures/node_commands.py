@@ -246,7 +246,7 @@ def outage(node: tuple[str, ...], region: tuple[str, ...], minutes: float) -> No
 )
 def list_audit_entries(limit: int) -> None:
     """List the newest entries of the audit log."""
-    if node_choice.lists_region():
+    if node_choice.show_all_nodes_or_choose_one():
         answers = node_answers.all_pages(AUDIT, {"limit": limit})
         newest = sorted(node_answers.rows_of(answers), key=lambda one: one["at"], reverse=True)
         invocation.show(newest[:limit], partial(shared_reports.audit_entries, has_nodes=True))
@@ -260,7 +260,11 @@ def list_audit_entries(limit: int) -> None:
 def check_audit_log() -> None:
     """Check the log; the exit status is 1 if entries were changed or are missing."""
     # A script that reads JSON expects the result of a single node, unless it says `--node all`.
-    checks_all = node_answers.shows_each() if invocation.is_json() else node_choice.lists_region()
+    checks_all = (
+        node_answers.shows_each()
+        if invocation.is_json()
+        else node_choice.show_all_nodes_or_choose_one()
+    )
     if checks_all:
         _check_audit_logs()
         return
@@ -290,7 +294,9 @@ def _audit_finding(finding: Mapping[str, Any]) -> Iterator[str]:
 @procedure("audit export", NODE)
 def export_audit_log() -> None:
     """Print all entries, oldest first, one JSON object per line; node by node for a region."""
-    answers = node_answers.all_pages(AUDIT, {}) if node_choice.lists_region() else []
+    answers = (
+        node_answers.all_pages(AUDIT, {}) if node_choice.show_all_nodes_or_choose_one() else []
+    )
     rows = node_answers.rows_of(answers) if answers else invocation.all_pages(AUDIT, {})
     # An entry that is written meanwhile shifts the pages, and repeats another.
     entries = {(entry.get("node", ""), entry["number"]): entry for entry in rows}

@@ -173,7 +173,7 @@ def list_lost_objects(after: str) -> None:
     """List the objects of failed disks."""
     columns = ["bucket", "key", "version_id", "size_bytes", "has_other_copy"]
     answers = []
-    if node_choice.lists_region():
+    if node_choice.show_all_nodes_or_choose_one():
         answers = node_answers.ask(LOST_OBJECTS, {"after": after})
         for one in answers:
             if not one.unknown:

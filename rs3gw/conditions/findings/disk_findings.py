@@ -46,7 +46,11 @@ def disk_findings() -> Iterator[Finding]:
 def bare_disk_findings() -> Iterator[Finding]:
     """A person who has set a goal, even one of no disks, has decided."""
     is_alone = len(separate_sizes(disk_list.all_disks())) > 1 and not cluster.registered_peers()
-    if is_alone and settings.RS3GW_BODY_STORE != "s3" and not body_holders.current_plan().pieces:
+    if (
+        is_alone
+        and settings.RS3GW_BODY_STORE != "s3"
+        and not body_holders.current_plan().protection
+    ):
         yield declared.DISKS_UNPROTECTED.finding(
             buttons=[Button("Open protection", "admin:protection", permission="cluster.view_node")]
         )
@@ -95,7 +99,7 @@ def _describe_failure(headline: str, disk: DiskProblem) -> tuple[str, str, str]:
         detail = f"{disk['problem']} {elsewhere} {_repair_text(disk)}"
         return "bad", f"{headline}: {objects} unreadable here", detail
     objects = "1 object has" if count == 1 else f"{count:,} objects have"
-    lack = "less protection" if body_holders.current_plan().pieces else "fewer copies"
+    lack = "less protection" if body_holders.current_plan().protection else "fewer copies"
     return "bad", f"{headline}: {objects} {lack}", f"{disk['problem']} {_repair_text(disk)}"
 
 
@@ -109,7 +113,7 @@ def other_regions_text() -> str:
 
 def _was_only_copy(disk: DiskProblem) -> bool:
     copies: int = min(cluster.quorum_size(), body_holders.replication_factor())
-    if plan := body_holders.current_plan().pieces:
+    if plan := body_holders.current_plan().protection:
         copies = plan.copies
     return copies <= 1 and disk["kind"] not in PARTLY_READABLE
 

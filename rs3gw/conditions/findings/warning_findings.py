@@ -217,7 +217,7 @@ def _redundancy_findings() -> Iterator[Finding]:
         )
     elif summary.violations:
         detail = " ".join(summary.violations)
-        advice = plan_texts.CURE if current_plan().pieces else None
+        advice = plan_texts.CURE if current_plan().protection else None
         if current_inputs().waiting_nodes:
             # Do not advise another node: the region has the node already, but it lacks room.
             advice = declared.SCHEME_LACKS_ROOM.advice
@@ -242,7 +242,7 @@ def _redundancy_findings() -> Iterator[Finding]:
 def _where_missing_bodies_are() -> str:
     sources, elsewhere = node_backups.sources(), other_regions_text()
     keep = "Keep the backup's destination reachable until this node has fetched them."
-    plan = current_plan().pieces
+    plan = current_plan().protection
     if plan and plan.copies > 1 and not any(one.serves_restore for one in sources):
         return "This node is rebuilding its pieces and copies of them from those that are left."
     if cluster.quorum_size() > 1:

@@ -94,7 +94,9 @@ _GOALS = {
         "The key that brings the node back from its disks was fetched",
         "Keep the disk key off the machine",
         lambda _: readiness.disk_key(),
-        applies=lambda: bool(index_copies.wanted_count()) and not index_copies.is_key_on_disks(),
+        applies=lambda: (
+            bool(index_copies.wanted_count()) and not index_copies.should_copy_key_to_disks()
+        ),
         manual="docs/guide/recover-from-disks.md#keep-the-key",
     ),
     "alerts": _Goal(

@@ -35,7 +35,7 @@ def read_all[T](reads: Sequence[Read[T]]) -> list[T | None]:
     return results
 
 
-def read_one[T](drive: str, read: Callable[[], T]) -> T | None:
+def call_on_drive[T](drive: str, read: Callable[[], T]) -> T | None:
     """Run one read with the time limit, and return its result; None if the drive hangs."""
     (result,) = read_all([(drive, read)])
     return result

@@ -71,7 +71,7 @@ class _ShardDrive(NamedTuple):
         if self.inline is not None:
             return self.inline[start : start + length]
         read_file = partial(self._read_file, part, start, length)
-        return drive_reads.read_one(self.drive, read_file) or b""
+        return drive_reads.call_on_drive(self.drive, read_file) or b""
 
     def _read_file(self, part: int, start: int, length: int) -> bytes:
         with suppress(OSError), Path(self.folder, f"part.{part}").open("rb") as file:

@@ -194,7 +194,7 @@ def open_volume(folders: Sequence[str]) -> Volume:
     healing: set[str] = set()
     for folder in folders:
         try:
-            answer = drive_reads.read_one(folder, partial(_read_drive, folder))
+            answer = drive_reads.call_on_drive(folder, partial(_read_drive, folder))
             if answer is None:
                 absent[folder] = NO_ANSWER
                 continue

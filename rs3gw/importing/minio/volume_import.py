@@ -3,8 +3,8 @@
 A node that is configured with MinIO's drives calls `take_over` at every start. The first start does
 the following, and is refused if any of MinIO's data would be left out:
 
-1. Survey the drives (`look_first`). A `Survey` reads MinIO's buckets and users, and scans the
-   object versions into a file, the *catalog*.
+1. Survey the drives (`survey_for_first_takeover`). A `Survey` reads MinIO's buckets and users, and
+   scans the object versions into a file, the *catalog*.
 2. Create the buckets and users on this node, and start one import job for each bucket.
 3. Save a report on step 2 in the catalog's `State`. An empty `state.report` thus means that step 2
    is not complete.
@@ -49,7 +49,7 @@ from rs3gw.importing.takeover import recheck
 from rs3gw.storage import selectors
 
 
-def look_first(say: Say) -> Survey:
+def survey_for_first_takeover(say: Say) -> Survey:
     """Survey the drives for a first takeover, and raise `Refused` if anything would be left out.
 
     This needs no database, so it can run before the node has created one.
@@ -132,7 +132,7 @@ def _import_if_needed(
         return
     if not may_have_served_clients:
         # This is the first start, or the previous starts were refused or broke off.
-        survey = look_first(say)
+        survey = survey_for_first_takeover(say)
         if not selectors.list_buckets():
             # The parity is how many drives may fail: as many as under MinIO, if room allows.
             parity = volume_survey.parity_that_fits(survey)

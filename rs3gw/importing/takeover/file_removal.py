@@ -242,8 +242,8 @@ def _files_left(drive: str, folder: str, buckets: Sequence[str]) -> Iterator[lis
     At the top of the drive, only the folders of `buckets` are entered. Any other folder there, and
     any folder that cannot be listed, is yielded as a single path.
     """
-    # `read_one` calls a function with a time limit, and returns None if the drive hangs.
-    entries = drive_reads.read_one(drive, partial(_list_folder, f"{drive}/{folder}"))
+    # `call_on_drive` calls a function with a time limit, and returns None if the drive hangs.
+    entries = drive_reads.call_on_drive(drive, partial(_list_folder, f"{drive}/{folder}"))
     if entries is None:
         yield [folder or drive]
         return
@@ -258,7 +258,7 @@ def _files_left(drive: str, folder: str, buckets: Sequence[str]) -> Iterator[lis
         yield from _files_left(drive, f"{folder}{name}/", buckets)
     if not is_top and not entries:
         # `delete` also removes the parent folders that become empty.
-        drive_reads.read_one(drive, partial(file_deletion.delete, drive, [folder]))
+        drive_reads.call_on_drive(drive, partial(file_deletion.delete, drive, [folder]))
 
 
 def _list_folder(path: str) -> dict[str, bool] | None:

@@ -224,9 +224,8 @@ def _delete(drive: str, paths: Sequence[str]) -> file_deletion.Deletion:
     freed_bytes = 0
     for start in range(0, len(paths), FILES_PER_CALL):
         delete = partial(file_deletion.delete, drive, paths[start : start + FILES_PER_CALL])
-        # In spite of its name, `read_one` runs any call on a drive. It returns None if the drive
-        # hangs.
-        deletion = drive_reads.read_one(drive, delete)
+        # The result is None if the drive hangs.
+        deletion = drive_reads.call_on_drive(drive, delete)
         freed_bytes += deletion.freed_bytes if deletion else 0
         if deletion is None or not deletion.is_complete:
             return file_deletion.Deletion(freed_bytes, is_complete=False)

@@ -51,7 +51,7 @@ _corrected = TakenVersion.objects.filter(state__in=(TakenState.REPAIRED, TakenSt
 
 
 @fallback_for(Level.V0_5_0)
-def note_before_repairs(job: HealingJob) -> None:
+def note_if_resend_needed(job: HealingJob) -> None:
     """Note in the check's job that corrections must be resent, if a region may refuse them now.
 
     Call this before the check repairs any version. It changes `job`, but does not save it.

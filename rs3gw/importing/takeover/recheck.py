@@ -236,7 +236,7 @@ def _run_steps(turn: Turn[HealingJob]) -> None:
     )
     if unchecked_rows.exists():
         # Note in the job whether a region may refuse the coming repairs, which calls for step 3.
-        older_regions.note_before_repairs(turn.job)
+        older_regions.note_if_resend_needed(turn.job)
     for bucket_row in unchecked_rows.order_by("name"):
         import_job = import_by_bucket[bucket_row.name]
         # An import that is still copying verifies the existing versions itself as it reaches them.

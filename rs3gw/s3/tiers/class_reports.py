@@ -116,7 +116,7 @@ def _local_copy_state(tier: StorageClass, copy: Copy) -> CopyUsage:
 
 def _usage_by_pieces(sha256: str) -> CopyUsage | None:
     """The census may be behind, so each node vouches for its own pieces; None if not coded."""
-    bodies = indexed_sizes.read([sha256]).items() if current_plan().pieces else ()
+    bodies = indexed_sizes.read([sha256]).items() if current_plan().protection else ()
     group = coded_counts.groups_of(bodies).get(sha256)
     if group is None:
         return None

@@ -97,7 +97,7 @@ def scrub(turn: Turn[HealingJob], may_read: Callable[[], bool]) -> bool:
 def bodies_for_backup() -> Iterator[tuple[str, Iterator[bytes]]]:
     """Yield the moved bodies that this node would have on its disk, with their bytes."""
     node_id, seen = identity.load().node_id, set()
-    has_pieces = current_plan().pieces is not None
+    has_pieces = current_plan().protection is not None
     for _, entry, _, _ in moved_versions.iter_moved_versions():
         for sha256, size_bytes in entry.bodies():
             if (

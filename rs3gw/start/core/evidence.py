@@ -25,7 +25,7 @@ from rs3gw.storage.core.generations import Age
 NEW_NODE_BYTES = 8 * 2**20
 
 
-class Way(StrEnum):
+class StartCommand(StrEnum):
     """The `rs3gw` command that starts the node. The command limits what the start may do."""
 
     SERVE = "serve"
@@ -43,12 +43,20 @@ class Way(StrEnum):
     @property
     def serves(self) -> bool:
         """Whether the command runs the server, and so needs the node's folders for itself alone."""
-        return self in {Way.SERVE, Way.CREATE_AND_SERVE, Way.SERVE_DRIVES}
+        return self in {
+            StartCommand.SERVE,
+            StartCommand.CREATE_AND_SERVE,
+            StartCommand.SERVE_DRIVES,
+        }
 
     @property
     def initialises(self) -> bool:
         """Whether the command creates what is missing: tables, identity, first login and key."""
-        return self in {Way.CREATE_AND_SERVE, Way.SERVE_DRIVES, Way.INITIALISE}
+        return self in {
+            StartCommand.CREATE_AND_SERVE,
+            StartCommand.SERVE_DRIVES,
+            StartCommand.INITIALISE,
+        }
 
 
 class Reach(StrEnum):
@@ -263,7 +271,7 @@ class Evidence:
     their defaults. The same holds for `history` if there is a `settings.name_problem`.
     """
 
-    way: Way
+    way: StartCommand
     data_dir: Folder
     drives: tuple[Folder, ...] = ()
     database: Database = Database()

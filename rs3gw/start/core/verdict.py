@@ -19,8 +19,8 @@ original. docs/reference/starts.md has the full table.
 
 Most rules of `decide` test one of three facts:
 
-- `evidence.way` is the command that is starting, such as `Way.WORK` for `rs3gw worker`. A command
-  that `serves` runs the node's web process. A command that `initialises` may create a node.
+- `evidence.way` is the command that is starting, such as `StartCommand.WORK` for `rs3gw worker`. A
+  command that `serves` runs the node's web process. A command that `initialises` may create a node.
 - `evidence.is_new` says that the data directory has no identity.json, the file that names the node.
 - `evidence.database.contents` says whose rows the database has:
 
@@ -37,7 +37,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from rs3gw.start.core import new_nodes
-from rs3gw.start.core.evidence import Contents, Evidence, Folder, Peers, Reach, Tables, Way
+from rs3gw.start.core.evidence import Contents, Evidence, Folder, Peers, Reach, StartCommand, Tables
 from rs3gw.start.core.new_nodes import RECOVERY_GUIDE
 from rs3gw.storage.core import generations
 from rs3gw.storage.core.generations import Age
@@ -158,7 +158,7 @@ def _migration_of_named_database(evidence: Evidence) -> Verdict | None:
     """Let `migrate` upgrade the database of RS3GW_DATABASE_URL without checking the folders."""
     database = evidence.database
     # `is_named` says that RS3GW_DATABASE_URL is set. Otherwise the data directory has the database.
-    if evidence.way is not Way.MIGRATE or not database.is_named:
+    if evidence.way is not StartCommand.MIGRATE or not database.is_named:
         return None
     # `problem` is a message, if the database cannot be used or its tables are too new.
     if database.problem:
@@ -169,7 +169,7 @@ def _migration_of_named_database(evidence: Evidence) -> Verdict | None:
 def _identity_conflict(evidence: Evidence) -> Verdict | None:
     """Refuse a node whose stored identity does not fit its settings, except for a restore."""
     problem = evidence.settings.name_problem
-    return _refuse(problem) if problem and evidence.way is not Way.RESTORE else None
+    return _refuse(problem) if problem and evidence.way is not StartCommand.RESTORE else None
 
 
 def _folders_in_use(evidence: Evidence) -> Verdict | None:
@@ -178,15 +178,16 @@ def _folders_in_use(evidence: Evidence) -> Verdict | None:
     A web process or a worker waits for the lock, and other starts are refused. The rule does not
     apply in two cases:
 
-    - `Way.COMMAND`, which stands for any command without a `Way` of its own, ignores all locks.
+    - `StartCommand.COMMAND`, which stands for any command without a `StartCommand` of its own,
+      ignores all locks.
     - If the data directory itself is locked, this same node is running. Only a second web process
       or a restore must then stay out.
     """
     # A folder's `holder` describes the process that has locked it.
     locked = next((folder for folder in evidence.own_folders if folder.holder), None)
-    if locked is None or evidence.way is Way.COMMAND:
+    if locked is None or evidence.way is StartCommand.COMMAND:
         return None
-    needs_exclusive_use = evidence.way.serves or evidence.way is Way.RESTORE
+    needs_exclusive_use = evidence.way.serves or evidence.way is StartCommand.RESTORE
     if evidence.data_dir.holder and not needs_exclusive_use:
         return None
     owner = f"the node {locked.name}" if locked.name else "another node"
@@ -194,7 +195,7 @@ def _folders_in_use(evidence: Evidence) -> Verdict | None:
         f"{locked.path} is in use by {owner} ({locked.holder}). Two nodes on the same folders "
         "would lose writes. Stop that node, or give this one folders of its own."
     )
-    is_service = evidence.way.serves or evidence.way is Way.WORK
+    is_service = evidence.way.serves or evidence.way is StartCommand.WORK
     return Verdict(Action.WAIT if is_service else Action.REFUSE, reason)
 
 
@@ -209,7 +210,7 @@ def _unusable_data_directory(evidence: Evidence) -> Verdict | None:
 
 def _restore_command(evidence: Evidence) -> Verdict | None:
     """Let a restore begin. The restore itself compares the folders with its backup."""
-    if evidence.way is Way.RESTORE:
+    if evidence.way is StartCommand.RESTORE:
         return Verdict(Action.RECOVER, "No node runs on these folders, so a restore may begin.")
     return None
 
@@ -219,7 +220,7 @@ def _worker_before_its_node(evidence: Evidence) -> Verdict | None:
 
     Only the web process creates, joins, upgrades and recovers a node.
     """
-    if evidence.way is not Way.WORK:
+    if evidence.way is not StartCommand.WORK:
         return None
     # `AWAITED` says that the node has a join token, and has yet to join its cluster.
     if evidence.peers is Peers.AWAITED:
@@ -249,9 +250,9 @@ def _join_by_token(evidence: Evidence) -> Verdict | None:
     """
     awaits_join = evidence.peers is Peers.AWAITED
     # `rs3gw init-node` does not join. Only the web process and `rs3gw join` do.
-    if awaits_join and evidence.way is Way.INITIALISE:
+    if awaits_join and evidence.way is StartCommand.INITIALISE:
         return _refuse(NOT_JOINED)
-    joins_now = evidence.way is Way.JOIN or (awaits_join and evidence.way.serves)
+    joins_now = evidence.way is StartCommand.JOIN or (awaits_join and evidence.way.serves)
     if not joins_now:
         return None
     if evidence.is_new and (reason := _why_no_new_node(evidence, is_member=True)):
@@ -275,7 +276,7 @@ def _unusable_database(evidence: Evidence) -> Verdict | None:
     is_unusable = database.contents is Contents.UNKNOWN or database.tables is Tables.NEWER
     if not is_unusable:
         return None
-    if evidence.way is Way.COMMAND:
+    if evidence.way is StartCommand.COMMAND:
         return Verdict(Action.GO_ON, "The command itself reports the database's problem.")
     return _refuse(database.problem)
 
@@ -333,8 +334,8 @@ def _refuse_lost_index(evidence: Evidence) -> Verdict:
 def _may_recover_automatically(evidence: Evidence, *, is_lost_or_old: bool) -> bool:
     """Return whether the start may recover the index from the drives without an operator's order.
 
-    Only `rs3gw server` (`Way.SERVE_DRIVES`) with SQLite does that, and only if a drive has a
-    backup. It then recovers in each of these cases:
+    Only `rs3gw server` (`StartCommand.SERVE_DRIVES`) with SQLite does that, and only if a drive has
+    a backup. It then recovers in each of these cases:
 
     - The data directory has no node.
     - A previous recovery was interrupted.
@@ -344,7 +345,9 @@ def _may_recover_automatically(evidence: Evidence, *, is_lost_or_old: bool) -> b
         is_lost_or_old: Whether the drives have, or should have, a newer backup.
     """
     has_backup = any(drive.has_backup for drive in evidence.drives)
-    can_recover = evidence.way is Way.SERVE_DRIVES and evidence.database.is_sqlite and has_backup
+    can_recover = (
+        evidence.way is StartCommand.SERVE_DRIVES and evidence.database.is_sqlite and has_backup
+    )
     if not can_recover:
         return False
     if evidence.is_new or evidence.history.was_interrupted:
@@ -373,7 +376,7 @@ def _new_node(evidence: Evidence) -> Verdict | None:
         return _refuse(reason)
     # `migrate` gets here only if the database is in the data directory. It then creates the node's
     # secret key and tables, and nothing else.
-    may_create = evidence.way.initialises or evidence.way is Way.MIGRATE
+    may_create = evidence.way.initialises or evidence.way is StartCommand.MIGRATE
     if not may_create:
         return _refuse(f"{data_dir.path} has no node. This creates one:\n  rs3gw init-node")
     unexamined_drive = next((drive for drive in evidence.drives if drive.is_unknown), None)
@@ -449,7 +452,7 @@ def _missing_key_or_wrong_database(evidence: Evidence) -> Verdict | None:
     # Only a member of a cluster (`Peers.UNKNOWN`) can replace an empty or a former database, by
     # fetching the index from its peers.
     is_lone_node = evidence.peers is not Peers.UNKNOWN
-    if not evidence.settings.has_key and evidence.way is not Way.MIGRATE:
+    if not evidence.settings.has_key and evidence.way is not StartCommand.MIGRATE:
         return _refuse(NO_KEY)
     if contents is Contents.FOREIGN or (contents is Contents.FORMER and is_lone_node):
         found = f"This database and the data directory {path} do not belong together."
@@ -482,7 +485,7 @@ def _existing_node(evidence: Evidence) -> Verdict:
     if database.tables is Tables.OLDER and database.contents is not Contents.EMPTY:
         # A copy may still name its original's database, whose tables an upgrade would change.
         # Only a plain `rs3gw serve` is refused. `serve --init` and `rs3gw server` do upgrade.
-        if doubt and database.is_named and evidence.way is Way.SERVE:
+        if doubt and database.is_named and evidence.way is StartCommand.SERVE:
             return _refuse(
                 f"This node may be a copy that shares the database of its original. {doubt.reason} "
                 "If the database is its own, upgrade the tables with:\n  rs3gw migrate"

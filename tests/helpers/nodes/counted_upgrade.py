@@ -31,12 +31,12 @@ def main():
     connection_created.connect(count_steps)
     django.setup()
     from rs3gw.start import serving_steps, starting
-    from rs3gw.start.core.evidence import Way
+    from rs3gw.start.core.evidence import StartCommand
 
     with redirect_stdout(io.StringIO()) as report:
         call_command("check", "--upgrade", "--json")
-    starting.start(Way.CREATE_AND_SERVE)
-    serving_steps.begin(Way.CREATE_AND_SERVE, say=len)
+    starting.start(StartCommand.CREATE_AND_SERVE)
+    serving_steps.begin(StartCommand.CREATE_AND_SERVE, say=len)
     counters = psutil.Process().io_counters()
     work = {"steps": steps, "bytes": counters.read_chars + counters.write_chars}
     json.dump(work | json.loads(report.getvalue()), sys.stdout)

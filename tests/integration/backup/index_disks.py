@@ -36,7 +36,7 @@ def disks(folder, settings, monkeypatch, tmp_path):
     protection_goal.store(Goal(disks=2))
     keep_key(tmp_path)
     yield list(map(Path, settings.RS3GW_BODY_DIRS))
-    opening.end()
+    opening.turn_off()
     shutil.rmtree(settings.RS3GW_DATA_DIR / "index-catalogs", ignore_errors=True)
 
 

@@ -22,7 +22,7 @@ from rs3gw.backup_status import index_copies
 from rs3gw.bodies.core.schemes import Goal
 from rs3gw.common import clock, database, node_confirmation
 from rs3gw.s3.accounts import access_keys, users
-from rs3gw.start.core.evidence import Way
+from rs3gw.start.core.evidence import StartCommand
 from rs3gw.start.starting import StartRefused
 from rs3gw.storage import selectors
 from rs3gw.storage.core.disk_states import Marker
@@ -247,7 +247,7 @@ def test_database_that_lacks_one_answer_does_not_start(disks):
     objects = answer(small=SMALL)
     notes.set_positions(position)
     with pytest.raises(StartRefused, match="older than the disks"):
-        starts.start(Way.COMMAND)
+        starts.start(StartCommand.COMMAND)
     recover(disks)
     assert read_all(objects) == objects
 

@@ -8,7 +8,7 @@ from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.recorder import MigrationRecorder
 
 from rs3gw.start import folder_locks, migrating, starting
-from rs3gw.start.core.evidence import Way
+from rs3gw.start.core.evidence import StartCommand
 from rs3gw.start.core.verdict import Action, decide
 from rs3gw.start.starting import StartRefused
 from tests.helpers import starts
@@ -18,7 +18,7 @@ def test_waiting_for_migrations_times_out_with_advice(db, monkeypatch):
     monkeypatch.setattr(starting, "decide", lambda found: replace(decide(found), wait_seconds=-1))
 
     with pytest.raises(StartRefused, match="serve --init"):
-        starts.start(Way.WORK)
+        starts.start(StartCommand.WORK)
 
 
 def test_existing_tables_are_left_unchanged(db, monkeypatch):
@@ -29,7 +29,9 @@ def test_existing_tables_are_left_unchanged(db, monkeypatch):
     starts.initialise()
 
 
-@pytest.mark.parametrize("way", [Way.SERVE, Way.INITIALISE, Way.MIGRATE, Way.WORK])
+@pytest.mark.parametrize(
+    "way", [StartCommand.SERVE, StartCommand.INITIALISE, StartCommand.MIGRATE, StartCommand.WORK]
+)
 def test_older_release_refuses_newer_schema(db, way):
     starts.initialise()
     MigrationRecorder(connection).record_applied("storage", "0999_of_a_newer_release")
@@ -48,4 +50,4 @@ def test_upgrade_does_not_wait_for_its_own_lock_on_a_full_drive(db, settings, mo
     # A full drive has the lock's file, but not the name of its holder.
     monkeypatch.setattr(migrating, "run", lambda: lock.write_text(""))
 
-    assert starting.start(Way.SERVE, say=pytest.fail).action is Action.GO_ON
+    assert starting.start(StartCommand.SERVE, say=pytest.fail).action is Action.GO_ON

@@ -11,7 +11,7 @@ from rs3gw.common import clock, installation
 from rs3gw.common.environment import join_grant
 from rs3gw.server import token_startup
 from rs3gw.start.core import verdict
-from rs3gw.start.core.evidence import Way
+from rs3gw.start.core.evidence import StartCommand
 from rs3gw.start.starting import StartRefused
 from tests.helpers import starts
 from tests.helpers.nodes.cluster import free_base_port
@@ -65,14 +65,14 @@ def test_worker_waits_for_the_web_process(monkeypatch, settings):
     monkeypatch.setattr(clock, "sleep", lambda _: join_grant.save(settings.RS3GW_DATA_DIR, given))
 
     with pytest.raises(Replaced):
-        starts.start(Way.WORK)
+        starts.start(StartCommand.WORK)
 
 
 def test_worker_times_out_waiting_for_join(monkeypatch):
     monkeypatch.setattr(verdict, "JOIN_SECONDS_MAX", -1)
 
     with pytest.raises(StartRefused, match="has not joined"):
-        starts.start(Way.WORK)
+        starts.start(StartCommand.WORK)
 
 
 def test_first_start_setup_raises_if_node_has_not_joined():

@@ -10,7 +10,7 @@ import pytest
 from rs3gw.backup.disk_layout import HEADS, files_on
 from rs3gw.backup.journal import segments
 from rs3gw.common import clock
-from rs3gw.start.core.evidence import Way
+from rs3gw.start.core.evidence import StartCommand
 from rs3gw.start.starting import StartRefused
 from rs3gw.storage.disks import disk_comparison, disk_stamps, location_fill
 from tests.helpers import starts
@@ -59,7 +59,7 @@ def contents(disks):
 
 def start(node):
     with node.entered():
-        starts.start(Way.COMMAND)
+        starts.start(StartCommand.COMMAND)
     node.restart()
 
 

@@ -67,7 +67,7 @@ def test_delete_that_a_killed_member_has_not_answered_is_soon_tried_again(
     assert region.s3("DELETE", LARGE).status == 204
     region.wait(2)
     # The member dies between the two questions that precede a delete.
-    monkeypatch.setattr(awaited_objects, "among", lambda _: set())
+    monkeypatch.setattr(awaited_objects, "referenced_by_members", lambda _: set())
     region.stop(region.up[2])
     with node.entered():
         items = HealingItem.objects.filter(kind=ItemKind.DELETE)

@@ -1,6 +1,6 @@
 """The table of starts: the verdicts for the states that `tests/unit/start` goes through."""
 
-from rs3gw.start.core.evidence import Way
+from rs3gw.start.core.evidence import StartCommand
 from rs3gw.start.core.verdict import decide
 from tests.tools.docs.generated_parts import table
 from tests.unit.start.store_states import DATABASES, STATES, evidence_of
@@ -8,10 +8,10 @@ from tests.unit.start.store_states import DATABASES, STATES, evidence_of
 RIGHT = {"database": "right", "data_dir": "right", "drives": ("right", "right")}
 BLANK = {"database": "empty", "data_dir": "empty", "drives": ("empty", "empty")}
 NODES = {
-    "A lone node": (Way.CREATE_AND_SERVE, "empty", False),
-    "With its index on its drives": (Way.CREATE_AND_SERVE, "empty", True),
-    "The same, by `server`": (Way.SERVE_DRIVES, "empty", True),
-    "A member": (Way.CREATE_AND_SERVE, "right", False),
+    "A lone node": (StartCommand.CREATE_AND_SERVE, "empty", False),
+    "With its index on its drives": (StartCommand.CREATE_AND_SERVE, "empty", True),
+    "The same, by `server`": (StartCommand.SERVE_DRIVES, "empty", True),
+    "A member": (StartCommand.CREATE_AND_SERVE, "right", False),
 }
 NAMES = {
     ("database", "in use"): "in use by another node",

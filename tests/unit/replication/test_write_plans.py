@@ -11,7 +11,13 @@ from rs3gw.bodies.core.file_sets import as_held
 from rs3gw.bodies.core.schemes import Goal
 from rs3gw.bodies.core.stored_map import StoredMap
 from rs3gw.bodies.core.stored_pieces import apply_goal
-from rs3gw.bodies.core.write_plans import CopyRule, NoRoom, Obstacles, WritePlanner, code_for
+from rs3gw.bodies.core.write_plans import (
+    CopyRule,
+    NoRoom,
+    Obstacles,
+    WritePlanner,
+    data_piece_count_for,
+)
 from rs3gw.storage.core.pieces import WHOLE
 
 MIB, NAME = 2**20, "ab" * 32
@@ -21,7 +27,7 @@ MIB, NAME = 2**20, "ab" * 32
 def plan_of(nodes, disks, goal):
     views = [NodeView(node_id=name, disks=(2**40,) * disks) for name in nodes]
     plan = make_plan(views, now=0.0, rebuild_after_seconds=1.0)
-    return replace(plan, pieces=goal and apply_goal(goal, views, (), StoredMap(), 2))
+    return replace(plan, protection=goal and apply_goal(goal, views, (), StoredMap(), 2))
 
 
 def planner_for(nodes, disks=1, goal=None, *, factor=2, size_bytes=MIB, **obstacles):
@@ -31,8 +37,8 @@ def planner_for(nodes, disks=1, goal=None, *, factor=2, size_bytes=MIB, **obstac
         own=nodes[0],
         name=NAME,
         size_bytes=size_bytes,
-        k=code_for(plan, size_bytes),
-        factor=plan.pieces.factor if plan.pieces else factor,
+        k=data_piece_count_for(plan, size_bytes),
+        factor=plan.protection.factor if plan.protection else factor,
         rule=CopyRule(min(2, len(nodes))),
         obstacles=Obstacles(**obstacles),
     )

@@ -14,9 +14,9 @@ from rs3gw.start.core.evidence import (
     Peers,
     Reach,
     Settings,
+    StartCommand,
     Tables,
     Trace,
-    Way,
 )
 from rs3gw.start.core.verdict import Action, decide
 from tests.unit.start.store_states import DATABASES, HOLDER, PEERS, STATES, evidence_of
@@ -24,7 +24,7 @@ from tests.unit.start.store_states import DATABASES, HOLDER, PEERS, STATES, evid
 HARMLESS = {Action.WAIT, Action.REFUSE}
 WORKING = {"right", "full", "read-only"}
 NEW = Evidence(
-    way=Way.CREATE_AND_SERVE,
+    way=StartCommand.CREATE_AND_SERVE,
     data_dir=Folder(path="/index"),
     database=Database(contents=Contents.EMPTY, tables=Tables.OLDER),
     history=History(has_run=False),
@@ -47,7 +47,7 @@ def broken_laws(stores, evidence, verdict):
     is_alone, is_taken = stores["peers"] == "empty", "in use" in (stores["data_dir"], *drives)
     if is_taken and way.serves and not (action is Action.WAIT and HOLDER in verdict.reason):
         yield "a second start waits, and names the owner"
-    if is_taken and way is Way.RESTORE and action is not Action.REFUSE:
+    if is_taken and way is StartCommand.RESTORE and action is not Action.REFUSE:
         yield "nothing is restored under a running node"
     is_blank = stores["database"] == stores["data_dir"] == "empty"
     if action is Action.CREATE and not (is_blank and (not is_alone or set(drives) == {"empty"})):
@@ -56,7 +56,11 @@ def broken_laws(stores, evidence, verdict):
         yield "a refusal names a command"
     is_whole = stores["database"] in {"right", "full"} and stores["data_dir"] in WORKING
     is_ordinary = is_whole and not is_taken and stores["peers"] != "in use"
-    if is_ordinary and way not in {Way.JOIN, Way.RESTORE} and action is not Action.GO_ON:
+    if (
+        is_ordinary
+        and way not in {StartCommand.JOIN, StartCommand.RESTORE}
+        and action is not Action.GO_ON
+    ):
         yield "a node starts without a person, whatever has happened to its drives"
     is_upgrade = stores["database"] == "from before an upgrade" and stores["data_dir"] in WORKING
     if is_upgrade and way.serves and not is_taken and action is not Action.UPGRADE:
@@ -66,13 +70,13 @@ def broken_laws(stores, evidence, verdict):
         yield "no database replaces a newer index on the drives"
     if may_write and is_alone and stores["database"] == "empty" and not is_blank:
         yield "a lone node does not take its lost index for an empty one"
-    if way is Way.WORK and action not in {*HARMLESS, Action.GO_ON, Action.UNCONFIRMED}:
+    if way is StartCommand.WORK and action not in {*HARMLESS, Action.GO_ON, Action.UNCONFIRMED}:
         yield "a worker prepares nothing"
-    if action is Action.GO_ON and stores["data_dir"] == "old" and way is not Way.COMMAND:
+    if action is Action.GO_ON and stores["data_dir"] == "old" and way is not StartCommand.COMMAND:
         yield "a copy never passes for its original"
 
 
-@pytest.mark.parametrize("way", Way)
+@pytest.mark.parametrize("way", StartCommand)
 def test_every_combination_keeps_the_laws(way):
     broken = {}
     for stores in all_stores():
@@ -82,7 +86,9 @@ def test_every_combination_keeps_the_laws(way):
     assert not broken
 
 
-@pytest.mark.parametrize("way", [Way.WORK, Way.INITIALISE, Way.MIGRATE, Way.COMMAND])
+@pytest.mark.parametrize(
+    "way", [StartCommand.WORK, StartCommand.INITIALISE, StartCommand.MIGRATE, StartCommand.COMMAND]
+)
 def test_worker_and_commands_run_beside_their_own_node(way):
     stores = {"database": "right", "drives": ["in use"], "peers": "empty"}
     evidence = evidence_of(way, **stores, data_dir="in use", keeps_index_on_drives=True)
@@ -91,7 +97,9 @@ def test_worker_and_commands_run_beside_their_own_node(way):
 
 def test_running_owner_of_a_foreign_disk_does_not_stop_a_node():
     disk = Folder(path="/drive", disk_of="stranger", holder=HOLDER)
-    evidence = Evidence(way=Way.SERVE, data_dir=Folder(path="/index", node="a"), drives=(disk,))
+    evidence = Evidence(
+        way=StartCommand.SERVE, data_dir=Folder(path="/index", node="a"), drives=(disk,)
+    )
     assert decide(evidence).action is Action.GO_ON
 
 
@@ -130,7 +138,7 @@ def test_first_node_of_a_region_may_begin_on_that_regions_disks():
 
 def test_backups_on_another_nodes_disk_count_only_if_no_disk_is_ours():
     ours, theirs = Folder(path="/a", disk_of="a"), Folder(path="/b", disk_of="b")
-    evidence = Evidence(way=Way.SERVE, data_dir=Folder(path="/index", node="a"))
+    evidence = Evidence(way=StartCommand.SERVE, data_dir=Folder(path="/index", node="a"))
     assert replace(evidence, drives=(ours, theirs)).compared_drives == (ours,)
     assert replace(evidence, drives=(theirs,)).compared_drives == (theirs,)
 
@@ -154,7 +162,7 @@ def test_restore_that_has_only_proposed_its_identity_is_completed():
 
 def test_plain_serve_on_a_copy_does_not_migrate_a_database_that_may_be_shared():
     evidence = Evidence(
-        way=Way.SERVE,
+        way=StartCommand.SERVE,
         data_dir=Folder(path="/copy", node="a"),
         database=Database(tables=Tables.OLDER, is_named=True),
         history=History(copy_reason="It is a copy."),

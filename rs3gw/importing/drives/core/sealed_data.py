@@ -157,7 +157,7 @@ def is_sealed_file(data: bytes) -> bool:
     return data[:1] == b"\1" and data[5:6] == b"{"
 
 
-def plain_bytes(stored_bytes: int) -> int:
+def decrypted_size(stored_bytes: int) -> int:
     """Return the decrypted size of an object or part that takes `stored_bytes` when encrypted."""
     packet_count = math.ceil(stored_bytes / PACKET_BYTES)
     # Each packet adds a header and an authentication tag to its payload.

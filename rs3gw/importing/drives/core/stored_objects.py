@@ -96,7 +96,7 @@ class OpenedObject:
     def part_sizes(self) -> list[int]:
         """The size of each part as clients see it, without the overhead of encryption."""
         sizes = [size for _number, size in self.stored.parts]
-        return list(map(sealed_data.plain_bytes, sizes)) if self.object_key else sizes
+        return list(map(sealed_data.decrypted_size, sizes)) if self.object_key else sizes
 
     @cached_property
     def listed(self) -> ListedVersion:

@@ -20,7 +20,7 @@ from rs3gw.server import upgrade
 from rs3gw.server.tls import Certificate
 from rs3gw.start import gathering
 from rs3gw.start.core import report
-from rs3gw.start.core.evidence import Contents, Evidence, Way
+from rs3gw.start.core.evidence import Contents, Evidence, StartCommand
 from rs3gw.start.core.verdict import CLUSTER_INCOMPLETE, NO_KEY, Action, Verdict, decide
 
 
@@ -101,14 +101,14 @@ class Command(ReportCommand, DjangosCheck):
             raise SystemExit(1)
 
 
-def _likely_start_command() -> Way:
+def _likely_start_command() -> StartCommand:
     """Return the command that probably starts this node: `rs3gw server` or `rs3gw serve --init`.
 
     The verdict depends on it, because only `server` may recover a lost database from the drives.
     """
     # `rs3gw server DRIVES` puts the data directory on one of the drives for objects.
     is_on_drives = str(settings.RS3GW_DATA_DIR) in settings.RS3GW_BODY_DIRS
-    return Way.SERVE_DRIVES if is_on_drives else Way.CREATE_AND_SERVE
+    return StartCommand.SERVE_DRIVES if is_on_drives else StartCommand.CREATE_AND_SERVE
 
 
 def _is_refusal_excused(evidence: Evidence, verdict: Verdict) -> bool:

@@ -10,14 +10,14 @@ from typing import Any
 from rs3gw.common import identity
 from rs3gw.common.management_command import ReportCommand
 from rs3gw.start import starting
-from rs3gw.start.core.evidence import Way
+from rs3gw.start.core.evidence import StartCommand
 
 
 class Command(ReportCommand):
     help = "Create a new node's identity, first admin user and first access key."
 
     def handle(self, *args: Any, **options: Any) -> None:
-        started = starting.start(Way.INITIALISE, self.progress)
+        started = starting.start(StartCommand.INITIALISE, self.progress)
         node_id, key = identity.load().node_id, started.key
         lines = [f"node        {node_id}"]
         if started.admin_user:

@@ -18,7 +18,7 @@ from rs3gw.common.management_command import NodeCommand, ReportCommand
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.s3.models import S3User
 from rs3gw.start import database_checks, migrating, starting
-from rs3gw.start.core.evidence import Way
+from rs3gw.start.core.evidence import StartCommand
 
 # With one of these, the caller asks for something other than the newest tables.
 _OTHER_OPTIONS = ("app_label", "fake", "plan", "check_unapplied", "prune")
@@ -33,7 +33,7 @@ class Command(NodeCommand, migrate.Command):
         # restore that calls this command has checked the folders already.
         only_looks = options["plan"] or options["check_unapplied"]
         if self.is_from_command_line and not only_looks:
-            starting.start(Way.MIGRATE)
+            starting.start(StartCommand.MIGRATE)
         else:
             database_checks.check()
         file = Path(connection.settings_dict["NAME"])
@@ -60,7 +60,7 @@ def _end_journal(*, is_going_back: bool) -> None:
     backup.
     """
     if notes.has_any_trigger() and (is_going_back or tables.has_pending_migrations()):
-        opening.end()
+        opening.turn_off()
 
 
 def _create_tables() -> None:

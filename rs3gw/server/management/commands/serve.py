@@ -9,8 +9,8 @@ short-lived children, through `_run_in_child`.
 and set its hidden options.
 
 A start (`rs3gw.start`) examines the node's folders and database, and then creates, upgrades or
-opens the node. A `Way` tells it which command has asked, and so what it may do. The resulting
-`Action` says what it did. The *index* is the metadata of all objects in the database.
+opens the node. A `StartCommand` tells it which command has asked, and so what it may do. The
+resulting `Action` says what it did. The *index* is the metadata of all objects in the database.
 """
 
 import argparse
@@ -49,7 +49,7 @@ from rs3gw.server.supervisor import Child, Supervisor
 from rs3gw.server.tls import Certificate
 from rs3gw.start import first_buckets, serving_steps, starting
 from rs3gw.start.carrying_out import Started
-from rs3gw.start.core.evidence import Way
+from rs3gw.start.core.evidence import StartCommand
 from rs3gw.start.core.verdict import Action
 from rs3gw.storage.disks import disk_totals
 
@@ -133,7 +133,7 @@ class Command(NodeCommand):
         server.close()
         node_supervisor.stop(settings.RS3GW_DRAIN_SECONDS + STOP_SECONDS_MAX)
 
-    def _begin(self, way: Way) -> None:
+    def _begin(self, way: StartCommand) -> None:
         """Log problems with the settings, and start the node's work once its ports are open."""
         for warning in env.empty_variable_warnings():
             logger.warning("%s", warning)
@@ -201,11 +201,15 @@ def _children(
     return children
 
 
-def way_of(options: dict[str, Any]) -> Way:
+def way_of(options: dict[str, Any]) -> StartCommand:
     """Return the kind of start that these options ask for."""
     if options["on_drives"]:
-        return Way.SERVE_DRIVES
-    return Way.CREATE_AND_SERVE if options["init"] or settings.RS3GW_HAS_OWN_KEY else Way.SERVE
+        return StartCommand.SERVE_DRIVES
+    return (
+        StartCommand.CREATE_AND_SERVE
+        if options["init"] or settings.RS3GW_HAS_OWN_KEY
+        else StartCommand.SERVE
+    )
 
 
 def _admin_url() -> str:

@@ -52,9 +52,9 @@ def coding(members):
     """The same region with one disk in each node. It survives one node, by 3+1 pieces."""
     views = [NodeView(node_id=name, disks=(2**40,)) for name in (members.own, *PEERS)]
     members.plan = replace(
-        members.plan, pieces=apply_goal(Goal(nodes=1), views, (), StoredMap(), 2)
+        members.plan, protection=apply_goal(Goal(nodes=1), views, (), StoredMap(), 2)
     )
-    assert str(members.plan.pieces.scheme) == "3+1"
+    assert str(members.plan.protection.scheme) == "3+1"
     return members
 
 

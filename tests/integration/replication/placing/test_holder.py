@@ -139,7 +139,7 @@ def test_request_that_gets_no_thread_is_answered_and_writes_nothing_later(caller
 
 def test_quick_disk_needs_no_thread_and_one_commit_for_a_request(caller, monkeypatch):
     commits, run = [], commit.run
-    monkeypatch.setattr(own_files, "IN_TURN_SECONDS_MAX", 60.0)
+    monkeypatch.setattr(own_files, "SEQUENTIAL_SECONDS_MAX", 60.0)
     monkeypatch.setattr(own_files.peer_threads, "start", lambda *_: pytest.fail("a thread began"))
     monkeypatch.setattr(commit, "run", lambda change: commits.append(change) or run(change))
     # Commit callbacks do not run within the transaction of a test.
@@ -156,7 +156,7 @@ def test_only_disk_syncs_the_other_bodies_at_once_after_a_slow_first(caller, mon
     def sync_slowly(descriptor):
         number = os.fstat(descriptor).st_size - len(bodies[0])
         if number == 0:
-            clock.sleep(2 * own_files.IN_TURN_SECONDS_MAX)
+            clock.sleep(2 * own_files.SEQUENTIAL_SECONDS_MAX)
         elif 0 < number < len(bodies):
             all_are_syncing.wait()
         sync(descriptor)

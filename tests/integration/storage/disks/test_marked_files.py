@@ -9,7 +9,7 @@ from replication.log.writes import object_writes
 from replication.models import HealingItem
 from rs3gw.bodies.steps import checks
 from rs3gw.common import clock
-from rs3gw.start.core.evidence import Way
+from rs3gw.start.core.evidence import StartCommand
 from rs3gw.storage import selectors
 from rs3gw.storage.disks import (
     blind_periods,
@@ -67,7 +67,7 @@ def old_marks(monkeypatch):
 @pytest.fixture
 def orphan(mounts):
     """Leave a file without a row or an object, which is newer than the index's last change."""
-    starts.start(Way.WORK)
+    starts.start(StartCommand.WORK)
     location_fill.finish()
     put("other")
     # File systems round times down.
@@ -82,7 +82,7 @@ def test_file_without_a_row_is_collected_after_a_restart(
     if has_later_change:
         clock.sleep(0.02)
         put("small", b"in the database")
-    starts.start(Way.WORK)
+    starts.start(StartCommand.WORK)
     collect()
     assert file_count(mounts) == 1 and read("other")
     assert not unknown_files.waiting().exists() and not file_marks.existing()

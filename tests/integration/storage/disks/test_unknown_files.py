@@ -16,7 +16,7 @@ from rs3gw.backup import confirming, unknown_report
 from rs3gw.backup import services as backup
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.common import clock
-from rs3gw.start.core.evidence import Way
+from rs3gw.start.core.evidence import StartCommand
 from rs3gw.storage import selectors
 from rs3gw.storage.disks import (
     blobs,
@@ -91,7 +91,7 @@ def test_older_index_collects_only_what_it_saw_deleted(node, stored):
     clock.sleep(0.02)
     put_many(2)
     lose_entries(newest_hlc)
-    starts.start(Way.WORK)
+    starts.start(StartCommand.WORK)
     collect()
     assert stored() == unknown_report.report().files == 2
 
@@ -102,7 +102,7 @@ def test_older_index_keeps_a_file_that_waited_for_its_commit(node, stored, waite
     newest_hlc, written_at = ObjectVersion.objects.get().hlc, clock.now() - waited_seconds
     os.utime(blobs.file_path(entry("slow").sha256), (written_at, written_at))
     lose_entries(newest_hlc - 1)
-    starts.start(Way.WORK)
+    starts.start(StartCommand.WORK)
     collect()
     assert stored() == unknown_report.report().files == kept
 
@@ -110,7 +110,7 @@ def test_older_index_keeps_a_file_that_waited_for_its_commit(node, stored, waite
 def test_full_disk_does_not_delete_what_a_new_index_does_not_know(node, settings, monkeypatch):
     put_many(2)
     lose_entries()
-    starts.start(Way.WORK)
+    starts.start(StartCommand.WORK)
     monkeypatch.setattr(disk_reserve, "has_free_space", lambda *_, **__: False)
     collector.collect(now=clock.now() + 3600, grace_seconds=3600)
     assert len(files_on(settings.RS3GW_DATA_DIR)) == 2
@@ -119,7 +119,7 @@ def test_full_disk_does_not_delete_what_a_new_index_does_not_know(node, settings
 def test_file_whose_object_returns_is_an_ordinary_one_again(node, stored):
     data = put("a")
     lose_entries()
-    starts.start(Way.WORK)
+    starts.start(StartCommand.WORK)
     collect()
     put("a", data)
     collect()
@@ -147,7 +147,7 @@ def test_file_of_an_interrupted_write_stays_without_a_warning(node, admin_client
     (body := blobs.stage([os.urandom(50_000)])).install()
     written_at = entry("a").last_modified.timestamp() + 0.01
     os.utime(blobs.file_path(body.sha256_hex), (written_at, written_at))
-    starts.start(Way.WORK)
+    starts.start(StartCommand.WORK)
     collect()
     assert unknown_report.report().files == 1
     assert "that its index does not know" not in admin_client.get("/api/overview").text
@@ -156,7 +156,7 @@ def test_file_of_an_interrupted_write_stays_without_a_warning(node, admin_client
 def test_admin_sees_and_deletes_unknown_files(node, admin_client):
     put_many(2)
     lose_entries()
-    starts.start(Way.WORK)
+    starts.start(StartCommand.WORK)
     collect()
     page = reverse("admin:unknown_files")
     assert "that its index does not know" in admin_client.get("/api/overview").text

@@ -178,7 +178,7 @@ def test_backup_has_all_bodies(store, put, monkeypatch):
     assert backup.create(file, key, has_bodies=True).totals.bodies == 1
     monkeypatch.setattr(pieces, "CODED_BYTES_MIN", len(DATA))
     protection_goal.store(Goal(disks=0))
-    assert body_holders.current_plan().pieces
+    assert body_holders.current_plan().protection
     assert backup.create(file, key, has_bodies=True).totals.bodies == 1
 
 

@@ -176,7 +176,7 @@ class PieceKeeper:
         return {name: table[body] for name, table in self.tables.items() if table.get(body)}
 
     def _region_state(self):
-        plan, states = self.plan.pieces, self.members | {self.name: self.state()}
+        plan, states = self.plan.protection, self.members | {self.name: self.state()}
         return RegionState(
             own=self.name,
             members={
@@ -203,7 +203,7 @@ class PieceKeeper:
             held=held,
             files={piece: OwnFile(str(d.number), d.number, d.place) for piece, d in rows.items()},
             order=self.plan.holders(body, 0),
-            slots=self.plan.pieces.slots(body)
+            slots=self.plan.protection.slots(body)
             if self.region.sizes[body] >= CODED_BYTES_MIN
             else (),
             was_protected=body in self.protected,
@@ -219,7 +219,7 @@ class PieceKeeper:
         return copy_tally.Tally(
             own=self.name,
             wanted_copies=copy_tally.wanted_copies(self.plan, 0),
-            node_copies=self.plan.pieces.node_copies,
+            node_copies=self.plan.protection.node_copies,
             groups={holdings.group_of(self._held(body)): Load(1)},
             live=frozenset(name for name, state in self.members.items() if state["is_up"]),
             doubtful=Counter(n.name for n in self.region.up for _ in n.unreported(body)),

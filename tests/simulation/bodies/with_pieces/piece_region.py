@@ -62,7 +62,7 @@ class PieceRegion:
         if stores:
             self._copy_map = stored_map.with_plan(self._copy_map, plan, views)
             self._piece_map = stored_pieces.with_plan(self._piece_map, pieces)
-        return replace(plan, pieces=pieces)
+        return replace(plan, protection=pieces)
 
     def spread_news(self):
         plan = self.plan(stores=True)
@@ -79,7 +79,7 @@ class PieceRegion:
     def write(self, writer, size_bytes, *, is_async=False):
         body = f"{self.rng.randrange(SHARDS):03x}-{len(self.sizes)}"
         self.sizes[body] = size_bytes
-        holders = map(self.nodes.get, writer.plan.holders(body, writer.plan.pieces.factor))
+        holders = map(self.nodes.get, writer.plan.holders(body, writer.plan.protection.factor))
         for node in [writer] if is_async else [node for node in holders if node.is_up]:
             node.receive(body, copies=2 if len(self.members) == 1 else 1)
         if self.files(body):
@@ -178,7 +178,7 @@ class PieceRegion:
             node.name: ["+".join(map(str, disk.files[body])) for disk in node.disks]
             for node in self.members
         }
-        return f"{body} is {held}; {plan.pieces.form} on {plan.pieces.slots(body)}"
+        return f"{body} is {held}; {plan.protection.form} on {plan.protection.slots(body)}"
 
     def check_room_is_used(self):
         """A body that could not be coded must not lack a copy on a holder that has room."""
@@ -187,7 +187,7 @@ class PieceRegion:
             files, wanted = self.files(body), _wanted_by(plan)
             having = {file.node for file in files if file.piece.k == 1}
             if any(file.piece == WHOLE for file in files) and protection(files, wanted) != wanted:
-                for name in set(plan.holders(body, plan.pieces.factor)) - having:
+                for name in set(plan.holders(body, plan.protection.factor)) - having:
                     rooms = [disk.room().rebuild_bytes for disk in self.nodes[name].in_use]
                     room_bytes = min(max(rooms, default=0), self.nodes[name].room().rebuild_bytes)
                     assert room_bytes <= self.sizes[body], f"unprotected: {self.describe(body)}"
@@ -206,7 +206,7 @@ class PieceRegion:
         assert not any(node.marks or node.is_leaving for node in self.up), "busy: a step never ends"
 
     def _has_final_form(self, body, plan):
-        files, scheme, wanted = self.files(body), plan.pieces.scheme, _wanted_by(plan)
+        files, scheme, wanted = self.files(body), plan.protection.scheme, _wanted_by(plan)
         in_use = {id(disk) for node in self.up for disk in node.in_use}
         are_apart = len(in_use.intersection(file.disk for file in files)) == len(files)
         if not are_apart or protection(files, wanted) != wanted:
@@ -215,11 +215,11 @@ class PieceRegion:
             has_all = sorted(f.piece for f in files) == [
                 (scheme.k, n) for n in range(scheme.pieces)
             ]
-            return has_all and sorted(f.node for f in files) == sorted(plan.pieces.slots(body))
-        holders = set(plan.holders(body, plan.pieces.factor))
-        are_copies = [file.piece.k for file in files] == [1] * plan.pieces.copies
+            return has_all and sorted(f.node for f in files) == sorted(plan.protection.slots(body))
+        holders = set(plan.holders(body, plan.protection.factor))
+        are_copies = [file.piece.k for file in files] == [1] * plan.protection.copies
         return are_copies and {file.node for file in files} == holders
 
 
 def _wanted_by(plan):
-    return plan.pieces.copies, plan.pieces.node_copies
+    return plan.protection.copies, plan.protection.node_copies

@@ -80,11 +80,11 @@ def run_rival_forms(seed, kind=PieceKeeper):
 
 
 def _rival_of(plan, region):
-    pieces, seats = plan.pieces, plan.pieces.seat_map
+    pieces, seats = plan.protection, plan.protection.seat_map
     if region.rng.random() < 0.4:
-        return replace(plan, pieces=replace(pieces, scheme=None))
+        return replace(plan, protection=replace(pieces, scheme=None))
     rows = tuple(tuple(region.rng.sample(row, len(row))) for row in seats.rows)
-    return replace(plan, pieces=replace(pieces, before=replace(seats, rows=rows)))
+    return replace(plan, protection=replace(pieces, before=replace(seats, rows=rows)))
 
 
 @few_shards()

@@ -22,7 +22,7 @@ from rs3gw.common.background_tasks.next_run import AGAIN
 from rs3gw.common.commit_detection import QUIET_SECONDS, Marks
 from rs3gw.people import services as people
 from rs3gw.start import serving_steps
-from rs3gw.start.core.evidence import Way
+from rs3gw.start.core.evidence import StartCommand
 from rs3gw.storage import clock_shards
 from tests.helpers import starts
 from tests.simulation.regions.mirror_life.node_memory import Memory
@@ -78,7 +78,7 @@ class Node(Site):
             identity.ensure()
             clock_shards.init_clock()
             starts.start()
-            serving_steps.begin(Way.SERVE, print)
+            serving_steps.begin(StartCommand.SERVE, print)
 
     def create_admin(self):
         with self.entered():

@@ -23,7 +23,7 @@ from replication.regions.delete_guard import held_deletes
 from replication.regions.rules import rule_writes
 from replication.regions.s3_endpoints import endpoint_connection, listing_comparison
 from replication.regions.sync_status import canaries
-from rs3gw.start.core.evidence import Way
+from rs3gw.start.core.evidence import StartCommand
 from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.models import ClockShard, ObjectVersion
 from tests.helpers import starts
@@ -155,7 +155,7 @@ def test_old_database_neither_deletes_nor_replaces_later_copies(copied):
         model.objects.all().delete(), model.objects.bulk_create(rows)
     ClockShard.objects.update(position=1000)
     ReplicationEventRecord.objects.all().delete()
-    starts.start(Way.WORK)
+    starts.start(StartCommand.WORK)
     for _ in range(10):
         copied.put("b", b"new b")
     delete_without_tombstone("c")
