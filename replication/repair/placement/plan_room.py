@@ -6,20 +6,21 @@ measures the stored data and the nodes' space, and `change_room` does the arithm
 
 For example, a cluster is to change from whole copies of each *body* (an object's bytes) to an
 erasure code. Only large bodies get coded; small bodies stay copies. The caller passes `PlanInputs`:
-the nodes and the wanted protection. Their `piece_plan()`, always called `plan` here, says which
-nodes store bodies, and with how many copies or which code. `lack_of_room` then checks:
+the nodes and the wanted protection. From these follows a `PiecePlan`, which says which nodes store
+bodies, and with how many copies or which code. `lack_of_room` then checks:
 
 1. Are there enough drives and nodes to keep the pieces of a body apart?
 2. Will all bodies fit in the end? This depends on each drive's *capacity*: the bytes of bodies that
-   it stores now, plus its free bytes, minus a margin for the writes of clients.
+   it stores now, plus its free bytes, minus a margin for the writes of clients. A 10 TB drive with
+   6 TB of bodies, 3 TB free and a margin of 0.5 TB has a capacity of 8.5 TB.
 3. Is there enough *free* space now to write a body's pieces before its copies are deleted?
 
 A *disk* is a folder in which a node stores bodies. Disks that share hardware fail together, and so
-count as one *drive*. Space is measured in three steps:
+count as one *drive*. Two imported types describe the space of a node:
 
-    Room       a node's `free_bytes` and `total_bytes`, as the node reports them
-    Machine    a node's bytes divided among its drives: `disks` has one number for each drive
-    Space      for all nodes, a `Machine` of capacities (check 2) and one of free bytes (check 3)
+- A `Room` has the node's `free_bytes` and `total_bytes`. Its `rebuild_bytes` are the free bytes
+  minus the margin for the writes of clients.
+- A `Machine` has, in `disks`, one number of bytes for each of the node's drives.
 """
 
 from collections import Counter
@@ -74,15 +75,16 @@ def lack_of_room(
     """
     plan, stored_bodies = after.piece_plan(), stored_body_totals()
     large_bytes_fraction = copy_counts.large_share()
+    # Unlike `stored_bodies`, `total_load` has an estimate for bodies that are not counted yet.
     needed_bytes = stored_bytes = move_previews.total_load().size_bytes
     if not stored_bytes:
         return ""
-    # First, there must be enough drives and nodes to keep the files of a body apart. The needs of
-    # the erasure code count only if there are large bodies.
+    # Check 1: there must be enough drives and nodes to keep the files of a body apart. The needs
+    # of the erasure code count only if there are large bodies.
     missing_disks, missing_nodes = piece_room.lack(plan, is_coded=bool(large_bytes_fraction))
     if too_few_message := plan_texts.lack(plan, missing_disks, missing_nodes):
         return too_few_message
-    # Second, all bodies must fit once the change is complete.
+    # Check 2: all bodies must fit once the change is complete.
     # `to_write` counts the copies and pieces that the change must create, and not just move.
     if before and stored_bodies.to_write(plan).bodies > 0:
         # Such a change must also leave room for the data to grow by `change_room.GROWTH_FRACTION`,
@@ -99,7 +101,7 @@ def lack_of_room(
             f"That needs room for {format_bytes(stored_bytes)} of objects{for_new}, but the disks "
             f"would hold only {format_bytes(capacity_bytes)}. {_what_to_add(space, needed_bytes)}"
         )
-    # Third, there must be enough free space to carry the change out.
+    # Check 3: there must be enough free space to carry the change out.
     if full_nodes := ", ".join(change_room.nodes_too_full_to_begin(plan, space, stored_bodies)):
         return (
             f"An object needs room for its new form beside its old one, and disks of {full_nodes} "
@@ -113,14 +115,14 @@ def _what_to_add(space: Space, needed_bytes: int) -> str:
 
     If every node has enough in total for its share of `needed_bytes`, the advice names no node.
     """
-    missing = change_room.missing_by_node(space, needed_bytes)
-    parts = [
+    missing_bytes_by_node = change_room.missing_by_node(space, needed_bytes)
+    additions = [
         f"at least {format_bytes(int(size / USABLE_SHARE))} to {name}"
-        for name, size in missing.items()
+        for name, size in missing_bytes_by_node.items()
     ]
-    if not parts:
+    if not additions:
         return "The smaller disks would be full first. Add a disk, or delete objects."
-    return f"Add disks with {' and '.join(parts)}, or delete objects."
+    return f"Add disks with {' and '.join(additions)}, or delete objects."
 
 
 def has_room_for_stored_bodies(inputs: PlanInputs) -> bool:
@@ -165,10 +167,11 @@ def _measure_space(
 
     def free_for_new_files(room: Room) -> int:
         """Return the free bytes minus the margin for the writes of clients."""
-        # `coding_bytes` has the smaller margin, because erasure coding frees space in the end.
+        # `coding_bytes` is like `rebuild_bytes` with a smaller margin, which is enough because
+        # erasure coding frees space in the end.
         return room.rebuild_bytes if planned_k == 1 else room.coding_bytes
 
-    free_by_node = {
+    rooms_without_margin = {
         name: replace(room, free_bytes=free_for_new_files(room))
         for name, room in node_rooms.items()
     }
@@ -179,8 +182,10 @@ def _measure_space(
         # The capacity of each drive, which decides whether all bodies fit in the end.
         usable=[_without_leftover_files(machine, planned_k) for machine in capacities],
         # The free bytes of each drive, which decide whether the change can begin.
-        free=_divide_among_drives(plan, free_by_node, free_on_own_drives),
-        # The bytes that the plan puts on each node, for each byte of all bodies.
+        free=_divide_among_drives(plan, rooms_without_margin, free_on_own_drives),
+        # The bytes that the plan puts on each node, for each byte of all bodies: 0.75 for three
+        # copies on four equal nodes. `shares_of` needs `inputs.plan()`, the full placement of
+        # copies and pieces, and not just the `PiecePlan`.
         shares=move_previews.shares_of(inputs.plan()),
     )
 
@@ -188,7 +193,7 @@ def _measure_space(
 def _divide_among_drives(
     plan: PiecePlan, node_rooms: dict[str, Room], own_drive_bytes: Collection[int]
 ) -> list[Machine]:
-    """Return the nodes of a plan, each with its `Room.free_bytes` divided among its drives.
+    """Return a `Machine` for each node of a plan, with its free bytes divided among its drives.
 
     A node reports only the sum for all its drives, so the division is an estimate.
 
@@ -202,14 +207,14 @@ def _divide_among_drives(
 
 
 def _without_leftover_files(machine: Machine, planned_k: int) -> Machine:
-    """Return a node with its capacity reduced by the files that the plan has no use for.
+    """Return a node with its capacity reduced by files that are left from an abandoned conversion.
 
-    For example, a node joins, and the cluster begins to convert its bodies to another erasure code.
-    The conversion runs out of space, so the cluster goes back to a plan without that node. The node
-    is then one of the `waiting_nodes`, which get no bodies, but it may still have pieces. Those
-    whose `k` differs from `planned_k` take space until the planned change is complete.
+    This concerns only the `waiting_nodes`: new nodes that get no bodies until the cluster admits
+    them. Such a node can still have files if it was admitted before, and the cluster went back
+    because the conversion to another erasure code ran out of space. Files whose `k` differs from
+    `planned_k` take space until the planned change is complete.
 
-    All drives of the node shrink by the same fraction. A node that is not waiting is unchanged.
+    All drives of the node shrink by the same fraction.
     """
     name = machine.node_id
     if name not in body_holders.current_inputs().waiting_nodes:
@@ -246,7 +251,7 @@ def _rooms_by_node(plan: PiecePlan, joining_rooms: NewRooms) -> dict[str, Room]:
 def drive_capacities(
     plan: PiecePlan, down: Collection[str], disk_id: str, new: NewRooms = None
 ) -> list[Machine]:
-    """Return each node with the capacity of each of its drives.
+    """Return a `Machine` for each node, with the capacity of each of its drives.
 
     This node's drives are measured one by one. For another node, the total is known, and its
     division among the drives is estimated.
@@ -256,14 +261,13 @@ def drive_capacities(
         disk_id: A disk of this node that does not count; "" for none.
         new: The space of nodes that are about to join.
     """
-    groups = copy_counts.groups()
+    totals_by_group = copy_counts.groups()
     node_rooms = _rooms_by_node(plan, new)
     rooms_if_empty = {}
     # The keys of `working_disks` are the names of the nodes.
     for name in plan.working_disks.keys() - down:
-        # `rebuild_bytes` is the free bytes minus the margin for the writes of clients.
-        capacity_bytes = node_rooms[name].rebuild_bytes + copy_tally.bytes_on(groups, name)
-        # A node's capacity is what would be free if the node stored no bodies.
+        capacity_bytes = node_rooms[name].rebuild_bytes + copy_tally.bytes_on(totals_by_group, name)
+        # `_divide_among_drives` divides free bytes, so describe the node as if it were empty.
         rooms_if_empty[name] = Room(free_bytes=capacity_bytes, total_bytes=capacity_bytes)
     own_drive_capacities = _own_drive_capacities(disk_id)
     # This node may be set up to keep its bodies in an external S3 store. Its drives then set no

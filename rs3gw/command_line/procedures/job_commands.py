@@ -48,8 +48,8 @@ def list_jobs() -> None:
     """List copying and comparing jobs."""
     jobs = invocation.all_pages(JOBS, {})
     answers = []
-    # So far, `jobs` has the region jobs. A script that uses `--url` expects every row to have their
-    # fields, so it gets node jobs only if it asks for them with `--node`.
+    # So far, `jobs` has only region jobs. A script that uses `--url` expects the fields of a region
+    # job in every row, so the script gets node jobs only if it asks for them with `--node`.
     is_script_with_url = invocation.reader() is Reader.SCRIPT_WITH_URL
     if node_choice.given_node() or not is_script_with_url:
         # `show_all_nodes_or_choose_one` returns True if all nodes are to be shown, as with

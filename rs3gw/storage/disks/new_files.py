@@ -8,14 +8,22 @@ copy is `WHOLE`. A `Folder` is the place for such files on one disk.
 Normally the node does not have the body yet, and the caller takes two steps with a `NewFiles`:
 
 1. `install` renames the temporary files, which are already written and synced.
-2. `record` commits a *row* for each file, which says on which disk the file lies.
+2. `record` commits a database *row* for each file, which says on which disk the file lies.
 
 The process may die between these steps. So before a file is renamed, it gets a *mark*: an empty
-file by which it is found after a crash. The mark is removed once the row is committed.
+file by which a background task finds it after a crash. The mark is removed once the row exists.
 
-If the node already has *older files* of the body, `install` does both steps, under a lock. A new
-file replaces the older file with the same `Piece`, and all rows change in one transaction. So the
-body never ends up on fewer *devices* (groups of disks that fail together) than before.
+The node may already have *older files* of the body, for example when the same bytes are uploaded
+twice. A new file then replaces the older file with the same `Piece`, and `install` does both steps
+under a lock. Say that a piece lies on disk A, and arrives again on disk B:
+
+1. The new file is renamed into place on B.
+2. The piece's row is changed from A to B, in one transaction with the rows of the other new files.
+3. The file on A is deleted. It has become a *spare copy*: a file whose row names another disk.
+
+Any process may delete a spare copy. Between steps 1 and 2 the new file on B looks like one, so the
+lock also protects that file. The rows change all at once so that the body never ends up on fewer
+*devices* (groups of disks that fail together) than before.
 """
 
 from collections.abc import Collection, Iterator, Mapping
@@ -45,15 +53,14 @@ from rs3gw.storage.disks.incoming_files import no_disk_error
 from rs3gw.storage.disks.segment_writes import Purpose, TemporaryFile, Terms
 
 # The folder and the temporary path of each file that is to be moved into place.
-_Arrivals = Mapping[Piece, tuple[Folder, Path]]
+_FilesToInstall = Mapping[Piece, tuple[Folder, Path]]
 
 
 class NewFiles:
     """The new files of one body on this node, which all have the same size.
 
-    Call `install`, and then `record`. The rows are *pending* until they are committed, and `record`
-    does nothing once they are. So a caller can save a commit by adding the rows to a transaction of
-    its own, between the two calls:
+    Call `install`, and then `record`. Between the two calls, the rows of a new body are *pending*.
+    A caller can save a commit by adding them to a transaction of its own, with one of two methods:
 
     - `record_in_transaction` is for the transaction that stores the object.
     - `record_without_object` is for any other transaction.
@@ -80,8 +87,8 @@ class NewFiles:
         self.has_older_files = False
         self._has_pending_rows = False
         self.error: OSError | None = None
-        # The only write without marks is a client's write of a new body on a lone node. Its rows
-        # are committed together with the object, so no object can have files without rows.
+        # A client's write of a new body on a lone node needs no marks. Its rows are committed
+        # together with the object, so a crash cannot leave an object whose files lack rows.
         self._needs_marks_for_new_body = not is_lone_node or terms.purpose is Purpose.REPAIR
         self._marks: dict[Piece, file_marks.Mark] = {}
 
@@ -96,7 +103,7 @@ class NewFiles:
                 confirmed.
         """
         try:
-            self._install_arrivals(self._on_working_disks(files))
+            self._install_files(self._files_on_working_disks(files))
         finally:
             # Skip the cleanup in the normal case: a new body whose files were all renamed.
             if self.has_older_files or len(self.folders) < len(files):
@@ -104,10 +111,11 @@ class NewFiles:
 
     def record_in_transaction(self) -> None:
         """Add the pending rows to the caller's transaction. Call `record` afterwards anyway."""
-        rows = self._new_rows() if self._has_pending_rows else []
+        rows = self._rows_of_installed_files() if self._has_pending_rows else []
         # `record_first` adds a row unless the file has one, and returns whether it did.
         were_added = [body_locations.record_first(disk, name, size) for name, disk, size in rows]
-        # After a rollback, or if any file had a row already, the rows stay pending for `record`.
+        # Only a commit of all rows ends the pending state. After a rollback, or if any file had a
+        # row already, `record` writes all rows again.
         if were_added and all(were_added):
             database.thread_connection().on_commit(self._on_rows_committed)
 
@@ -118,14 +126,15 @@ class NewFiles:
             BodyLocked: As in `install`.
         """
         if self._has_pending_rows:
-            # The normal case: insert the rows in a new transaction. That ends their pending state.
+            # The normal case: insert the rows. If no file had a row yet, the commit calls
+            # `_on_rows_committed`, which clears `_has_pending_rows`.
             commit.run(self.record_without_object)
         if self._has_pending_rows:
-            # A concurrent request has stored the same body, and inserted a row first.
+            # The insert met a row of a concurrent request that has stored the same body. Treat that
+            # request's files as older files, and replace them.
             with self._replacing_older_files(self.folders):
-                # A file counts as a spare copy while its row names another disk, so one of the new
-                # files may have been deleted. Then the other request's rows and files stay. So do
-                # the marks, by which a background task later finds the files that have no row.
+                # Before the lock was taken, a new file may have been deleted as a spare copy. Then
+                # keep the other request's rows, and leave the marks to the background task.
                 if self._are_all_on_disk():
                     self._replace_rows()
             self._has_pending_rows = False
@@ -136,6 +145,7 @@ class NewFiles:
             self.record_in_transaction()
             # Record the time of this change, as storing an object would. After a restart, that time
             # tells the node which files are newer than the database, and so may lack rows.
+            # Only the newest time of all disks counts, so any disk will do.
             first_folder = next(iter(self.folders.values()))
             disk_totals.note_change(first_folder.id)
 
@@ -156,49 +166,49 @@ class NewFiles:
         for piece in self.folders.keys() & self._marks.keys():
             self._marks.pop(piece).remove()
 
-    def _new_rows(self) -> list[tuple[str, str, int]]:
+    def _rows_of_installed_files(self) -> list[tuple[str, str, int]]:
         """Return the name, the disk's ID and the size of each file that is in place."""
         files = sorted(self.folders.items())
         return [
             (piece.file_name(self.sha256), folder.id, self._file_bytes) for piece, folder in files
         ]
 
-    def _on_working_disks(self, files: Mapping[Piece, TemporaryFile]) -> _Arrivals:
-        """Return the temporary files whose disks still accept new files.
+    def _files_on_working_disks(self, files: Mapping[Piece, TemporaryFile]) -> _FilesToInstall:
+        """Return the temporary files whose disks still accept new files; set `error` for the rest.
 
         A disk may have been drained (emptied), or have failed, while the body arrived.
         """
-        arrivals = {}
+        arriving = {}
         for piece, file in files.items():
             folder = body_locations.folder_of(file.disk)
             disk = folder.disk if folder else None
             is_drained = disk is not None and disk.use == DiskUse.DRAINED
             if folder and folder.is_working and not is_drained:
-                arrivals[piece] = folder, Path(file.path_in(folder))
+                arriving[piece] = folder, Path(file.path_in(folder))
             else:
                 self.error = no_disk_error()
-        return arrivals
+        return arriving
 
-    def _install_arrivals(self, arrivals: _Arrivals) -> None:
+    def _install_files(self, arriving: _FilesToInstall) -> None:
         """Move the arriving files into place; if there are older files, commit the rows too."""
-        if settings.RS3GW_BODY_ENDPOINT is not None and list(arrivals) == [WHOLE]:
+        if settings.RS3GW_BODY_ENDPOINT is not None and list(arriving) == [WHOLE]:
             # This node keeps its bodies at an S3 endpoint, where each body has a single copy.
             # `blobs.install_file` stores and records that copy, so `record` has nothing to do.
-            folder, path = arrivals[WHOLE]
+            folder, path = arriving[WHOLE]
             blobs.install_file(folder, path, self.sha256)
             self.folders = {WHOLE: folder}
             return
-        older = self._recorded_disks()
-        self.has_older_files = bool(older)
-        arrivals = self._choose_files_to_install(arrivals, older)
-        if not older:
-            self._mark_and_rename(arrivals)
+        older_disks = self._recorded_disks()
+        self.has_older_files = bool(older_disks)
+        arriving = self._choose_files_to_install(arriving, older_disks)
+        if not older_disks:
+            self._mark_and_rename(arriving)
             self._has_pending_rows = bool(self.folders)
             return
         with self._replacing_older_files(
-            {piece: folder for piece, (folder, _) in arrivals.items()}
+            {piece: folder for piece, (folder, _) in arriving.items()}
         ):
-            self._mark_and_rename(arrivals)
+            self._mark_and_rename(arriving)
             self._replace_rows()
 
     def _recorded_disks(self) -> dict[Piece, str]:
@@ -206,49 +216,47 @@ class NewFiles:
         return body_locations.files_of([self.sha256]).get(self.sha256, {})
 
     def _choose_files_to_install(
-        self, arrivals: _Arrivals, older: Mapping[Piece, str]
-    ) -> _Arrivals:
+        self, arriving: _FilesToInstall, older_disks: Mapping[Piece, str]
+    ) -> _FilesToInstall:
         """Return the files to install, given the body's older files on this node.
 
-        There are three cases:
-
-        - A repair has chosen its disks with the older files in mind, so it installs all files.
-        - Whole copies are all installed, under the numbers that `_number_copies` gives them.
-        - Coded pieces are all installed if they replace all older pieces. Otherwise a piece is left
-          out if it would replace an older piece on another disk.
+        - A repair installs all files, because it has chosen its disks with the older files in mind.
+        - Whole copies are all installed, but may be renumbered (see `_number_copies`).
+        - Coded pieces are all installed if they replace all older pieces. Otherwise no piece may
+          change its disk. For example, pieces 0 and 1 lie on disks A and B, and only piece 0
+          arrives, on B. Installing it would leave both pieces on B, so it is left out.
 
         Args:
-            older: The ID of the disk of each file that the node has already.
+            older_disks: The ID of the disk of each older file.
         """
         # All arriving files have the same `k`, so any of them tells it.
-        k = min(arrivals, default=WHOLE).k
-        working_disk_ids = body_locations.working_ids() if older else ()
+        k = min(arriving, default=WHOLE).k
+        working_disk_ids = body_locations.working_ids() if older_disks else ()
         # Only older files of the same code, and on working disks, matter.
-        older = {
+        older_disks = {
             piece: disk
-            for piece, disk in older.items()
+            for piece, disk in older_disks.items()
             if piece.k == k and disk in working_disk_ids
         }
         if self._terms.purpose is Purpose.REPAIR:
-            return arrivals
+            return arriving
         if k == 1:
             # The first copy may have a row although its file is lost. Forget such a copy, so that a
             # new copy becomes `WHOLE`.
-            if WHOLE in older and not blobs.is_on_disk(self.sha256):
-                del older[WHOLE]
+            if WHOLE in older_disks and not blobs.is_on_disk(self.sha256):
+                del older_disks[WHOLE]
             # A write that only adds missing copies lists the existing copies in `apart_from`.
             return _number_copies(
-                list(arrivals.values()), older, copies_to_keep=self._terms.apart_from
+                list(arriving.values()), older_disks, copies_to_keep=self._terms.apart_from
             )
-        replaces_all_older = older.keys() <= arrivals.keys()
+        replaces_all_older = older_disks.keys() <= arriving.keys()
         if replaces_all_older:
-            return arrivals
-        # Some older pieces stay. A piece that changed its disk could end up on the disk of one of
-        # them, so install only the pieces that are new or that keep their disk.
+            return arriving
+        # Install only the pieces that are new or that keep their disk.
         return {
             piece: (folder, path)
-            for piece, (folder, path) in arrivals.items()
-            if piece not in older or older[piece] == folder.id
+            for piece, (folder, path) in arriving.items()
+            if piece not in older_disks or older_disks[piece] == folder.id
         }
 
     def _create_mark(self, piece: Piece, folder: Folder) -> None:
@@ -256,19 +264,19 @@ class NewFiles:
         self._marks[piece] = file_marks.mark_for(folder.id, piece.file_name(self.sha256))
         self._marks[piece].create()
 
-    def _mark_and_rename(self, arrivals: _Arrivals) -> None:
+    def _mark_and_rename(self, arriving: _FilesToInstall) -> None:
         """Mark the files if needed, rename them in parallel, and set `folders` and `error`."""
         if self.has_older_files or self._needs_marks_for_new_body:
-            for piece, (folder, _) in arrivals.items():
+            for piece, (folder, _) in arriving.items():
                 self._create_mark(piece, folder)
         jobs = {
             piece: (folder, partial(blobs.move_here, folder, path, piece.file_name(self.sha256)))
-            for piece, (folder, path) in arrivals.items()
+            for piece, (folder, path) in arriving.items()
         }
         # `may_lose` is the number of files that may be given up because their disks are slow.
         results = parallel_disks.run(jobs, may_lose=self._terms.may_lose)
         for piece, result in results.items():
-            folder, _ = arrivals[piece]
+            folder, _ = arriving[piece]
             if not isinstance(result, OSError):
                 self.folders[piece] = folder
                 continue
@@ -282,9 +290,8 @@ class NewFiles:
     def _replacing_older_files(self, target_folders: Mapping[Piece, Folder]) -> Iterator[None]:
         """Lock the body for a block that replaces its rows, and then delete the replaced files.
 
-        A rename overwrites an older file on the same disk, but an older file on another disk has to
-        be deleted. Such a file gets a mark before the block, in case of a crash. It is deleted
-        after the block, but only if its row then names another disk.
+        The rename overwrites an older file on the same disk. An older file on another disk is
+        deleted after the block, provided that the block has made it a spare copy.
 
         Args:
             target_folders: The folder of each new file, whether or not it has been moved there yet.
@@ -300,8 +307,10 @@ class NewFiles:
             older_disks = self._recorded_disks()
             for piece, folder in target_folders.items():
                 name = piece.file_name(self.sha256)
-                # This lock keeps the new file from being deleted as a spare before it has its row.
+                # This lock keeps the new file from being deleted as a spare copy.
                 locks.enter_context(body_locations.BodyLock(folder, name))
+                # Mark an older file on another disk ("" if there is no older file), in case of a
+                # crash. `delete_spare_copy` removes that mark.
                 body_locations.mark_former_copy(name, older_disks.get(piece, ""), folder.id)
             yield
             for piece in self.folders:
@@ -313,7 +322,7 @@ class NewFiles:
 
     def _replace_rows(self) -> None:
         """Commit the rows of the new files, in place of any older rows with the same names."""
-        body_locations.record_all(self._new_rows())
+        body_locations.record_all(self._rows_of_installed_files())
         self._on_rows_committed()
 
 
@@ -334,10 +343,10 @@ def record_together(bodies: Collection[NewFiles]) -> None:
 
 
 def _number_copies(
-    arrivals: Collection[tuple[Folder, Path]],
-    older: Mapping[Piece, str],
+    arriving: Collection[tuple[Folder, Path]],
+    older_disks: Mapping[Piece, str],
     copies_to_keep: Collection[Piece],
-) -> _Arrivals:
+) -> _FilesToInstall:
     """Return the arriving whole copies, each under the `Piece` that it is to be stored as.
 
     A new copy replaces the older copy with the same number. The numbers are chosen as follows:
@@ -349,15 +358,15 @@ def _number_copies(
     becomes copy 1 if copy 0 is in `copies_to_keep`. Otherwise it replaces copy 0.
 
     Args:
-        older: The ID of the disk of each copy that the node has already.
+        older_disks: The ID of the disk of each older copy.
     """
-    device_by_disk = disk_devices.by_disk() if older else {}
+    device_by_disk = disk_devices.by_disk() if older_disks else {}
     numbered: dict[Piece, tuple[Folder, Path]] = {}
     unnumbered = []
-    for folder, path in arrivals:
-        device = disk_devices.device_of(folder) if older else None
+    for folder, path in arriving:
+        device = disk_devices.device_of(folder) if older_disks else None
         on_same_device = [
-            piece for piece, disk in older.items() if device_by_disk.get(disk) == device
+            piece for piece, disk in older_disks.items() if device_by_disk.get(disk) == device
         ]
         if on_same_device:
             numbered[min(on_same_device)] = folder, path
@@ -368,7 +377,7 @@ def _number_copies(
         piece for piece in all_numbers if piece not in numbered and piece not in copies_to_keep
     )
     numbered |= dict(zip(free_numbers, unnumbered, strict=False))
-    if numbered and WHOLE not in older and WHOLE not in numbered:
+    if numbered and WHOLE not in older_disks and WHOLE not in numbered:
         # Reads and other nodes ask for the first copy, so one of the copies must be `WHOLE`.
         numbered[WHOLE] = numbered.pop(min(numbered))
     return numbered

@@ -151,8 +151,8 @@ def begin(
     if disk_count or terms.apart_from:
         unused_devices = _candidate_devices(unwritten_pieces, terms, recorded)
     else:
-        # A node without disks stores bodies in its data directory. With no files to keep apart
-        # from, there is nothing to choose or to rule out.
+        # A node without disks stores bodies in its data directory. Only `terms.apart_from` could
+        # rule that directory out, and it lists no files here.
         unused_devices = [[data_folder()]]
     while unwritten_pieces and unused_devices:
         device_by_piece = _assign_devices(unwritten_pieces, unused_devices, recorded)
@@ -190,8 +190,8 @@ def begin(
 def append(segment: Segment, files: Mapping[Piece, TemporaryFile], terms: Terms) -> Written:
     """Write a further segment to the files that `begin` has created.
 
-    The segments may come in any order, except that the one with the ending comes last. A file whose
-    write fails is deleted, and is missing in the result.
+    The segments may come in any order, except that the final segment, which has the ending, must be
+    written last. A file whose write fails is deleted, and is missing in the result.
     """
     errors = _write_all(segment, files, terms, is_new=False)
     return Written(
@@ -445,6 +445,7 @@ class _FileWrite:
         """Check the complete file's size, store its final header and checksums, and sync it."""
         if os.fstat(file.fileno()).st_size != size_bytes:
             raise _TemporaryFileLost(errno.EIO, "its temporary file has the wrong size")
+        # The first segment wrote a provisional header, which may have to be overwritten.
         if header := ending.headers.get(self.piece):
             _write_at(file.fileno(), [header], 0)
         if ending.sums:
