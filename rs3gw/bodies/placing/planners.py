@@ -98,7 +98,8 @@ def copies_of(body: Body, stored: Holdings) -> Files:
 
     Args:
         body: The body's hash and size.
-        stored: The files of the body that each node has already.
+        stored: The files of the body that each node has already. The result prefers these
+            existing copies to new copies.
     """
     sha256, size_bytes = body
     plan = body_holders.current_plan()
@@ -122,8 +123,8 @@ def for_body(name: str, size_bytes: int, need: Need, learnt: Obstacles) -> Write
     The planner treats a member as down in each of these cases:
 
     - The member cannot be reached, or has already failed during this write.
-    - The member lacks room, and either has no working disk or is under maintenance. Any other
-      member that lacks room counts as full instead, which can get the write refused.
+    - The member lacks room, and its disks are not usable: all have failed, or the member is
+      under maintenance. (A member with usable disks counts as full, which can refuse the write.)
     - The member was lately overdue, and the write can succeed without all the overdue members.
 
     Args:
@@ -137,7 +138,7 @@ def for_body(name: str, size_bytes: int, need: Need, learnt: Obstacles) -> Write
     # Members that failed long ago are not in `plan.members`, but in `plan.given_up`.
     unreachable = {node for node in (*others, *plan.given_up) if node not in need.reachable}
     room_by_node = {node: write_room.free_bytes(node) for node in others}
-    # The second case above. The disks of a node under maintenance do not count as usable.
+    # Leave out the members of the second case above, which then count as down.
     room_by_usable_node = {
         node: room_bytes
         for node, room_bytes in room_by_node.items()
@@ -201,12 +202,12 @@ def has_ample_room(planner: WritePlanner) -> bool:
     is_erasure_coded = planner.k > 1
     # A temporary copy is dropped once the holders have their files.
     is_own_copy_temporary = is_erasure_coded or own_id not in holders
-    # Earlier asynchronous writes still wait here to be encoded, and will then take room on the
-    # other nodes. Their whole size is subtracted from the room of each node.
+    # Previous asynchronous writes still wait here to be encoded, and will then take room on the
+    # other members. So case 2 subtracts their whole size from the room of each member.
     backlog_bytes = (
         _encoding_backlog_bytes(own_id, int(clock.monotonic())) if is_erasure_coded else 0
     )
-    # The room of the other members, for case 2. `for_body` has put them in `free_bytes`.
+    # The keys of `free_bytes` are the other members, as `for_body` has listed them.
     safe_room_by_node = {
         node: _room_beyond_margin(node, plan) - backlog_bytes
         for node in planner.obstacles.free_bytes
@@ -257,5 +258,5 @@ def _encoding_backlog_bytes(own_id: str, _second: int) -> int:
     """
     # `large_groups` sums the sizes of large bodies, grouped by the set of nodes that have them.
     totals_by_node_set = copy_counts.large_groups()
-    only_here = totals_by_node_set.get(frozenset([own_id]))
-    return only_here.size_bytes if only_here else 0
+    total_only_on_this_node = totals_by_node_set.get(frozenset([own_id]))
+    return total_only_on_this_node.size_bytes if total_only_on_this_node else 0

@@ -92,7 +92,7 @@ class DriveSource:
             if not keys:
                 break
             page += self.without_deleted(keys)
-            # Continue with the smallest possible name after the last key.
+            # Continue with the smallest possible name after the last key, as `position_after` does.
             first = _key_of(keys[-1]) + "\0"
         return page
 
@@ -102,8 +102,8 @@ class DriveSource:
         MinIO's drives still have a version that a client has deleted here, and the import must not
         bring it back. So each version is treated as follows:
 
-        - It has an `ObjectVersion` row here: kept. If the row is the tombstone of a delete, the
-          callers see that for themselves.
+        - It has an `ObjectVersion` row here, even the tombstone of a delete: kept. That row tells
+          the import what has become of the version.
         - It has no row, and is known never to have been copied: kept.
         - It has no row, but was or may have been copied: left out. A client may have deleted it,
           because a tombstone is removed after a while.
@@ -153,7 +153,7 @@ class DriveSource:
         return next(iter(self.without_deleted(matching)), [])
 
     def is_on_drives(self, key: str) -> bool:
-        """Return whether `versions_of` finds any version of this key."""
+        """Return whether the drives have a key, ignoring versions that clients may have deleted."""
         return bool(self.versions_of(key))
 
     def keys_below(self, key: str) -> list[list[ListedVersion]]:
@@ -203,7 +203,8 @@ class DriveSource:
             True if the bytes are verified, and False if nothing can verify them.
 
         Raises:
-            BytesMismatch: The second read fails verification, or differs from `parts`.
+            BytesMismatch: The second read fails verification, or differs from `parts`. `_reading`
+                makes this error from a `Mismatch`.
         """
         with _reading(found.listed.key):
             reader = self._reader_if_unchanged(found.listed)
@@ -223,8 +224,8 @@ class DriveSource:
     def verify_on_drives(self, listed: ListedVersion, pace: Pace) -> Verdict:
         """Read a whole version; return the MD5s of its parts, and whether it could be verified.
 
-        Unlike `verify`, this needs no fetched bytes. It tells the caller what a copy that is
-        already stored here should contain.
+        These are the `digests` and `is_verified` of the `Verdict`. They tell the caller what a copy
+        that is already stored here should contain. Unlike `verify`, this needs no fetched bytes.
         """
         with _reading(listed.key):
             return self._reader_if_unchanged(listed).verify(pace)

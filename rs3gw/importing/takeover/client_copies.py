@@ -13,9 +13,10 @@ So the job next calls `check_all`, which goes through all versions in this store
    MinIO's drives. If that fails, "b.jpg" is marked `WRONG_BYTES` and is no longer served. While
    MinIO's files are there, each start of the node retries the repair.
 
-If MinIO's files are gone, a source that a client has deleted may have no record, so the suspect
-ETags are incomplete. Step 1 then also selects every unencrypted version that clients have written.
-This wider search is made only if all those ETags are known to be MD5s of the bytes.
+That is the normal search. A *full search* is needed once MinIO's files are gone: a source that a
+client has deleted may then have no record, so some suspect ETags are unknown. The full search also
+verifies every other unencrypted version that clients have written. Such a version has no known
+original, so step 3 can only mark it. The full search requires all those ETags to be MD5s.
 """
 
 from collections.abc import Container, Sequence
@@ -62,12 +63,12 @@ def check_all(turn: Turn[HealingJob], threads: JobThreads, *, has_files: bool) -
     Returns:
         True if the search has ended, and False if it needs another turn.
     """
-    checks_all_unencrypted = not has_files and _must_all_etags_be_md5()
+    is_full_search = not has_files and _are_all_etags_md5s()
     # Each bucket from MinIO has a `TakenBucket`. Its `earlier_import` is filled only if the bucket
     # was imported without records, as in release 0.5.0. Without such a bucket, nothing is wrong.
     if not TakenBucket.objects.exclude(earlier_import={}).exists():
         return True
-    while (checks_all_unencrypted or _suspect_records.exists()) and turn.should_continue():
+    while (is_full_search or _suspect_records.exists()) and turn.should_continue():
         # Read the next page of versions, and look up which of its ETags are suspect.
         remaining = ObjectVersion.objects.filter(pk__gt=int(turn.job.cursor or 0)).order_by("pk")
         page = list(remaining.values_list("pk", "etag", "state")[:ROWS_PER_STEP])
@@ -75,18 +76,20 @@ def check_all(turn: Turn[HealingJob], threads: JobThreads, *, has_files: bool) -
             return True
         suspects_of_page = _suspect_records.filter(etag__in={etag for _, etag, _ in page})
         suspect_etags = set(suspects_of_page.values_list("etag", flat=True).distinct())
-        # Load the full metadata (`Entry`) only of the versions that may need a check.
+        # Load the metadata (`Entry`) of the live versions that may need a check.
+        # `_possible_copies_among` then narrows these down by their metadata.
         candidate_pks = [
             pk
             for pk, etag, state in page
-            if state == ObjectState.LIVE and (checks_all_unencrypted or etag in suspect_etags)
+            if state == ObjectState.LIVE and (is_full_search or etag in suspect_etags)
         ]
         entries = rows.read_entries(candidate_pks) if candidate_pks else []
         _check_copies(_possible_copies_among(entries, suspect_etags), threads)
         last_pk, _, _ = page[-1]
         turn.job.cursor = str(last_pk)
-    # Either the turn is over, or there is nothing to search for.
-    has_more_to_search = checks_all_unencrypted or _suspect_records.exists()
+    # The loop has ended because the turn is over, or because there is nothing to search for. Only
+    # the first case needs another turn.
+    has_more_to_search = is_full_search or _suspect_records.exists()
     return not has_more_to_search
 
 
@@ -98,14 +101,14 @@ def _check_copies(copies: list[StoredCopy], threads: JobThreads) -> None:
     results = threads.parallel.run(verify, copies, lambda copy: copy.entry.size_bytes)
     # The repairs store new bytes, and may use only the room that is free now.
     threads.transfer.room_bytes = room_for_objects()
-    for copy, is_right in zip(copies, results, strict=True):
+    for copy, is_proven_right in zip(copies, results, strict=True):
         # `headers.imported` is a dictionary of marks. A right copy may still be marked as wrong,
         # and then needs that mark cleared.
-        if not is_right or WRONG_BYTES in copy.entry.headers.imported:
+        if not is_proven_right or WRONG_BYTES in copy.entry.headers.imported:
             _repair_or_mark(copy, threads)
 
 
-def _must_all_etags_be_md5() -> bool:
+def _are_all_etags_md5s() -> bool:
     """Return whether every unencrypted version here should have an MD5 as its ETag.
 
     Only then does a mismatch prove that the import from MinIO's drives has stored wrong bytes.
@@ -123,13 +126,12 @@ def _possible_copies_among(
 ) -> list[StoredCopy]:
     """Select the versions that a client may have made by copying a wrongly imported object.
 
-    Only versions that clients have written in this region (this cluster) are returned.
+    A version is selected if a client has written it in this region (this cluster), its bucket is
+    writable, and one of these holds:
 
-    Args:
-        entries: The metadata of the versions that `check_all` has selected. A version without a
-            suspect ETag is among them only in the wider search, when MinIO's files are gone.
-        suspect_etags: A version with such an ETag is returned with the originals that can repair
-            it. Any other version has no originals, and is returned only if it is unencrypted.
+    - Its ETag is suspect. The version is returned with the originals that can repair it.
+    - It is unencrypted. The version is returned without originals. Only the full search passes in
+      versions whose ETags are not suspect.
     """
     # `writes_held_for` is set while another region takes a bucket's writes. Such a bucket cannot
     # take a repair here.
@@ -138,8 +140,8 @@ def _possible_copies_among(
     copies = []
     for entry in entries:
         import_marks, bucket = entry.headers.imported, buckets.get(entry.bucket_id)
-        # The job has already checked the versions that the import itself has stored. The import
-        # marks each of them with its version ID, whereas a client's S3 copy begins without marks.
+        # The job has already checked the versions that the import has stored under MinIO's version
+        # IDs. The import notes that ID in the marks, whereas a client's copy begins without marks.
         is_stored_by_import = is_imported(entry) and import_marks.get("version") == entry.version_id
         # Versions from other regions are skipped for security: a region could send a version with
         # the ETag of an object that it may not read, and the repair would fill in the bytes.
@@ -160,18 +162,19 @@ def _originals_of(entry: Entry) -> list[tuple[str, ListedVersion]]:
     These are the suspect versions with the entry's ETag and size, at most `ORIGINALS_MAX`.
     """
     records = _suspect_records.filter(etag=entry.etag, size_bytes=entry.size_bytes)
-    # Clients' copies get records too. Skip the records in buckets that MinIO never had, because
-    # those versions cannot be on its drives.
+    # `_repair_or_mark` saves records for clients' copies too. Skip the records in buckets that
+    # MinIO never had. The repair passes over any remaining version that is not on the drives.
     records_in_minio_buckets = records.filter(
         bucket__in=TakenBucket.objects.values("name")
     ).order_by("pk")
     return [
-        (record.bucket, _as_listed(record)) for record in records_in_minio_buckets[:ORIGINALS_MAX]
+        (record.bucket, _listed_version_of(record))
+        for record in records_in_minio_buckets[:ORIGINALS_MAX]
     ]
 
 
-def _as_listed(record: TakenVersion) -> ListedVersion:
-    """Return the description by which a recorded version is found on MinIO's drives."""
+def _listed_version_of(record: TakenVersion) -> ListedVersion:
+    """Convert a record to the `ListedVersion` by which its version is sought on the drives."""
     return ListedVersion(
         key=record.key, tag=record.etag, size_bytes=record.size_bytes, version_id=record.version_id
     )
@@ -201,6 +204,6 @@ def _repair_or_mark(copy: StoredCopy, threads: JobThreads) -> None:
         )
         taken_versions.save([record])
         # Setting the mark rewrites the copy as a new row of `ObjectVersion`, so the search meets
-        # the copy a second time. The job's progress must count the copy only once.
+        # the copy a second time. `count_checked` then counts nothing, and only saves the job.
         is_counted_already = was_marked_wrong and state is TakenState.WRONG
         threads.count_checked([] if is_counted_already else [record])

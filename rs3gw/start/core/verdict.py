@@ -17,10 +17,28 @@ pure function `decide`. The command then carries out the returned `Verdict`. The
 An *unconfirmed* node deletes and sends nothing until an operator confirms that it replaces the
 original. docs/reference/starts.md has the full table.
 
-Most rules of `decide` test one of three facts:
+Most rules of `decide` test one of four facts:
 
-- `evidence.way` is the command that is starting, such as `StartCommand.WORK` for `rs3gw worker`. A
-  command that `serves` runs the node's web process. A command that `initialises` may create a node.
+- `evidence.way` is the `rs3gw` command that is starting. It `serves` if it runs the node's web
+  process, and it `initialises` if it may create a node:
+
+      StartCommand        Command                                   serves   initialises
+      SERVE               serve                                     yes
+      CREATE_AND_SERVE    serve --init                              yes      yes
+      SERVE_DRIVES        server, with a list of drives             yes      yes
+      INITIALISE          init-node                                          yes
+      WORK                worker
+      MIGRATE, JOIN       migrate, join
+      RESTORE             backup restore
+      COMMAND             any other command
+
+- `evidence.peers` says whether the node is in a cluster:
+
+      NONE        A lone node.
+      UNKNOWN     A member of a cluster. Only the state of the other members is unknown.
+      AWAITED     A node that has a join token, and has yet to join its cluster.
+      UNDECIDED   The settings have a cluster's addresses, but do not say whether to use them.
+
 - `evidence.is_new` says that the data directory has no identity.json, the file that names the node.
 - `evidence.database.contents` says whose rows the database has:
 
@@ -175,11 +193,10 @@ def _identity_conflict(evidence: Evidence) -> Verdict | None:
 def _folders_in_use(evidence: Evidence) -> Verdict | None:
     """Wait or refuse if a running process has locked one of the node's folders.
 
-    A web process or a worker waits for the lock, and other starts are refused. The rule does not
-    apply in two cases:
+    A web process or a worker waits for the lock, and other starts are refused. There are two
+    exceptions:
 
-    - `StartCommand.COMMAND`, which stands for any command without a `StartCommand` of its own,
-      ignores all locks.
+    - `StartCommand.COMMAND` ignores all locks.
     - If the data directory itself is locked, this same node is running. Only a second web process
       or a restore must then stay out.
     """
@@ -222,7 +239,6 @@ def _worker_before_its_node(evidence: Evidence) -> Verdict | None:
     """
     if evidence.way is not StartCommand.WORK:
         return None
-    # `AWAITED` says that the node has a join token, and has yet to join its cluster.
     if evidence.peers is Peers.AWAITED:
         return Verdict(Action.WAIT, NOT_JOINED, wait_seconds=JOIN_SECONDS_MAX)
     database = evidence.database
@@ -255,7 +271,7 @@ def _join_by_token(evidence: Evidence) -> Verdict | None:
     joins_now = evidence.way is StartCommand.JOIN or (awaits_join and evidence.way.serves)
     if not joins_now:
         return None
-    if evidence.is_new and (reason := _why_no_new_node(evidence, is_member=True)):
+    if evidence.is_new and (reason := _why_unfit_for_new_node(evidence, is_member=True)):
         return _refuse(reason)
     return Verdict(Action.JOIN, "The node asks a member of its region to let it in.")
 
@@ -285,16 +301,18 @@ def _lost_or_outdated_index(evidence: Evidence) -> Verdict | None:
     """Recover or refuse if the database is lost, or is older than its backup on the drives.
 
     A lone node can keep a backup of its index on its drives. If the node ran with a lost or old
-    database, it would overwrite that backup. An unconfirmed node overwrites no backup, so the rule
-    is less strict for such a node.
+    database, it would overwrite that backup. The first matching case decides:
+
+    1. The node can never be confirmed, and so never overwrites the backup: the rule does not apply.
+    2. `_may_recover_automatically` allows a recovery: RECOVER.
+    3. The database is lost or old, and so endangers the backup: REFUSE.
     """
     database, history = evidence.database, evidence.history
-    # `stays_unconfirmed` says that the node can never be confirmed, because it only rehearses a
-    # restore or has RS3GW_STAY_UNCONFIRMED. Its database is no danger to the backup.
+    # A node `stays_unconfirmed` if it only rehearses a restore, or has RS3GW_STAY_UNCONFIRMED.
     if history.stays_unconfirmed:
         return None
-    # A node is also unconfirmed if it `is_marked` already, or if `copy_reason` has proof that it is
-    # a copy. Its own database may then be old; the operator is warned before confirming.
+    # A node is unconfirmed if it `is_marked` as such, or if `copy_reason` proves that it is a copy.
+    # It may run with an old database of its own, because the operator is warned before confirming.
     is_unconfirmed_with_own_database = database.contents is Contents.OWN and bool(
         history.is_marked or history.copy_reason
     )
@@ -302,12 +320,12 @@ def _lost_or_outdated_index(evidence: Evidence) -> Verdict | None:
     # counts even if no backup is found now, because those drives may not be mounted.
     lost_database_had_backup = database.contents is not Contents.OWN and database.expects_backups
     # `newer_index` is not empty if a backup was found that is newer than the database.
-    is_lost_or_old = not is_unconfirmed_with_own_database and bool(
+    endangers_backup = not is_unconfirmed_with_own_database and bool(
         database.newer_index or lost_database_had_backup
     )
-    if _may_recover_automatically(evidence, is_lost_or_old=is_lost_or_old):
+    if _may_recover_automatically(evidence, endangers_backup=endangers_backup):
         return Verdict(Action.RECOVER, "The index is lost or old, and the drives have a backup.")
-    if not is_lost_or_old:
+    if not endangers_backup:
         return None
     return _refuse_lost_index(evidence)
 
@@ -315,8 +333,8 @@ def _lost_or_outdated_index(evidence: Evidence) -> Verdict | None:
 def _refuse_lost_index(evidence: Evidence) -> Verdict:
     """Return the refusal for a database that lacks what the backup on the drives has."""
     database = evidence.database
-    # The members of `Contents` are strings that complete "The database ...", such as "is empty".
-    # Two are reworded here: `OWN` would name no problem, and `FORMER` borrows `FOREIGN`'s text.
+    # Each member of `Contents` is a string that completes "The database ...": `EMPTY` is "is
+    # empty", and `FOREIGN` is "belongs to another data directory". This message rewords two cases.
     wording_overrides = {Contents.OWN: "is older than the disks", Contents.FORMER: Contents.FOREIGN}
     database_state = wording_overrides.get(database.contents, database.contents)
     found = "It has kept a backup of its index on its disks: mount them."
@@ -331,7 +349,7 @@ def _refuse_lost_index(evidence: Evidence) -> Verdict:
     )
 
 
-def _may_recover_automatically(evidence: Evidence, *, is_lost_or_old: bool) -> bool:
+def _may_recover_automatically(evidence: Evidence, *, endangers_backup: bool) -> bool:
     """Return whether the start may recover the index from the drives without an operator's order.
 
     Only `rs3gw server` (`StartCommand.SERVE_DRIVES`) with SQLite does that, and only if a drive has
@@ -339,10 +357,11 @@ def _may_recover_automatically(evidence: Evidence, *, is_lost_or_old: bool) -> b
 
     - The data directory has no node.
     - A previous recovery was interrupted.
-    - The database is lost or old, and is neither `FOREIGN` nor `FORMER`.
+    - The database endangers the backup, and is neither `FOREIGN` nor `FORMER`.
 
     Args:
-        is_lost_or_old: Whether the drives have, or should have, a newer backup.
+        endangers_backup: Whether the database is lost or old, so that running with it would
+            overwrite a better backup.
     """
     has_backup = any(drive.has_backup for drive in evidence.drives)
     can_recover = (
@@ -352,18 +371,28 @@ def _may_recover_automatically(evidence: Evidence, *, is_lost_or_old: bool) -> b
         return False
     if evidence.is_new or evidence.history.was_interrupted:
         return True
-    return is_lost_or_old and evidence.database.contents not in {Contents.FOREIGN, Contents.FORMER}
+    return endangers_backup and evidence.database.contents not in {
+        Contents.FOREIGN,
+        Contents.FORMER,
+    }
 
 
 def _new_node(evidence: Evidence) -> Verdict | None:
-    """Decide whether to create a node, if the data directory has none yet."""
+    """Decide whether to create a node, if the data directory has none yet.
+
+    A node is created only if all of these hold, which are checked in this order:
+
+    1. The database is empty.
+    2. The folders and the settings are fit for a new node.
+    3. The command may create a node.
+    4. Every drive could be examined, since a drive may hold all that is left of a lost node. This
+       is not required of a new member of a cluster, or of a node that takes over from MinIO.
+    """
     data_dir, database = evidence.data_dir, evidence.database
-    # A restore that was killed just before its end leaves the node's own, complete database, while
-    # the data directory's identity is not final yet. Such a node is not new, in spite of `is_new`.
+    # A node with its own database is not new, even if `is_new` says so. That combination is left
+    # by a restore that was killed just before its end.
     if not evidence.is_new or database.contents is Contents.OWN:
         return None
-    # `Peers.UNKNOWN` means a member of a cluster: it has peers, and only their state is unknown.
-    # `Peers.AWAITED` means a node that is about to join a cluster.
     will_have_peers = evidence.peers in {Peers.UNKNOWN, Peers.AWAITED}
     if database.contents is not Contents.EMPTY:
         return _refuse(
@@ -372,7 +401,7 @@ def _new_node(evidence: Evidence) -> Verdict | None:
             "correct that. If it is lost, see docs/guide/disasters.md. A new node needs an empty "
             "folder and database:\n  RS3GW_DATA_DIR=/another/folder rs3gw serve"
         )
-    if reason := _why_no_new_node(evidence, is_member=will_have_peers):
+    if reason := _why_unfit_for_new_node(evidence, is_member=will_have_peers):
         return _refuse(reason)
     # `migrate` gets here only if the database is in the data directory. It then creates the node's
     # secret key and tables, and nothing else.
@@ -382,9 +411,7 @@ def _new_node(evidence: Evidence) -> Verdict | None:
     unexamined_drive = next((drive for drive in evidence.drives if drive.is_unknown), None)
     # `takes_over` says that the node is to take over the drives of a stopped MinIO.
     if unexamined_drive and not will_have_peers and not evidence.settings.takes_over:
-        # The drive that could not be examined may hold all that is left of an earlier node. A web
-        # process waits for a drive that hangs (`SILENT`). In all other cases the start is refused.
-        # A new member, or a node that takes over from MinIO, is created in spite of such a drive.
+        # A `SILENT` drive hangs and may yet answer, so a web process waits for it.
         is_worth_waiting = unexamined_drive.reach is Reach.SILENT and evidence.way.serves
         return Verdict(
             Action.WAIT if is_worth_waiting else Action.REFUSE,
@@ -396,7 +423,7 @@ def _new_node(evidence: Evidence) -> Verdict | None:
     return Verdict(Action.CREATE, "A new node is created.", _doubt(evidence))
 
 
-def _why_no_new_node(evidence: Evidence, *, is_member: bool) -> str:
+def _why_unfit_for_new_node(evidence: Evidence, *, is_member: bool) -> str:
     """Return the message that refuses a new node with these folders and settings, or "".
 
     Args:
@@ -435,8 +462,7 @@ def _why_no_new_node(evidence: Evidence, *, is_member: bool) -> str:
             "To leave that volume alone, unset MINIO_VOLUMES and MINIO_DATA_DIR, or unmount it."
         )
     if evidence.peers is Peers.UNDECIDED and evidence.way.initialises:
-        # The settings have a cluster's addresses, but do not say whether to use them. Without this
-        # refusal, a member that joined by token and lost its disk would become an empty lone node.
+        # Otherwise a member that joined by token and lost its disk would become an empty lone node.
         return (
             "RS3GW_CLUSTER_ENABLED must be set, because the settings have addresses of a cluster "
             "and the data directory is empty. Set true for a node of a region, or false for a new "
@@ -449,8 +475,7 @@ def _why_no_new_node(evidence: Evidence, *, is_member: bool) -> str:
 def _missing_key_or_wrong_database(evidence: Evidence) -> Verdict | None:
     """Refuse an existing node whose secret key is missing, or whose database is wrong or lost."""
     path, contents = evidence.data_dir.path, evidence.database.contents
-    # Only a member of a cluster (`Peers.UNKNOWN`) can replace an empty or a former database, by
-    # fetching the index from its peers.
+    # Only a member of a cluster can replace an empty or a former database, from its peers.
     is_lone_node = evidence.peers is not Peers.UNKNOWN
     if not evidence.settings.has_key and evidence.way is not StartCommand.MIGRATE:
         return _refuse(NO_KEY)
@@ -484,7 +509,7 @@ def _existing_node(evidence: Evidence) -> Verdict:
     database, doubt = evidence.database, _doubt(evidence)
     if database.tables is Tables.OLDER and database.contents is not Contents.EMPTY:
         # A copy may still name its original's database, whose tables an upgrade would change.
-        # Only a plain `rs3gw serve` is refused. `serve --init` and `rs3gw server` do upgrade.
+        # Only `SERVE` is refused for that reason. The other commands do upgrade.
         if doubt and database.is_named and evidence.way is StartCommand.SERVE:
             return _refuse(
                 f"This node may be a copy that shares the database of its original. {doubt.reason} "
@@ -492,7 +517,7 @@ def _existing_node(evidence: Evidence) -> Verdict:
             )
         # This verdict carries no doubt. The verdict that follows the migration marks the node.
         return Verdict(Action.UPGRADE, "The tables are migrated to this release.")
-    # An empty database is no loss if, for example, the first start of the node was interrupted.
+    # If the node's first start was interrupted, for example, it has no index to fetch or recover.
     if database.contents is Contents.EMPTY and not _is_empty_database_a_loss(evidence):
         return Verdict(Action.CREATE, "The node has a name already, and gets its tables.", doubt)
     # Only a member with an empty or a former database meets this condition. The rule
@@ -521,8 +546,8 @@ def _doubt(evidence: Evidence) -> Doubt | None:
         return Doubt("It was started with RS3GW_STAY_UNCONFIRMED.")
     if history.was_restored:
         return Doubt("It was restored from a backup.", is_copy=False)
-    if ahead := _drives_ahead_of_lone_node(evidence.drives):
-        return Doubt(generations.describe_newer_disks(ahead))
+    if newer_drive_paths := _drives_ahead_of_lone_node(evidence.drives):
+        return Doubt(generations.describe_newer_disks(newer_drive_paths))
     # `original_at` is this node's former address, if a node of the same name still answers there.
     if history.original_at:
         return Doubt(f"A node with the same name and data runs at {history.original_at}.")
@@ -532,8 +557,11 @@ def _doubt(evidence: Evidence) -> Doubt | None:
 def _drives_ahead_of_lone_node(drives: tuple[Folder, ...]) -> list[str]:
     """Return the paths of the drives that have changes which the database does not know.
 
-    The list is empty if any of these drives was last written by a member of a cluster, because the
-    other members then have the changes that the database lacks.
+    A drive carries a generation number, which the database records too. A `NEWER` number reveals an
+    old database even if the drives have no backup of the index.
+
+    The list is empty if any such drive was last written by a member of a cluster (not `was_alone`),
+    because the other members then have the changes that the database lacks.
     """
     newer = [drive for drive in drives if drive.age is Age.NEWER]
     return [drive.path for drive in newer] if all(drive.was_alone for drive in newer) else []
