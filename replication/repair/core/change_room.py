@@ -142,7 +142,8 @@ def nodes_too_full_to_begin(plan: PiecePlan, space: Space, bodies: Stored) -> li
     average_sizes = [totals.size_bytes // totals.bodies for totals in groups_to_convert.values()]
     body_bytes = max(average_sizes, default=0)
     new_file_bytes = body_bytes // new_code.k
-    # Check 1: room in the region. A body is lost only when `plan.node_copies` nodes have failed.
+    # Check 1: room in the region. `plan.node_copies` is the fewest failed nodes that may lose a
+    # body, so the new files must be spread to survive one failure less.
     nodes_that_may_fail = plan.node_copies - 1
     body_bytes_that_fit = schemes.capacity_bytes(new_code, nodes_that_may_fail, space.free)
     if body_bytes_that_fit < body_bytes:
@@ -170,7 +171,7 @@ def nodes_too_full_to_begin(plan: PiecePlan, space: Space, bodies: Stored) -> li
 
 
 def was_never_reached(plan: PiecePlan, earlier: PiecePlan, bodies: Stored) -> bool:
-    """Return whether the stored bodies show that they never got the protection of `plan`.
+    """Return whether the stored bodies never got the protection of `plan`.
 
     For example, `earlier` kept three copies on one node, and `plan` wants them spread over two
     nodes. Both plans survive as many failed disks, but only `plan` survives a failed node. The

@@ -1,29 +1,29 @@
 """Decides in which files, and on which nodes, a *body* (an object's bytes) should be stored now.
 
 The background repair (`body_steps`) compares this plan with the files that exist, and makes or
-drops the difference. Start reading at `WantedFiles.files`. This module does no I/O.
+drops the difference. This module does no I/O.
 
-Normally the plan repeats the placement map, which gives each body to some nodes of the region (the
-cluster). Either these nodes get whole copies, and are called the body's *holders*. Or they get the
-pieces of an erasure code, of which any `k` restore the body. A `Piece` names a file of either kind,
-and `WHOLE` names a node's first whole copy. So a plan (`Files`) looks like one of these:
+The placement map assigns each body to some nodes of the region (the cluster). They get either whole
+copies, or the pieces of an erasure code, of which any `k` restore the body. A `Piece` names a file
+of either kind, and `WHOLE` names a node's first whole copy. A plan (`Files`) looks like this:
 
-    {"a": [WHOLE], "b": [WHOLE]}      two whole copies
+    {"a": [WHOLE], "b": [WHOLE]}      whole copies; "a" and "b" are the body's *holders*
     {"a": [p0, p1], "b": [p2, p3]}    four pieces, each on a separate disk
 
-The plan departs from the map in these main cases:
+Normally the plan just repeats the map. Most of the code handles three exceptions:
 
-- A node is full. Another node, a *stand-in*, gets its files.
-- The pieces cannot all be made for now. The body keeps whole copies instead.
-- The body has too few copies, and other nodes are *late*: they have yet to make their files. Extra
-  whole copies protect the body meanwhile, as a *stopgap*.
+- Node "b" is full. Another node, a *stand-in*, gets its files.
+- Not all pieces can be made for now. The body keeps whole copies instead.
+- The body has too few copies, and "b" is *late*: it has yet to make its files. Extra whole copies
+  protect the body meanwhile, as a *stopgap*.
 
-A set of files is *worth* as many copies as disks must fail before the body is lost. For example,
-six pieces with `k` = 4 are worth three copies.
+`WantedFiles` answers the repair's questions in five sections:
 
-The class builds two candidate plans, `_copy_plan` and `pieces`, and `files` picks one of them. Its
-sections are: the chosen plan, the checks of the protection, the plan for whole copies, the plan for
-pieces, and the rules for when to make pieces.
+1. Which files should exist? Start reading at `files`, which picks the plan of section 3 or 4.
+2. Do the files protect the body well enough? See `is_protected` and `are_enough`.
+3. Where would whole copies go? See `_copy_plan`.
+4. Where would pieces go? See `pieces`.
+5. Should the pieces be made now? See `_should_have_pieces` and `is_own_turn`.
 """
 
 from collections.abc import Sequence
@@ -41,6 +41,9 @@ from rs3gw.storage.core.pieces import WHOLE, Piece
 class WantedFiles:
     """The files that should exist of one body, and how the present files compare with them.
 
+    Protection is measured in copies. Files are *worth* three copies if three disks must fail before
+    the body is lost, as with three whole copies, or six pieces with `k` = 4.
+
     Args:
         body: What this node knows about the body, including its nodes in the placement map.
         region: The region's settings, and its nodes (`members`). `region.own` is this node's name.
@@ -53,14 +56,14 @@ class WantedFiles:
 
     Attributes:
         is_plain: Whether this is ordinary replication: no node has, or is to get, anything but one
-            whole copy. `region.factor` applies to a plain body, and `region.copies` to any other.
+            whole copy. An *inline* body, which is in the database instead of a file, also counts as
+            plain. `region.factor` applies to a plain body, and `region.copies` to any other.
     """
 
     def __init__(
         self, body: BodyState, region: RegionState, present: PresentFiles, room: FileRoom
     ) -> None:
         self._body, self._region, self._present, self._room = body, region, present, room
-        # An inline body is in the database instead of a file, usually because the body `is_small`.
         # `has_only_first_copies` says that no node has a piece, or a second whole copy.
         self.is_plain = body.is_inline or (
             body.has_only_first_copies and not self._needs_pieces_or_extra_copies
@@ -73,9 +76,9 @@ class WantedFiles:
         if self._body.use is not Use.NEEDED or not self._region.copies:
             return False
         # `slots` has the map's node for each piece. It is empty unless the body is to be coded.
-        return bool(self._body.slots) or len(self._copy_targets) < self._region.copies
+        return bool(self._body.slots) or len(self._holders_or_stand_ins) < self._region.copies
 
-    # The chosen plan
+    # 1. Which files should exist?
 
     @cached_property
     def files(self) -> Files:
@@ -90,18 +93,17 @@ class WantedFiles:
         """
         this_node = self._region.own
         if self.stays_as_it_is:
-            # This node keeps the files that it has (`body.files`), unless it needs a whole copy:
-            # for its database, or because a fetch of the body was requested.
+            # This node keeps the files that it has (`body.files`). It needs a whole copy if a small
+            # body has yet to reach its database, or if an error or a job has requested a fetch.
             needs_whole_copy = self._body.is_small or self._body.requested is Step.FETCH
             if self.is_plain and needs_whole_copy:
                 return {this_node: [WHOLE]}
             return {this_node: sorted(self._body.files)}
-        if self._should_have_pieces and not self._needs_copies_while_pieces_are_late:
+        if self._should_have_pieces and not self._needs_stopgap_for_late_pieces:
             return self.pieces
         if not self._stopgap_copy_count:
             return self._copy_plan
-        # `further` counts the copies after a node's first. If this node is to have two copies and
-        # another node is late with one, this node gets its first copy and 1 + 1 further copies.
+        # Case 4. `whole_copies` plans a node's first copy, plus `further` copies on other disks.
         own_further_count = len(self._copy_plan[this_node]) - 1
         own_copies = file_sets.whole_copies(
             self._present.held[this_node], further=own_further_count + self._stopgap_copy_count
@@ -155,12 +157,12 @@ class WantedFiles:
         # The stopgap is whole copies in place of late pieces, or this node's copies in place of
         # other nodes' late copies.
         return (
-            self._needs_copies_while_pieces_are_late
+            self._needs_stopgap_for_late_pieces
             if self._should_have_pieces
             else bool(self._stopgap_copy_count)
         )
 
-    # Protection: whether the present files, or the files of a plan, are sufficient
+    # 2. Do the files protect the body well enough?
 
     @property
     def copy_count(self) -> int:
@@ -178,10 +180,11 @@ class WantedFiles:
         return self._present.live_copies >= self.copy_count
 
     def are_enough(self, files: Files) -> bool:
-        """Return whether these files alone give the full protection, so that others may be dropped.
+        """Return whether a plan's files protect the body so well that other files may be dropped.
 
-        A plain body needs `factor` copies, and any other body needs `copies`. If that setting is 0
-        (a copy on every node, or `copies` not set), no set of files is ever enough.
+        The measure is the setting itself: `factor` copies for a plain body, and `copies` for any
+        other. Unlike `copy_count`, it does not depend on the holders. If the setting is 0 (a copy
+        on every node, or `copies` not set), no plan is enough, so no spare file is dropped.
         """
         region = self._region
         needed_copies = region.factor if self.is_plain else region.copies
@@ -192,7 +195,7 @@ class WantedFiles:
         return worth_in_copies >= needed_copies
 
     def can_complete(self, files: Files) -> bool:
-        """Return whether the nodes have or can make all these files, and the files are enough."""
+        """Return whether the nodes have or can make all files of a plan, and these `are_enough`."""
         # A plain body needs no check of the room, because only nodes with room were chosen for it.
         # `room.count_that_fit` is how many of the wanted files a node has already or has room for.
         do_all_fit = self.is_plain or all(
@@ -207,37 +210,37 @@ class WantedFiles:
         if self.is_plain:
             return self._present.held.keys() == set(holders)
         # Compare with the pieces. If the map asks for none, compare with whole copies instead.
-        return self._has_exactly(self._mapped_pieces or self._plan_copies_on(holders))
+        return self._has_exactly(self._pieces_by_map or self._plan_copies_on(holders))
 
     @property
     def is_final_with_stand_ins(self) -> bool:
         """Whether the body has exactly the files that the map asks for, perhaps on stand-ins.
 
-        A plain body must be on as many nodes as it has holders. Any other body must have exactly
-        its `pieces`, and gives False if it is not to be erasure-coded.
+        Such a body at most waits for a full node to have room again. The result is always False
+        for a body that is neither plain nor to be erasure-coded.
         """
         if self.is_plain:
             return len(self._present.held) == self.copy_count
         return bool(self.pieces) and self._has_exactly(self.pieces)
 
     def _has_exactly(self, files: Files) -> bool:
-        """Return whether the body has these files and no others, and the files are enough."""
+        """Return whether the body has just the files of a plan, and these `are_enough`."""
         return self._present.held == file_sets.as_held(files) and self.are_enough(files)
 
-    # The plan for whole copies
+    # 3. Where would whole copies go?
 
     @cached_property
-    def _copy_targets(self) -> list[str]:
+    def _holders_or_stand_ins(self) -> list[str]:
         """The nodes that should have a whole copy: the holders, and stand-ins for full holders."""
         return targets(self._body, self._region)
 
     @cached_property
     def _copy_plan(self) -> Files:
         """The wanted files if the body is stored as whole copies."""
-        return self._plan_copies_on(self._copy_targets)
+        return self._plan_copies_on(self._holders_or_stand_ins)
 
     def _plan_copies_on(self, nodes: Sequence[str]) -> Files:
-        """Plan whole copies on these nodes, with several on a node if the nodes are too few."""
+        """Plan whole copies on the given nodes, with several on a node if the nodes are too few."""
         members = self._region.members
         # `copies` is the total to reach. With 0, each of the nodes gets exactly one copy.
         copies = 0 if self.is_plain else self._region.copies
@@ -268,10 +271,10 @@ class WantedFiles:
         has_all_own_copies = missing_count_by_node.get(self._region.own) == 0
         return sum(missing_count_by_node.values()) if has_all_own_copies else 0
 
-    # The plan for pieces
+    # 4. Where would pieces go?
 
     @cached_property
-    def _mapped_pieces(self) -> Files:
+    def _pieces_by_map(self) -> Files:
         """The pieces of each node according to the placement map, without stand-ins.
 
         A piece for which the map has no node is listed under the node name "".
@@ -289,34 +292,33 @@ class WantedFiles:
         For example, the map gives p2 to node "c", which is full. If node "d" has p2 already, p2 is
         planned there (steps 1 and 2). Otherwise p2 goes to another node with room (step 3).
         """
-        region, mapped, held = self._region, self._mapped_pieces, self._present.held
+        region, mapped, held = self._region, self._pieces_by_map, self._present.held
         # No stand-ins are looked for if a piece has no node in the region, or if all pieces are in
         # place already.
         has_piece_without_node = not mapped.keys() <= region.members.keys()
         if has_piece_without_node or file_sets.are_held(mapped, held):
             return mapped
 
-        # Step 1: find the nodes that may be too full for their pieces.
-        possibly_full_nodes = {
+        # Step 1: choose the nodes whose missing pieces may stay on stand-ins. Normally these are
+        # the nodes that lack room.
+        replaceable_nodes = {
             node
             for node, wanted in mapped.items()
             if self._room.count_that_fit(node, wanted) < len(wanted)
         }
         # `codes` has the `k` of every present file, with 1 for a whole copy.
         if self._present.codes != {region.k}:
-            # The body still has whole copies or pieces of another code, which take up room until
-            # the new pieces are complete. Waiting for a node could keep them forever, because the
-            # node may be full although it last reported room. So treat every other node as full
-            # in step 2, and accept any of its pieces that a stand-in has already.
-            possibly_full_nodes |= mapped.keys() - {region.own}
+            # The body is being converted, and its old files can go only when all new pieces exist.
+            # So use every piece that a stand-in has already, instead of waiting for another node to
+            # make it again. That node may be full although it last reported room.
+            replaceable_nodes |= mapped.keys() - {region.own}
 
-        # Step 2: if one of those nodes lacks a piece that a stand-in has, leave the piece there.
-        # `StandIns` does so only if the body still survives enough failures: of `node_copies - 1`
-        # nodes or zones (groups of nodes that can fail together), or as many as before.
-        # `body.order` lists the nodes that may stand in, the best first.
+        # `StandIns` returns plans in which pieces have moved to other nodes, tried in `body.order`.
+        # It refuses a move after which the body would survive too few failed nodes or zones.
         zones = {name: state.zone for name, state in region.members.items()}
         stand_ins = StandIns(self._body.order, zones, region.node_copies)
-        plan = stand_ins.present(mapped, held, only=possibly_full_nodes)
+        # Step 2: if a replaceable node lacks a piece that a stand-in has, plan the piece there.
+        plan = stand_ins.present(mapped, held, only=replaceable_nodes)
 
         def files_max(node: str) -> int:
             """Return how many pieces a node can keep.
@@ -333,7 +335,7 @@ class WantedFiles:
         plan_with_new_stand_ins = stand_ins.planned(plan, held, files_max)
         return plan_with_new_stand_ins or plan
 
-    # When to make pieces
+    # 5. Should the pieces be made now?
 
     @cached_property
     def nodes_lacking_pieces(self) -> list[str]:
@@ -431,10 +433,11 @@ class WantedFiles:
         return is_crowded and len(wanted_count_per_disk) >= region.members[node].working_disks
 
     @property
-    def _needs_copies_while_pieces_are_late(self) -> bool:
+    def _needs_stopgap_for_late_pieces(self) -> bool:
         """Whether the body has too few whole copies, and waits for another node to make pieces.
 
-        This is False for a body without any whole copy, whose lost pieces are repaired as pieces.
+        If this node may make its own pieces now (`is_own_turn`), it does so instead of waiting.
+        A body without any whole copy gets no stopgap either: its lost pieces are made again.
         """
         has_too_few_copies = self._present.has_whole_copy and not self.is_protected
         return has_too_few_copies and bool(self.nodes_lacking_pieces) and not self.is_own_turn

@@ -6,16 +6,17 @@ body must arrive first, or B would replace the object with a version that only A
 holds for a write that B missed while it was down.
 
 This node has one sender of events, a *lane*, for each other node (*member*) of the cluster. Before
-each batch of events, the lane calls `place_at_member`. The work is done in `store_before_events`,
-which takes each `Body`, a pair of SHA-256 and size, along one of three paths:
+it sends a batch of events, the lane passes their bodies to `place_at_member`. Each `Body`, a pair
+of SHA-256 and size, takes one of three paths in `store_before_events`:
 
-1. Erasure-code the body, and send the pieces to all their nodes (`start_spreading`). Only the first
-   lane to reach the body does this.
-2. Send a whole copy without asking, together with other bodies in one request, if the body has at
-   most 1 MiB and the member probably lacks it (`_send_without_asking`).
-3. Ask whether the member has a whole copy, and send a copy if not (`_ask_and_start_copying`).
+1. A *medium* body (up to 1 MiB) that the member probably lacks is sent without asking, many bodies
+   in one request (`_send_without_asking`).
+2. For any other whole copy, the member is asked first, and gets only the copies that it lacks
+   (`_ask_and_start_copying`).
+3. A body that is to be erasure-coded is encoded, and the pieces go to all their nodes
+   (`start_spreading`). Only the first lane to reach the body does this.
 
-Paths 2 and 3 send only to the lane's own member, so a slow member delays no other. Copies and
+Paths 1 and 2 send only to the lane's own member, so a slow member delays no other. Copies and
 pieces are both called *files*. A file that cannot be stored now is left to the repair queue.
 """
 
@@ -57,9 +58,8 @@ logger = logging.getLogger(__name__)
 LOCK_SECONDS = 30.0
 # How often, in seconds, a waiting lane calls `on_wait` and looks whether the process stops.
 POLL_SECONDS = 1.0
-# How many copies of one batch are sent at once: of "medium" bodies, up to `MEDIUM_BYTES_MAX`, and
-# of larger bodies. (Tiny bodies are kept in the database, and have no files.) Files are sent in
-# segments of about 2 MiB (`SEGMENT_BYTES`), and each large copy holds several of them in memory.
+# How many medium bodies, and how many larger bodies, are copied to a member at once. The second
+# number is low because each large copy holds several segments (about 2 MiB each) in memory.
 MEDIUM_COPIES_AT_ONCE, LARGE_COPIES_AT_ONCE = 8, 2
 # A function that passes chunks on, and delays them to keep within a bandwidth limit.
 Paced = Callable[[Iterable[bytes]], Iterable[bytes]]
@@ -92,8 +92,9 @@ def place_at_member(
         node_id,
         bodies,
         paced,
-        # Calling `must_end` renews the lane's lease. Its result, whether the lane's time is up, is
-        # ignored, because a transfer that stopped halfway would have to begin again.
+        # `must_end` is called only for its side effect: it renews the lane's lease, its exclusive
+        # right to send. The result, whether the lane's time is up, is ignored, because a transfer
+        # that stopped halfway would have to begin again.
         on_wait=pacing.must_end,
         placed_on_arrival=placed_on_arrival,
     )
@@ -107,10 +108,7 @@ def store_before_events(
     on_wait: Callable[[], object],
     placed_on_arrival: Collection[Body] = (),
 ) -> bool:
-    """Store the files that a member needs; return False if the member still lacks a whole copy.
-
-    A copy for which the member has no room does not make the result False, and neither does a piece
-    that could not be stored. The repair queue makes those files later.
+    """Send a member its whole copies of some bodies, and erasure-code the bodies that need it.
 
     Args:
         on_wait: Called about once a second while transfers run.
@@ -118,14 +116,18 @@ def store_before_events(
             those from another region, and those of writes in the modes `quorum` and `sync`. The
             member probably has them already, so it is asked before any of them is sent.
 
+    Returns:
+        Whether the member has a whole copy of each body that it should keep and has room for.
+        Erasure-coded bodies do not affect the result.
+
     Raises:
         PeerUnreachable: The member does not answer.
         TransferInterrupted: The lane was paused, or the process stops.
     """
     # `need` has the options for `Placer`, the class that writes one body's files to their nodes.
     # - `is_accepted`: objects already refer to these bodies, so lack of room must not refuse them.
-    # - `copies=2`: path 1 logs a failure if the body ends up on too few nodes. The number of files
-    #   to store comes from the placement map, which assigns each body to its nodes.
+    # - `copies=2` is a minimum: path 3 logs a failure if its files are less safe than copies on two
+    #   nodes. The placer still tries to store all files that the placement map asks for.
     need = planners.need_without_client(is_accepted=True, copies=2)
     # `reachable` leaves out the nodes that have failed lately, but this member is tried anyway.
     need = replace(need, reachable={*need.reachable, node_id})
@@ -133,16 +135,16 @@ def store_before_events(
     # Passing the (hash, size) pairs through a dict removes duplicates and keeps the order.
     distinct_bodies = list(dict(bodies).items())
     for batch in stored_bodies.batches(distinct_bodies):
-        # Path 1: erasure coding, in other threads. The pieces are made from this node's whole copy.
+        # Start path 3 in other threads, which encode this node's copies while paths 1 and 2 run.
         to_encode = [body for body in batch if _is_to_be_coded(body)]
         encoding_futures = [
-            start_spreading(body, need, paced) for body in to_encode if _has_local_copy(body)
+            start_spreading(body, need, paced) for body in to_encode if _has_own_copy(body)
         ]
-        # Path 2: whole copies that are sent without asking.
-        to_copy = _bodies_to_keep_on(node_id, [body for body in batch if body not in to_encode])
+        # Path 1: medium bodies, without asking.
+        to_copy = _bodies_for_member(node_id, [body for body in batch if body not in to_encode])
         probably_lacking = [body for body in to_copy if body not in placed_on_arrival]
         already_sent = _send_without_asking(node_id, probably_lacking, paced)
-        # Path 3: all other whole copies, also in other threads.
+        # Path 2: all other whole copies, in other threads.
         copy_futures = _ask_and_start_copying(
             node_id, [body for body in to_copy if body not in already_sent], need, paced
         )
@@ -177,7 +179,7 @@ def _wait_for_results[T](started: Sequence[Future[T]], on_wait: Callable[[], obj
     return [future.result() for future in started]
 
 
-def _bodies_to_keep_on(node_id: str, bodies: Sequence[Body]) -> list[Body]:
+def _bodies_for_member(node_id: str, bodies: Sequence[Body]) -> list[Body]:
     """Return the bodies that the placement map assigns to a member, and for which it has room.
 
     A full member gets the event without the body. The repair queue of the next node in the map then
@@ -191,11 +193,11 @@ def _bodies_to_keep_on(node_id: str, bodies: Sequence[Body]) -> list[Body]:
     ]
 
 
-# Path 2: whole copies that are sent without asking
+# Path 1: whole copies that are sent without asking
 
 
 def _send_without_asking(node_id: str, bodies: Sequence[Body], paced: Paced) -> set[Body]:
-    """Send a member the medium-sized bodies that it probably lacks, without asking it first.
+    """Send a member the medium bodies that it probably lacks, without asking it first.
 
     Return the bodies that the member has stored. Most `async` writes end here, with one request for
     their whole batch. This shortcut writes just one copy, from a disk of this node. So it sends
@@ -241,7 +243,7 @@ def _split_into_requests(bodies: Sequence[Body]) -> Iterator[Sequence[Body]]:
 
 
 def _build_write_request(body: Body, paced: Paced) -> SegmentWrite | None:
-    """Build the request that stores a medium-sized body on a member as a single segment.
+    """Build the request that stores a medium body on a member as a single segment.
 
     The bytes come from this node's copy. The result is None if that copy cannot be read.
     """
@@ -250,14 +252,14 @@ def _build_write_request(body: Body, paced: Paced) -> SegmentWrite | None:
     except StorageError:
         return None
     sha256, size_bytes = body
-    # The body fits into one segment. Passing the hash to `cut` marks the segment as the last, and
-    # `files=None` marks it as the first. `WHOLE` names the file to write, a node's first whole
-    # copy. `Terms` tells the member how to choose a disk.
+    # Files travel in segments, and a medium body fits into one. `WHOLE` is the file to write, the
+    # member's first whole copy. Passing the hash to `cut` marks the segment as the last.
     segment = Cutter([WHOLE], sha256, size_bytes).cut(chunks, sha256)
+    # `files=None` marks the segment as the first. `Terms` tells the member how to choose a disk.
     return SegmentWrite(segment, files=None, terms=Terms(name=sha256, file_bytes=size_bytes))
 
 
-# Path 3: whole copies that are sent after asking
+# Path 2: whole copies that are sent after asking
 
 
 def _ask_and_start_copying(
@@ -279,7 +281,7 @@ def _ask_and_start_copying(
         if missing_from(_wanted_copies(node_id, body, stored), stored):
             lacking.append(body)
 
-    def send_each(bodies: Sequence[Body]) -> bool:
+    def send_one_by_one(bodies: Sequence[Body]) -> bool:
         """Send bodies one after another; return whether the member has a copy of each now."""
         # No client waits for these copies, so a placer may wait for a slow connection.
         patient_need = replace(need, is_patient=True)
@@ -294,13 +296,13 @@ def _ask_and_start_copying(
     medium = [(sha256, size) for sha256, size in lacking if size <= MEDIUM_BYTES_MAX]
     large = [(sha256, size) for sha256, size in lacking if size > MEDIUM_BYTES_MAX]
     started = []
-    for kind, bodies_of_kind, at_once in (
+    for kind, bodies_of_kind, threads_max in (
         ("medium", medium, MEDIUM_COPIES_AT_ONCE),
         ("large", large, LARGE_COPIES_AT_ONCE),
     ):
-        # Deal the bodies out in turn to at most `at_once` threads.
-        for first in range(min(at_once, len(bodies_of_kind))):
-            work = partial(send_each, bodies_of_kind[first::at_once])
+        # Deal the bodies out in turn: with two threads, the first gets the bodies 0, 2, 4, ...
+        for thread_number in range(min(threads_max, len(bodies_of_kind))):
+            work = partial(send_one_by_one, bodies_of_kind[thread_number::threads_max])
             # The tuple names the pool of threads that does the work.
             started.append(peer_threads.start((node_id, "COPY", kind), work))
     return started
@@ -345,7 +347,7 @@ def _copy_body_to_member(node_id: str, body: Body, placer: Placer, paced: Paced)
     return _has_whole_copy(node_id, placer.stored)
 
 
-# Path 1: storing the files of a body on all its nodes ("spreading")
+# Path 3: storing the files of a body on all its nodes ("spreading")
 
 
 def start_spreading(body: Body, need: Need, paced: Paced = iter) -> Future[None]:
@@ -360,7 +362,7 @@ def start_spreading(body: Body, need: Need, paced: Paced = iter) -> Future[None]
     )
 
 
-def _has_local_copy(body: Body) -> bool:
+def _has_own_copy(body: Body) -> bool:
     """Return whether this node's database lists a whole copy of the body."""
     sha256, size_bytes = body
     return body_locations.recorded_size(sha256) == size_bytes
@@ -380,7 +382,7 @@ def _store_missing_files_under_lock(body: Body, need: Need, paced: Paced) -> Non
     try:
         has_lock = lock.acquire(LOCK_SECONDS + size_bytes / BYTES_PER_SECOND_MIN)
         # `checked_codes` lists the bodies whose pieces were verified lately, and so exist already.
-        if has_lock and _has_local_copy(body) and not checked_codes.among([sha256]):
+        if has_lock and _has_own_copy(body) and not checked_codes.among([sha256]):
             _store_missing_files(body, need, paced)
     except TransferInterrupted:
         raise
@@ -389,6 +391,7 @@ def _store_missing_files_under_lock(body: Body, need: Need, paced: Paced) -> Non
     except Exception:
         logger.exception("the files of %s were not stored", sha256)
     finally:
+        # This does nothing if the lock was not acquired.
         lock.release()
 
 

@@ -97,7 +97,7 @@ class Layout:
 
 
 def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> Layout:
-    """Decide which node these drives belong to, and which folder is its data directory.
+    """Decide which node the drives belong to, and which folder is the node's data directory.
 
     Choosing a folder with an outdated index loses no data, because a later step of the start
     compares the chosen index with the index backups on the drives.
@@ -111,37 +111,37 @@ def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> L
     # Question 1: the top folders or the hidden folders?
     is_only_drive = len(drives) == 1
     votes_for_hidden = partial(_votes_for_hidden, is_only_drive=is_only_drive)
-    first_vote_winners, tie = _count_votes(drives, votes_for_hidden)
+    folder_vote_winners, tie = _count_votes(drives, votes_for_hidden)
     # The winners have all voted alike, so the first winner's vote is the result. If all drives
     # abstain, as empty drives do, there are no winners, and the top folders are used.
-    is_beside_minio = bool(first_vote_winners and votes_for_hidden(first_vote_winners[0]))
+    is_beside_minio = bool(folder_vote_winners and votes_for_hidden(folder_vote_winners[0]))
 
     def folder_of(drive: Drive) -> Folder:
         return drive.hidden if is_beside_minio else drive.top
 
-    # Question 2: which node? Only the winners of the first vote take part.
-    second_vote_winners, second_vote_tie = _count_votes(
-        first_vote_winners, lambda drive: _voting_name(folder_of(drive))
+    # Question 2: which node? Only the winners of the folder vote take part.
+    node_vote_winners, node_vote_tie = _count_votes(
+        folder_vote_winners, lambda drive: _voting_name(folder_of(drive))
     )
     # A folder without a node (None) or with an unreadable name ("") does not contradict the winner.
-    accepted_names = {None, "", *(folder_of(drive).name for drive in second_vote_winners)}
+    accepted_names = {None, "", *(folder_of(drive).name for drive in node_vote_winners)}
 
     def is_stranger(drive: Drive) -> bool:
         """Return whether a drive has the files of a node that lost one of the two votes."""
-        # A drive that has lost the first vote is a stranger only if its top folder has a node. A
-        # node that is only in the hidden folder is ignored if the top folders have won.
-        has_outvoted_top_node = drive not in first_vote_winners and drive.top.name is not None
-        names_other_node = bool(second_vote_winners) and folder_of(drive).name not in accepted_names
+        # Losing the folder vote makes a stranger only of a drive with a node in its top folder. If
+        # the top folders have won, a node in a hidden folder is ignored.
+        has_outvoted_top_node = drive not in folder_vote_winners and drive.top.name is not None
+        names_other_node = bool(node_vote_winners) and folder_of(drive).name not in accepted_names
         return has_outvoted_top_node or names_other_node
 
     strangers = list(filter(is_stranger, drives))
     mounted_strangers = [drive for drive in strangers if drive.top.device != _ROOT_DEVICE]
-    winners_lack_node = all(folder_of(drive).name is None for drive in first_vote_winners)
+    winners_lack_node = all(folder_of(drive).name is None for drive in folder_vote_winners)
     if not tie and winners_lack_node and mounted_strangers:
         # For example, a node lives on /data1, and three drives of MinIO are added to the command.
         # They outvote /data1, and a new node would replace the existing node. Report a tie
         # instead, so that the start is refused.
-        tie = (mounted_strangers[0].top.path, first_vote_winners[0].top.path)
+        tie = (mounted_strangers[0].top.path, folder_vote_winners[0].top.path)
 
     # Question 3: which folder is the data directory? Leave out the strangers, and the drives that
     # are not mounted, hang or cannot be read (`is_unknown`), unless that leaves no drive.
@@ -160,7 +160,7 @@ def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> L
         index=index_folder,
         data_dir=index_folder or folder_of(drive_for_new_node),
         strangers=tuple(drive.top.path for drive in strangers),
-        tie=tie or second_vote_tie,
+        tie=tie or node_vote_tie,
     )
 
 
