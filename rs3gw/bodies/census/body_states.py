@@ -83,8 +83,8 @@ class View:
     Attributes:
         plan: The placement map, which says on which nodes each body belongs.
         region: The state of each member, and how many copies or pieces a body should have.
-        places: By the ID of each disk of this node, whether the disk works, is being drained, has
-            failed or was replaced.
+        places: The state of each of this node's disks, by the disk's ID. A `Place` tells whether
+            the disk works, is being drained, has failed or was replaced.
         jobs: The ID of each unfinished job that refills or drains, by its kind and its disk's ID.
         devices: The device number of each disk, by the disk's ID.
     """
@@ -99,8 +99,8 @@ class View:
 def current_view() -> View:
     """Collect the present state of the region, of this node's disks and of the jobs on them."""
     jobs = {(kind, disk_id): job_id for kind, disk_id, job_id in _read_open_jobs()}
-    # Begin with all working stores of bodies, because some of them are not in the list of disks,
-    # such as an external S3 endpoint.
+    # The data directory or an external S3 endpoint can store bodies too. `working_ids` includes
+    # them, and they count as working disks.
     places = dict.fromkeys(body_locations.working_ids(), Place.DISK)
     for disk in disk_list.all_disks():
         if disk.is_working:
@@ -129,19 +129,18 @@ def _region_state(plan: Plan) -> RegionState:
     snapshot = cluster_selectors.snapshot()
     own_id = snapshot.own.node_id
     nodes = {node.node_id: node for node in (*snapshot.members, snapshot.own)}
-    # Every node keeps an index of its files, and reports it to the other nodes. `file_indexes` says
-    # what this node has received of each index.
-    file_indexes = {table.node_id: table for table in member_tables.all_tables()}
+    # Every node keeps a table of its files, and reports that table to the other nodes.
+    reported_tables = {table.node_id: table for table in member_tables.all_tables()}
     reachable_ids = {own_id, *(node.node_id for node in snapshot.routable)}
-    # A node's files are known if its index covers all its working disks (`is_whole`). For another
-    # node, the data received here must also come from that node's present index (`is_trusted`).
+    # A node's files are known if its table lists all files on its working disks (`is_whole`).
+    # Another node's report must also come from the table that it has now (`is_trusted`).
     ids_with_known_files = {own_id} if body_locations.is_whole() else set()
-    for node_id in file_indexes.keys() & nodes:
-        if file_indexes[node_id].is_whole and member_tables.is_trusted(
-            file_indexes[node_id], nodes[node_id]
+    for node_id in reported_tables.keys() & nodes:
+        if reported_tables[node_id].is_whole and member_tables.is_trusted(
+            reported_tables[node_id], nodes[node_id]
         ):
             ids_with_known_files.add(node_id)
-    # A zone is a failure domain. If the placement map lacks this node, it is a zone by itself.
+    # Start with a zone of its own for this node, in case the placement map does not list the node.
     zone_by_node = {own_id: Member(own_id).failure_domain}
     zone_by_node.update((member.node_id, member.failure_domain) for member in plan.members)
     members = {
@@ -188,10 +187,11 @@ def state_of(body: Body, view: View) -> BodyState:
 
     The result describes the existing files in two fields:
 
-    - `files` has all of this node's files of the body, even those on failed disks. Each file is
-      identified by a `Piece`. The special piece `WHOLE` is a node's first whole copy.
-    - `held` has only the usable files, but those of every node. A file of this node is not usable
-      if its disk has failed or was replaced, or while the file is suspected of damage.
+    - `files` has all of this node's files of the body, even those on failed disks. Its keys are of
+      the type `Piece`, which names a piece or a whole copy. A node can have several whole copies,
+      and `WHOLE` names the first.
+    - `held` has the usable files of every node, grouped by device. A file of this node is not
+      usable if its disk has failed or was replaced, or while the file is suspected of damage.
 
     Make any new input of this function a field of `body.facts`, the database's record of the body.
     The census caches decisions by these facts, and would overlook any other input.
@@ -201,8 +201,8 @@ def state_of(body: Body, view: View) -> BodyState:
     usable_files_by_node = dict(facts.last_count.held) if facts.last_count else {}
     usable_files_by_node.update(facts.reported)
 
-    # This node's files are those that its database lists now.
-    own_files = _own_files(dict(facts.disks), view)
+    # `facts.disks` pairs each of this node's files with the ID of its disk.
+    own_files = _describe_own_files(dict(facts.disks), view)
     if not own_files and facts.is_in_database:
         # A small body in the database counts as one whole copy.
         own_files = {WHOLE: OwnFile(DATA_DIRECTORY_ID, _NO_DEVICE, Place.DATABASE)}
@@ -210,7 +210,7 @@ def state_of(body: Body, view: View) -> BodyState:
         size_bytes=body.size_bytes,
         # Whether the body is needed on the nodes' disks, is only referred to, or is unused.
         use=facts.use,
-        # This node's entry in `held` is corrected at the end of this function.
+        # This value is provisional. The final `held` is set at the end of this function.
         held=usable_files_by_node,
         files=own_files,
         # The 0 asks for all nodes in order of preference: first the nodes on which the body
@@ -226,7 +226,7 @@ def state_of(body: Body, view: View) -> BodyState:
         # The body is to be erasure-coded, and `slots` names the node for each piece.
         state.slots = view.plan.protection.slots(body.sha256)
 
-    # The body's item in the repair queue may request a step, and may cast doubt on files here.
+    # `item` is the body's entry in the repair queue, if it has one.
     suspect_files = _set_request_and_find_suspects(state, item) if item else ()
     # `COUNTED_PLACES` are the database and the working disks, including those being drained.
     device_by_usable_file = {
@@ -234,13 +234,13 @@ def state_of(body: Body, view: View) -> BodyState:
         for piece, file in own_files.items()
         if file.place in body_facts.COUNTED_PLACES and piece not in suspect_files
     }
-    # This node's present files replace those of the last count. Nodes without files drop out.
+    # This node's present files, grouped by device, replace those of the last count.
     usable_files_by_node[view.region.own] = holdings.holding_of(device_by_usable_file)
     state.held = {node: usable for node, usable in usable_files_by_node.items() if usable}
     return state
 
 
-def _own_files(disk_id_by_file: Mapping[Piece, str], view: View) -> dict[Piece, OwnFile]:
+def _describe_own_files(disk_id_by_file: Mapping[Piece, str], view: View) -> dict[Piece, OwnFile]:
     """Return each of this node's files of a body with its disk, its device and its disk's state.
 
     A disk that this node no longer lists counts as replaced.
@@ -254,20 +254,24 @@ def _own_files(disk_id_by_file: Mapping[Piece, str], view: View) -> dict[Piece, 
 
 
 def _set_request_and_find_suspects(state: BodyState, item: Item) -> set[Piece]:
-    """Set the requested step in `state`, and return this node's files that may be damaged.
+    """Copy a queue item's request into `state`, and return this node's files that may be damaged.
 
     The census chooses most steps itself. A *request* is a step that an error or a job has asked for
-    instead, through the body's queue item. It can name the disk whose files it concerns.
+    instead. It consists of `state.requested` (the step) and `state.requested_disk` (its disk).
 
-    Files are suspect only while `Step.CHECK` is requested, which verifies files and replaces the
-    damaged ones. The suspects are then the files that the item names as damaged, and all files on
-    the disk to be checked.
+    Files are suspect only if the request is `Step.CHECK`, which verifies files and replaces the
+    damaged ones. For example, this node has files on the disks d1 and d2:
+
+    - The item requests a check of d1. The file on d1 is suspect.
+    - The item requests a move, but lists the file on d2 as damaged. The request becomes a check of
+      d2, and the file on d2 is suspect.
+    - The item requests a move, and lists no damaged file. No file is suspect.
     """
-    # Take over the item's step and disk, unless the census itself has queued the item.
+    # The item's `kind` is its step. `is_requested` is False if the census chose that step itself.
     if item.is_requested:
         state.requested, state.requested_disk = Step(item.kind), item.disk
 
-    # Damaged files on working disks override that request with a check.
+    # A damaged file on a working disk needs a check, whatever step the item has.
     working_files = {
         piece: file
         for piece, file in state.files.items()
@@ -287,10 +291,10 @@ def _set_request_and_find_suspects(state: BodyState, item: Item) -> set[Piece]:
 
     if state.requested is not Step.CHECK:
         return set()
-    files_to_check = {
+    files_on_checked_disk = {
         piece for piece, file in working_files.items() if file.disk == state.requested_disk
     }
-    return damaged_files | files_to_check
+    return damaged_files | files_on_checked_disk
 
 
 def still_wanted(items: Sequence[HealingItem], view: View) -> dict[HealingItem, Decision]:
@@ -300,7 +304,7 @@ def still_wanted(items: Sequence[HealingItem], view: View) -> dict[HealingItem, 
     queue. An item whose step has changed is postponed, and the census is told to look at its body
     again.
     """
-    states = {known.sha256: known.state for known in read([item.sha256 for item in items], view)}
+    states = {body.sha256: body.state for body in read([item.sha256 for item in items], view)}
     body_queue.finish([item for item in items if item.sha256 not in states])
     decisions = {
         item: Decision(states[item.sha256], view.region) for item in items if item.sha256 in states

@@ -4,28 +4,22 @@ A node can take over the drives of a stopped MinIO, and import each bucket with 
 0.5.0 did not verify what it imported, so an object version may be wrong or missing here. The check
 makes up for that. It is a `HealingJob` of the kind `RECHECK`, on the node that has the drives.
 
-The check saves its outcome for each version as a *record* (`TakenVersion`), in one of these states:
+When the node starts, `adopt_unrecorded_imports` finds the buckets to check, and `start_if_needed`
+creates the job. A worker then calls `work` for one time slice (`Turn`) after another, until three
+steps are done:
 
-- `VERIFIED`, `REPAIRED`: the version is here, and matches MinIO's checksums.
-- `REPLACED`: a client has deleted or overwritten the version here.
-- `WRONG`, `MISSING`: the version has wrong bytes or is absent, and could not be fetched again.
-- `UNVERIFIED`: the version is here, but MinIO recorded nothing that can verify it.
-- `UNEXPLAINED`: the version is absent, and it is unknown whether a client has deleted it.
+1. Walk the keys of each bucket, verify their versions, and fetch wrong or missing versions again.
+   The *catalog*, a list of all versions on MinIO's drives, says what should exist. The outcome for
+   each version is saved as a *record* (`TakenVersion`), such as `VERIFIED` or `MISSING`.
+2. Search all buckets for copies that clients have made of wrong objects with S3's CopyObject.
+3. Replicate the repaired versions again if another region (cluster) may have refused them. A region
+   that runs 0.5.0 refuses new bytes for a version under Object Lock.
 
-When the node starts, it calls `adopt_unrecorded_imports`, which gives each unverified bucket a
-`TakenBucket` row in the stage `UNCHECKED`, and then `start_if_needed`. A worker calls `work` for
-one time slice (`Turn`) after another, until three steps are done:
+Each imported bucket has a `TakenBucket` row, whose `stage` shows how far the check has come:
 
-1. Walk the keys of each unchecked bucket (`_BucketWalk`), verify their versions, and fetch wrong or
-   missing versions again. The *catalog*, a list of all versions on the drives, says what should
-   exist. The bucket is then `WALKED`.
-2. Search all buckets for copies that clients have made of wrong objects with S3's CopyObject
-   (`client_copies`).
-3. Resend the repaired versions if another region (cluster) ran 0.5.0 during the repairs, because
-   0.5.0 refuses new bytes for a locked version (`older_regions`). The buckets are then `CHECKED`,
-   and the job's result names the versions that still have a problem.
+    UNCHECKED --(step 1)--> WALKED --(steps 2 and 3)--> CHECKED
 
-`check_again` repeats the check later, for example to fetch versions from a drive that was missing.
+`check_again` sets buckets back to `UNCHECKED`, for example when a missing drive has returned.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -98,8 +92,8 @@ def adopt_unrecorded_imports() -> list[CopyJob]:
         for job in takeover_status.jobs()
         if job.bucket not in buckets_with_row and _must_check_here(job)
     ]
-    # Tell the two cases apart. Release 0.5.0 cannot have written a catalog in the current format,
-    # and a release that writes this format also writes the rows. So the rows must have been lost.
+    # A catalog in the current format proves the second case, because every release that writes
+    # this format also writes the rows.
     has_lost_rows = bool(unrecorded_imports) and _has_current_catalog()
     for job in unrecorded_imports:
         # The job's `sample` names some keys that had a problem, and `left` counts the failures.
@@ -109,13 +103,13 @@ def adopt_unrecorded_imports() -> list[CopyJob]:
         import_outcome = EarlierImport(
             is_finished=job.state == JobState.DONE,
             was_cancelled=job.state == JobState.CANCELLED,
-            # When the drives were listed, and up to which date the import skipped versions.
+            # When the import listed the drives.
             scanned_ms=job.options.get("scanned_ms", 0),
+            # The import left the versions modified up to this time to a previous import.
             since_ms=job.options.get("since_ms", 0),
             failed_count=job.left,
             failed_keys=failed_keys,
-            # The rows were in the same database (the "index") as the imported versions. So versions
-            # may have been lost with the rows, without any client's delete.
+            # Lost rows suggest that the database (the "index") may have lost versions too.
             is_index_the_same=not has_lost_rows,
         )
         row = TakenBucket(job.bucket, CheckStage.UNCHECKED, earlier_import=asdict(import_outcome))
@@ -139,13 +133,14 @@ def _has_minio_files(drives: Iterable[str]) -> bool:
 def _must_check_here(job: CopyJob) -> bool:
     """Return whether this node must check an import for which it has no `TakenBucket` row.
 
-    The check is up to the node that has MinIO's drives. A node without the drives steps in only if
-    no other node that is still in the cluster can have run the import. Without the drives, the
-    check can only compare the objects with their entity tags, and cannot repair them.
+    - An import of 0.5.0 is checked by the node that has MinIO's drives. A node without the drives
+      checks it too, unless a peer may have run the import. Such a node can only compare the objects
+      with their ETags, and cannot repair them.
+    - An import that verified each version as it copied (`verifies_all`) has only lost its records.
+      The removal of MinIO's files needs these records, so the check rebuilds them if this node
+      still has such files.
     """
     if job.options.get("verifies_all"):
-        # The import verified each version as it copied, unlike an import of 0.5.0. The check would
-        # only rebuild the lost records, which are needed to remove MinIO's files from this node.
         return _has_minio_files(settings.RS3GW_MINIO_DRIVES)
     peer_ids = {node.node_id for node in cluster_selectors.registered_peers()}
     # `job.node` is the ID of the node that ran the import. With "", any node may have run it.
@@ -157,21 +152,21 @@ def _must_check_here(job: CopyJob) -> bool:
 def check_again(buckets: Collection[str] | None = None) -> None:
     """Mark the named buckets, or all buckets, as unchecked, so that the check repeats them.
 
-    The check skips the versions that are `VERIFIED`, `REPAIRED` or `REPLACED`.
+    The check skips the versions that it has verified or repaired, or that a client has replaced.
     """
     all_rows = TakenBucket.objects.all()
     chosen_rows = all_rows if buckets is None else all_rows.filter(name__in=buckets)
 
     def mark() -> None:
         # A client's wrong copy may be in any bucket, so the search for copies is repeated too.
-        # The buckets that were not chosen go back only to `WALKED`, and are not walked again.
+        # The buckets that were not chosen go back only to `WALKED`, and so skip step 1.
         all_rows.filter(stage=CheckStage.CHECKED).update(stage=CheckStage.WALKED)
         chosen_rows.update(stage=CheckStage.UNCHECKED, cursor_key="")
         # A bucket's `cursor_key` is the position in step 1, and the job's `cursor` is the position
         # in step 2 or 3. Clearing the job's lease keeps a running turn from saving its old cursor.
         open_jobs = HealingJob.objects.filter(kind=JobKind.RECHECK, state__in=OPEN_STATES)
         open_jobs.update(cursor="", lease_token="", lease_until=None)
-        # A job that has reached step 3 must go through step 2 again.
+        # Stop step 3 of any job that has reached it, so that the job repeats step 2 first.
         older_regions.postpone_sending(open_jobs)
 
     commit.run(mark)
@@ -181,6 +176,7 @@ def decide_unexplained(*, should_fetch: bool) -> None:
     """Record an admin's decision on all versions in the state `UNEXPLAINED`.
 
     Such a version is on MinIO's drives but not here, and the check could not find out why.
+
     With `should_fetch`, the versions count as missed by the import, and the next check copies them.
     Otherwise they count as deleted or overwritten by clients, which is the state `REPLACED`.
     """
@@ -220,9 +216,9 @@ def work(turn: Turn[HealingJob]) -> None:
 def _run_steps(turn: Turn[HealingJob]) -> None:
     """Walk the buckets, search for clients' copies, and resend repairs, until the turn ends."""
     has_current_catalog = _has_current_catalog()
-    # Without MinIO's files the check still runs, but can only verify and mark what is stored here.
     has_files = _has_minio_files(open_drives.answering())
-    # With MinIO's files, the check also needs the catalog, which lists the versions in them.
+    # MinIO's files can be used only with the catalog. Without the files, the check needs no
+    # catalog, and only verifies and marks what is stored here.
     if has_files and not has_current_catalog:
         turn.set_error(_NO_CATALOG)
         return
@@ -231,29 +227,29 @@ def _run_steps(turn: Turn[HealingJob]) -> None:
     # Step 1: walk the keys of each unchecked bucket.
     threads = JobThreads(turn)
     import_by_bucket = {import_job.bucket: import_job for import_job in takeover_status.jobs()}
-    unchecked_rows = TakenBucket.objects.filter(
+    unchecked_buckets_query = TakenBucket.objects.filter(
         stage=CheckStage.UNCHECKED, name__in=import_by_bucket
     )
-    if unchecked_rows.exists():
+    if unchecked_buckets_query.exists():
         # Note in the job whether a region may refuse the coming repairs, which calls for step 3.
         older_regions.note_if_resend_needed(turn.job)
-    for bucket_row in unchecked_rows.order_by("name"):
+    for bucket_row in unchecked_buckets_query.order_by("name"):
         import_job = import_by_bucket[bucket_row.name]
         # An import that is still copying verifies the existing versions itself as it reaches them.
         if not takeover_status.is_copying(import_job):
-            # With MinIO's files there is a catalog too, or the function would have returned above.
+            # The test at the top has made sure that MinIO's files come with a catalog.
             _BucketWalk(turn, threads, bucket_row, import_job, has_catalog=has_files).run()
     _mark_imports_as_checked(import_by_bucket.values())
-    # `first` queries the database again. If a bucket is still unchecked, the job stays open, and a
-    # later turn goes on from that bucket's cursor.
-    if unfinished_bucket := unchecked_rows.first():
+    # `first` queries the database again, and so finds only a bucket that step 1 has not finished.
+    # A later turn continues with that bucket.
+    if unfinished_bucket := unchecked_buckets_query.first():
         # If the turn still has time, the usual reason is that the bucket's import is still copying.
         if turn.should_continue():
             turn.set_error(f"The check waits for the import of {unfinished_bucket.name}.")
         return
 
     # Step 2: search for clients' copies, unless a previous turn has already begun step 3.
-    # `check_all` returns False if it needs another turn.
+    # `check_all` does the search, and returns False if it needs another turn.
     is_search_done = older_regions.is_sending_again(turn.job) or client_copies.check_all(
         turn, threads, has_files=has_files
     )
@@ -280,11 +276,18 @@ def _mark_imports_as_checked(jobs: Iterable[CopyJob]) -> None:
 
 
 def _describe_problems() -> str:
-    """Describe the versions that the check could not repair or verify; "" if there are none."""
+    """Describe the versions that the check could not repair or verify; "" if there are none.
+
+    The states of such versions are:
+
+    - `WRONG`, `MISSING`: the version has wrong bytes or is absent, and could not be fetched again.
+    - `UNEXPLAINED`: the version is absent, and it is unknown whether a client has deleted it.
+    - `UNVERIFIED`: the version is here, but MinIO recorded nothing that can verify it.
+    """
     states = TakenState.WRONG, TakenState.MISSING, TakenState.UNEXPLAINED, TakenState.UNVERIFIED
     sentences = []
     for state in states:
-        # `versions` has their number, and prints as the names of the first few.
+        # `versions.count` is the number of versions, and `str(versions)` names the first few.
         versions = taken_versions.named(state)
         if versions.count:
             # For example, `MISSING` gives "These could not be copied: ...".
@@ -327,14 +330,16 @@ class _BucketWalk:
         bucket_row, threads = self._bucket_row, self._threads
         audit = CopyAudit(bucket_row.name, self._bucket, threads.transfer, threads.parallel)
         while bucket_row.stage == CheckStage.UNCHECKED and self._turn.should_continue():
-            # The save below is a compare-and-set: it updates no row if the cursor was changed.
-            unchanged_row = TakenBucket.objects.filter(
+            # This filter makes the save below a compare-and-set on the cursor.
+            row_if_cursor_unchanged = TakenBucket.objects.filter(
                 pk=bucket_row.pk, cursor_key=bucket_row.cursor_key
             )
-            if keys := self._next_keys():
-                # Limit the bytes that may be fetched to the room that imports may still use.
+            if keys := self._next_batch_of_keys():
+                # Fetches must leave the free space that is reserved for clients' writes.
                 threads.transfer.room_bytes = room_for_objects()
-                fetched = self._fetch_missing(self._bucket, keys) if self._bucket else set()
+                fetched = (
+                    self._fetch_missing_versions(self._bucket, keys) if self._bucket else set()
+                )
                 # The audit verifies and repairs the stored versions, and saves their records.
                 records = audit.check(keys, fetched)
                 self._turn.job.done_bodies += len(keys)
@@ -347,14 +352,16 @@ class _BucketWalk:
                     taken_versions.forget_unlisted(bucket_row.name)
                 bucket_row.stage = CheckStage.WALKED
             save = partial(
-                unchanged_row.update, stage=bucket_row.stage, cursor_key=bucket_row.cursor_key
+                row_if_cursor_unchanged.update,
+                stage=bucket_row.stage,
+                cursor_key=bucket_row.cursor_key,
             )
-            saved_rows = commit.run(save)
-            if not saved_rows:
+            updated_row_count = commit.run(save)
+            if not updated_row_count:
                 # `check_again` has reset the bucket's cursor in the meantime.
                 return
 
-    def _next_keys(self) -> Keys:
+    def _next_batch_of_keys(self) -> Keys:
         """Return the next batch of keys after the cursor, from the catalog and the database."""
         bucket_name, cursor_key = self._bucket_row.name, self._bucket_row.cursor_key
         version_lists = []
@@ -369,9 +376,9 @@ class _BucketWalk:
         next_keys = sorted({*in_catalog, *in_database})[:KEYS_PER_STEP]
         return {key: in_catalog.get(key, []) for key in next_keys}
 
-    def _fetch_missing(self, bucket: Bucket, keys: Keys) -> set[ListedVersion]:
+    def _fetch_missing_versions(self, bucket: Bucket, keys: Keys) -> set[ListedVersion]:
         """Fetch the versions of `keys` that the import has missed; return the fetched versions."""
-        stored_by_key = copy_audit.versions_here(bucket, list(keys))
+        stored_versions_by_key = copy_audit.versions_here(bucket, list(keys))
         # One list of versions for each key that MinIO has, and whose name is valid here.
         version_lists = [
             list(versions) for key, versions in keys.items() if not key_problem(key) and versions
@@ -381,7 +388,7 @@ class _BucketWalk:
         incomplete_version_lists = [
             versions
             for versions in self._source.without_deleted(version_lists)
-            if any(is_missing(version, stored_by_key[version.key]) for version in versions)
+            if any(is_missing(version, stored_versions_by_key[version.key]) for version in versions)
         ]
 
         def fetch(versions: Sequence[ListedVersion]) -> Sequence[ListedVersion]:

@@ -5,28 +5,23 @@ take the files of newer objects for garbage, and delete them. To detect that, ea
 *stamp*: a small file with a *generation* number. After a disk's files have changed, the disk gets a
 stamp with a higher generation, which is normally the present Unix time.
 
-The index records which generation each disk should have. If it expects 100, a stamp can say:
+Background work keeps the stamps current, in two calls:
+
+1. `compare` checks each disk's stamp against the generation that the index expects.
+2. `renew_changed` writes a new stamp on each disk whose *fingerprint* has changed. The fingerprint
+   is a string that changes when the disk gains or loses a file.
+
+If the index expects 100, `compare` can find these stamps:
 
 - 100 (`Age.SAME`): All is well.
 - 90 (`Age.OLDER`): The disk is an old copy. It is scanned again, to learn which files it has.
 - 110 (`Age.NEWER`): The index is an old copy. The disk is scanned again, and the files that the
-  index does not know are protected from deletion. If no other node can supply the missing objects,
-  the node also becomes *unconfirmed*: it deletes and sends nothing until a person confirms it.
+  index does not know are protected from deletion. If the node had no peer that could supply the
+  missing objects (`Stamp.is_alone`), the node also becomes *unconfirmed*: it deletes and sends
+  nothing until a person confirms it.
 
-A stamp and the index cannot be written atomically, so the index really expects a range, `Expected`.
-A stamp matches if `written <= generation <= max(issued, noticed)`. A disk goes from 100 to 105 in
-three steps, and its stamp matches after each of them:
-
-1. The index sets `issued` to 105, and so accepts 100 to 105.
-2. The disk gets the stamp 105.
-3. The index sets `written` to 105, and so accepts only 105.
-
-`noticed` is normally 0. After the node has reacted to a newer stamp, `noticed` holds that stamp's
-generation, so that the node does not react again.
-
-Background work calls `compare` to check the disks, and then `renew_changed` to stamp them. The
-node's data directory can have files of objects too, and is stamped like a disk, by
-`compare_data_directory` and `renew_data_directory`. A `Folder` is a disk or the data directory.
+The node's data directory can have files of objects too, and so has a stamp. The two calls for it
+are `compare_data_directory` and `renew_data_directory`. A `Folder` is a disk or the data directory.
 """
 
 import json
@@ -68,7 +63,16 @@ has_other_members: Slot[[], bool] = Slot()
 
 
 class Expectations(dict[str, Expected]):
-    """The generations that the index expects, by the disk's ID, with a default for other disks."""
+    """The generations that the index expects, by the disk's ID, with a default for other disks.
+
+    A stamp and the index cannot be written atomically, so each `Expected` is a range. A stamp
+    matches if `written <= generation <= max(issued, noticed)`. The fields of an `Expected` are:
+
+    - `written`: the last generation that is known to be on the disk.
+    - `issued`: the last generation that this index has begun to write to the disk.
+    - `noticed`: a generation that this index did not write, but has adopted; normally 0.
+    - `contents`: the disk's fingerprint at the time of its last stamp.
+    """
 
     def __missing__(self, disk_id: str) -> Expected:
         return self.get(ANY_DISK, Expected())
@@ -137,14 +141,14 @@ def compare(wait: Wait = Wait.BRIEFLY) -> list[Disk]:
     disk_ages = (expected[disk.id].age_of(stamp.generation) for disk, stamp in stamps.items())
     if any(age is not Age.SAME for age in disk_ages):
         # Another thread may just be writing a stamp. So read again under the lock before reacting.
-        with _locked():
+        with _stamp_lock():
             stamps = _read_stamps(stamps.keys(), wait)
             _handle_mismatches(stamps)
     return list(stamps)
 
 
 def ages(*, leave_out: Collection[str]) -> dict[str, tuple[Age, bool]]:
-    """Return for each disk whether it is older than the index, newer, or a match; change nothing.
+    """Return whether each disk is older than the index, newer, or a match; change nothing.
 
     Args:
         leave_out: The paths of disks that must not be read.
@@ -172,9 +176,10 @@ def has_newer_disk() -> bool:
 
 
 def _handle_mismatches(stamps: Mapping[Disk, Stamp]) -> None:
-    """Handle the disks whose stamps do not match the index, as the module's docstring describes.
+    """Schedule a scan of each disk whose stamp does not match, and protect the newer disks' files.
 
-    The index then adopts these stamps, so that each mismatch is handled only once.
+    A newer disk can also make the node unconfirmed. In the end the index adopts the stamps, so that
+    each mismatch is handled only once.
     """
     expected = expectations()
     disk_ages = {disk: expected[disk.id].age_of(stamp.generation) for disk, stamp in stamps.items()}
@@ -198,19 +203,19 @@ def _handle_mismatches(stamps: Mapping[Disk, Stamp]) -> None:
 
 
 def _mark_unconfirmed(newer_disks: Sequence[Disk]) -> None:
-    """Mark this node as unconfirmed because of these newer disks, unless a mark exists already."""
+    """Mark this node as unconfirmed because of `newer_disks`, unless a mark exists already."""
     if node_confirmation.has_unconfirmed_mark():
         return
     reason = describe_newer_disks([disk.path for disk in newer_disks])
-    # A node numbers its changes under its writer ID (`actor`). An old index would use some numbers
-    # again, and other regions would skip those changes. `shared_actor` asks for a new writer ID.
+    # The node numbers its changes under its writer ID (`actor`), and an old index would reuse some
+    # numbers. Passing the ID as `shared_actor` records that the node needs a new ID.
     node_confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=identity.load().actor)
     logger.error("this node deletes and sends nothing until it is confirmed. %s", reason)
 
 
 def accept(disk: Disk) -> None:
     """Make the index adopt a disk's stamp, because a person has deliberately added the disk."""
-    with _locked():
+    with _stamp_lock():
         # There is one stamp, or none if the disk does not answer.
         for stamp in _read_stamps([disk], Wait.FULLY).values():
             _adopt_stamp(disk.id, stamp)
@@ -220,8 +225,8 @@ def _adopt_stamp(folder_id: str, stamp: Stamp) -> None:
     """Record a folder's present stamp in the index, so that the stamp counts as a match."""
     previous = expectations()[folder_id]
     noticed = max(previous.noticed, stamp.generation)
-    # Move the accepted range so that it includes this generation. `issued` stays, because it counts
-    # only this index's own stamps. Saving no fingerprint makes the folder due for a new stamp.
+    # `issued` stays, so that a backup on the disk can still be recognized as newer than the index.
+    # `contents` is left empty, which makes the folder due for a new stamp.
     _save_expected(
         {folder_id: Expected(written=stamp.generation, issued=previous.issued, noticed=noticed)}
     )
@@ -230,8 +235,8 @@ def _adopt_stamp(folder_id: str, stamp: Stamp) -> None:
 def age_of_data_directory() -> Age:
     """Return whether the data directory is older than the index, newer, or a match.
 
-    The index is read without the cache. The cache's own connection would change the database's
-    files when it closes, and `rs3gw check` must change nothing.
+    This function must change no file, because the read-only command `rs3gw check` uses it. So it
+    avoids the cache, whose own connection changes the database's files when it closes.
     """
     return _age_of(data_folder(), expectations())
 
@@ -244,8 +249,8 @@ def _age_of(folder: Folder, expected: Expectations) -> Age:
 def compare_data_directory(read_again: Callable[[], None]) -> None:
     """Notice that the data directory or the index was replaced by a copy from another time.
 
-    The only reaction is a new scan of the directory. Files that the index does not know are already
-    protected from deletion by `blind_periods`.
+    The only reaction is a new scan of the directory. Its files that the index does not know are
+    already protected from deletion.
 
     Args:
         read_again: Schedules a scan of the directory's files, and is called after a mismatch.
@@ -255,7 +260,7 @@ def compare_data_directory(read_again: Callable[[], None]) -> None:
     if _age_of(folder, _cached_expectations()) is Age.SAME:
         return
     # Another process may just be writing a stamp. So compare again under the lock before reacting.
-    with _locked():
+    with _stamp_lock():
         if (age := age_of_data_directory()) is not Age.SAME:
             _log_mismatch(folder.root, age)
             read_again()
@@ -270,16 +275,16 @@ def _log_mismatch(path: str, age: Age) -> None:
 def note_restore(*, restored: int, found: int) -> None:
     """Record that the index was restored from a backup, so that no disk counts as newer.
 
-    After a deliberate restore, the disks are expected to be ahead of the index. A restored index
-    has no `DiskStamp` rows, so this saves one row for `ANY_DISK`. That row accepts every generation
-    from 0 up to the highest that is on the disks now.
+    After a deliberate restore, the disks are rightly ahead of the index. A restored index has no
+    `DiskStamp` rows, so this saves one row for `ANY_DISK`, which accepts all present stamps.
 
-    The disks also hold backups of the index, which are numbered with generations (see `renew`).
+    For example, a backup from the time 100 is restored, while the disks have stamps up to 130 and
+    backups of the index up to 120. Then `restored` is 100, `found` is 120, and the row accepts the
+    generations 0 to 130.
 
     Args:
-        restored: The generation up to which the restored index is complete, such as the Unix time
-            of its backup. It is saved as `issued`, like the index's own last stamp.
-        found: The generation of the newest backup on the disks. It is accepted like a stamp's.
+        restored: The Unix time or the generation of the backup that was restored.
+        found: The generation of the newest backup that the node keeps on its disks (see `renew`).
     """
     stamps = _read_stamps(_listable_disks(), Wait.FULLY).values()
     noticed = max([found, *(stamp.generation for stamp in stamps)])
@@ -293,7 +298,7 @@ def renew_changed(disks: Iterable[Disk]) -> None:
     """
     due = [disk for disk in disks if disk.is_working and _needs_stamp_now(disk.id)]
     if due:
-        _stamp_disks(due, above=0, wait=Wait.BRIEFLY)
+        _compare_and_stamp_disks(due, above=0, wait=Wait.BRIEFLY)
 
 
 def renew_data_directory() -> bool:
@@ -310,7 +315,7 @@ def renew_data_directory() -> bool:
     if not may_be_stamped:
         return False
     if _needs_stamp_now(folder.id):
-        with _locked():
+        with _stamp_lock():
             _stamp_folders([folder], above=0, wait=Wait.FULLY)
     return _has_changed(folder.id)
 
@@ -330,7 +335,6 @@ def _needs_stamp_now(folder_id: str) -> bool:
 
 def _has_changed(folder_id: str) -> bool:
     """Return whether a folder's fingerprint has changed since its last stamp."""
-    # `contents` is the fingerprint that was saved with the last stamp.
     return _cached_expectations()[folder_id].contents != _fingerprint(folder_id)
 
 
@@ -357,19 +361,19 @@ def renew(disk: Disk, *, above: int) -> int:
         DiskError: The disk cannot be written, or the node is unconfirmed, for example because this
             disk is newer than the index.
     """
-    generation = _stamp_disks([disk], above, Wait.FULLY)
+    generation = _compare_and_stamp_disks([disk], above, Wait.FULLY)
     if not generation:
         raise DiskError(f"{disk.path} cannot be written. `rs3gw disks` shows its state.")
     return generation
 
 
-def _stamp_disks(disks: Sequence[Disk], above: int, wait: Wait) -> int:
-    """React to any mismatch on these disks, and then write new stamps if the node is confirmed.
+def _compare_and_stamp_disks(disks: Sequence[Disk], above: int, wait: Wait) -> int:
+    """React to any mismatch on the given disks, and then write new stamps if the node is confirmed.
 
     Return the new generation, which is higher than `above`; 0 if the node is unconfirmed, or if no
     disk could be written.
     """
-    with _locked():
+    with _stamp_lock():
         stamps = _read_stamps(disks, wait)
         _handle_mismatches(stamps)
         if not node_confirmation.is_confirmed():
@@ -379,10 +383,16 @@ def _stamp_disks(disks: Sequence[Disk], above: int, wait: Wait) -> int:
 
 
 def _stamp_folders(folders: Sequence[Folder], above: int, wait: Wait) -> int:
-    """Write a stamp with the next generation number into these folders, and into the index.
+    """Write a stamp with the next generation number into the folders, and into the index.
 
     The number is the present Unix time, raised if necessary to exceed `above` and every generation
     that the index knows. Return that number, or 0 if no folder could be written.
+
+    A folder goes from 100 to 105 in three steps. Its stamp matches after each, even after a crash:
+
+    1. The index sets `issued` to 105, and so accepts 100 to 105.
+    2. The folder gets the stamp 105.
+    3. The index sets `written` to 105, and so accepts only 105.
 
     The caller holds the lock, and has compared the present stamps with the index.
     """
@@ -390,20 +400,19 @@ def _stamp_folders(folders: Sequence[Folder], above: int, wait: Wait) -> int:
     highest_known = max([above, *(row.highest for row in expected.values())])
     generation = max(highest_known + 1, int(clock.now()))
     fingerprints = {folder.id: _fingerprint(folder.id) for folder in folders}
-    # The three steps of the module's docstring follow: save `issued`, stamp, and save `written`.
     _save_expected(
         {folder.id: replace(expected[folder.id], issued=generation) for folder in folders}
     )
     stamp = Stamp(generation, is_alone=not has_other_members())
-    written_rows = {}
+    expected_after_write = {}
     for folder in folders:
         if _write(folder, stamp, wait):
-            # `noticed` is reset, because the new generation is higher.
-            written_rows[folder.id] = Expected(
+            # `noticed` goes back to 0, because the new generation is higher.
+            expected_after_write[folder.id] = Expected(
                 written=generation, issued=generation, contents=fingerprints[folder.id]
             )
-    _save_expected(written_rows)
-    return generation if written_rows else 0
+    _save_expected(expected_after_write)
+    return generation if expected_after_write else 0
 
 
 def _write(folder: Folder, stamp: Stamp, wait: Wait) -> bool:
@@ -438,7 +447,7 @@ def _save_expected(rows: Mapping[str, Expected]) -> None:
 
 
 @contextmanager
-def _locked() -> Iterator[None]:
+def _stamp_lock() -> Iterator[None]:
     """Hold the lock on stamps, which all processes of this node share; may raise `DiskError`."""
     lock = NamedLock(body_locations.LOCK_NAME, "stamps")
     if not lock.acquire(LOCK_SECONDS_MAX):
