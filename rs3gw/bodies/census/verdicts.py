@@ -226,8 +226,8 @@ def _keeps_since_ms(old: Count, new: Count, decision: Decision, region: RegionSt
     whose copies are still on their way, from a body that has long lacked copies.
 
     For example, a body should have three copies. If it goes from three copies to two, a shortage
-    begins, and the timestamp restarts. If it then loses or gains a copy, the timestamp is kept,
-    because it still says when that shortage began.
+    begins, and the timestamp restarts. If it then loses another copy or regains the third, the
+    timestamp is kept, because no new shortage begins.
     """
     if old.is_needed != new.is_needed:
         return False

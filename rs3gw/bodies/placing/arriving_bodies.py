@@ -12,13 +12,16 @@ An S3 upload goes like this:
 3. The caller calls `NewBody.install` to move the files into place, or `discard` to delete them.
 
 The difficulty is that the hash may decide which nodes get the files, but is often not known before
-the last byte. So a body takes one of three routes:
+the last byte. Step 1 then writes a *spool*, a single whole copy from which step 3 makes the final
+files. So a body takes one of four routes:
 
-- *In memory.* The body fits into one segment. Step 1 sends nothing, and step 3 writes all files.
-- *Direct.* The nodes are known from the start, as with three copies on three nodes. Step 1 writes
-  the final files.
-- *Spooled.* The hash must choose the nodes, as with two copies on three nodes. Step 1 writes a
-  *spool*, a temporary whole copy, and step 3 makes the final files from the spool.
+    Route         When                                   Step 1 writes      Step 3 writes
+    in memory     the body fits into one segment         nothing            all files
+    direct        the nodes are known (3 copies on 3)    the final files    their last segment
+    local spool   the hash chooses (2 copies on 3)       a spool here       files from the spool
+    remote spool  the same, but this node has no room    a spool elsewhere  files from the spool
+
+`Arrival._can_write_directly` lists two further reasons for a spool.
 
 Bodies from other regions and from backups take the same steps, but start at `receive_stored`.
 `restore` does all three steps for such a body.
@@ -159,7 +162,7 @@ def restore_absent(bodies: Collection[Body], *, is_accepted: bool = True) -> Non
         restore((sha256, size_bytes), chunks, is_accepted=is_accepted)
 
 
-def _needs_plan(body: Body) -> bool:
+def _needs_distribution(body: Body) -> bool:
     """Return whether a body needs more than a row in the database or a single file on this node."""
     _, size_bytes = body
     return not body_reads.is_inline(size_bytes) and not _keeps_one_local_file()
@@ -170,17 +173,18 @@ def _is_in_region(body: Body) -> bool:
     return not stored_bodies.absent_from_region([body])
 
 
-# The code that transfers bodies between regions is given one of the next two constants. For each
-# body that `applies` selects, it calls `stage` to receive the body as all its copies or pieces.
-# `is_stored` tells it whether the body is there already.
+# The next two constants let the transfers between regions use `receive_stored`. A transfer calls
+# `stage` for each body that `applies` selects. `is_stored` says whether the body is there already.
 
 # For the bodies that another region sends ahead of their objects.
 PUSHED_BY_REGION = span_streams.FinalForm(
-    applies=_needs_plan, stage=partial(receive_stored, is_accepted=False), is_stored=_is_in_region
+    applies=_needs_distribution,
+    stage=partial(receive_stored, is_accepted=False),
+    is_stored=_is_in_region,
 )
 # For the lost bodies that this node fetches back from another region.
 PULLED_FROM_REGION = span_streams.FinalForm(
-    applies=_needs_plan,
+    applies=_needs_distribution,
     stage=partial(receive_stored, is_accepted=True),
     # Only a copy on this node counts, because the repair queue fetches from another region only
     # after it has failed to get the body from the other nodes of its own region.
@@ -207,15 +211,25 @@ class Arrival:
     `stage` reads the body (step 1). The `NewBody` that it returns calls `place` (step 3) and
     `close`.
 
+    Two attributes show the body's route:
+
+        Route         `_stream` writes   `_local_spool`
+        in memory     (is None)          None
+        direct        the final files    None
+        local spool   the spool          reads the spool back
+        remote spool  the spool          None
+
+    A remote spool is thus handled like a final file: it is finished before it is read back.
+
     Three helpers do the work:
 
     - A `WritePlanner` makes a *plan* (type `Files`): the files that each node should get, such as
       `{"node-1": [WHOLE]}` for one whole copy.
     - A `FileStream` writes the files of one plan, segment by segment. A file that fails drops out
       of the stream. Its `shares` have the state of the write, one for each node.
-    - The `Placer` creates both, and works around failures. `placer.learn(stream)` records which
-      files were stored or have failed, and `placer.next_files` then returns the plan to try next.
-      `placer.own` is this node's ID.
+    - The `Placer` creates both. `placer.learn(stream)` records which files were stored or have
+      failed, and `placer.next_files` then returns the plan to try next. `placer.own` is this
+      node's ID.
     """
 
     def __init__(self, need: Callable[[], Need], expected_bytes: int, expected_sha256: str) -> None:
@@ -228,11 +242,9 @@ class Arrival:
         self.placer = Placer(need())
         # Collects chunks into segments. Its `rest` is the bytes that it has not passed on yet.
         self._gatherer = Gatherer()
-        # Writes the final files or the spool. It is None until the first segment is sent.
+        # Both are None until the first segment is sent.
         self._stream: FileStream | None = None
-        # Set only if `_stream` writes a spool on this node. If this node has no room, the spool is
-        # on another node, and is treated like a final file: it is finished, and then read back.
-        self._spool_reader: _SpoolReader | None = None
+        self._local_spool: _SpoolReader | None = None
 
     @property
     def size_bytes(self) -> int:
@@ -243,8 +255,9 @@ class Arrival:
         """Read the whole body, and return it as a staged body.
 
         Args:
-            stage: `blobs.stage` or `blobs.stage_raw`, bound to the sender's bytes. It computes the
-                digests, and passes `sink` an iterator over the bytes, unless the body is inline.
+            stage: The caller's `read_and_hash`, which is `blobs.stage` or `blobs.stage_raw` bound
+                to the sender's bytes. It computes the digests, and calls `_consume_chunks` with the
+                bytes unless the body is inline.
         """
         try:
             staged = stage(sink=self._consume_chunks)
@@ -277,15 +290,14 @@ class Arrival:
             self._start_stream(chunks)
         else:
             self._send_later_segment(self._stream, chunks)
-        if self._spool_reader:
-            self._spool_reader.note_written(chunks)
+        if self._local_spool:
+            self._local_spool.note_written(chunks)
 
     def _send_later_segment(self, stream: FileStream, chunks: Sequence[Block]) -> None:
         """Write a segment after the first; raise an error if too few files can still be written.
 
-        If the file that has failed is this node's spool, the body is sent again from its start, to
-        a newly chosen place. In any other case the upload fails, because this node no longer has
-        the earlier segments.
+        If a local spool has failed, its bytes are read back and sent to a new stream. On the other
+        routes the upload fails, because this node no longer has the earlier segments.
         """
         try:
             stream.send(chunks)
@@ -296,14 +308,14 @@ class Arrival:
         if stream.file_count() >= stream.k:
             return
         self.placer.learn(stream)
-        spool = self._spool_reader
-        if spool is None:
+        failed_spool = self._local_spool
+        if failed_spool is None:
             raise self._cannot_store_error()
         # The spool's disk has filled up or failed. Begin anew with the bytes that the spool has.
-        self._spool_reader = None
-        with spool.file:
+        self._local_spool = None
+        with failed_spool.file:
             # Each chunk that is read back from the spool is sent as a segment of its own.
-            spooled_segments = ([chunk] for chunk in spool.read())
+            spooled_segments = ([chunk] for chunk in failed_spool.read())
             self._start_stream(next(spooled_segments))
             for segment in chain(spooled_segments, [chunks]):
                 self._send_segment(segment)
@@ -311,8 +323,9 @@ class Arrival:
     def _start_stream(self, chunks: Sequence[Block]) -> None:
         """Open a stream to the final files or to a spool, and write the first segment.
 
-        The first segment is still in memory, so other nodes and disks are tried if some fail. An
-        error is raised if no attempt succeeds.
+        Each round makes a plan, chooses the route, and sends the first segment. That segment is
+        still in memory, so after a failure the next round can try other nodes and disks. An error
+        is raised if no plan is left, or after `ROUNDS_MAX` rounds.
         """
         name = self._expected_sha256 or _provisional_name(chunks, self._expected_bytes)
         for _ in range(ROUNDS_MAX):
@@ -320,21 +333,22 @@ class Arrival:
             files = self.placer.next_files(planner)
             if not files:
                 break
-            skips_spool = self._can_skip_spool(files, planner)
-            if not skips_spool:
+            is_direct = self._can_write_directly(files, planner)
+            if not is_direct:
                 files = self._plan_spool(planner)
             if not files:
                 break
-            # A spool needs no fsync (`Purpose.SPOOL`) if it is gone before the client is answered.
-            # That is so if the client waits for the final files, and those are pieces (`k` > 1).
+            # `Purpose.SPOOL` avoids early writeback of a file that will soon be deleted. A spool is
+            # short-lived if the final files are pieces (`k` > 1), and the client waits for
+            # them. Any other spool may stay as one of the body's whole copies.
             is_short_lived_spool = (
-                not skips_spool and self.placer.need.is_synchronous and planner.k > 1
+                not is_direct and self.placer.need.is_synchronous and planner.k > 1
             )
             self._stream = stream = self.placer.open_stream(
                 files,
                 planner,
                 # How many files may be abandoned because their disks are slow.
-                may_lose=planner.may_lose(files) if skips_spool else 0,
+                may_lose=planner.may_lose(files) if is_direct else 0,
                 purpose=Purpose.SPOOL if is_short_lived_spool else Purpose.WRITE,
                 # Whether `name` is the real hash.
                 is_named=bool(self._expected_sha256),
@@ -342,16 +356,14 @@ class Arrival:
                 # whose files are needed to restore the body.
                 can_read_again=False,
             )
-            if self._try_first_segment(stream, chunks, name, skips_spool=skips_spool):
-                self._spool_reader = (
-                    None if skips_spool else _SpoolReader.of(stream, self.placer.own)
-                )
+            if self._try_first_segment(stream, chunks, name, is_direct=is_direct):
+                self._local_spool = None if is_direct else _SpoolReader.of(stream, self.placer.own)
                 return
             stream.abort()
         raise self._cannot_store_error()
 
     def _try_first_segment(
-        self, stream: FileStream, chunks: Sequence[Block], name: str, *, skips_spool: bool
+        self, stream: FileStream, chunks: Sequence[Block], name: str, *, is_direct: bool
     ) -> bool:
         """Send the first segment, and return whether the write can go on with this stream.
 
@@ -367,12 +379,11 @@ class Arrival:
         except CodeBroken as error:
             self.placer.give_up_coding(error)
             return False
-        # Has no file failed? `asked` is the files that a node was asked to write, and `pieces` is
-        # the files that it is still writing.
+        # No file has failed if each node is still writing all files that it was asked to write.
         if all(len(share.being_written) == len(share.asked) for share in stream.shares):
             return True
         self.placer.learn(stream)
-        if not skips_spool:
+        if not is_direct:
             # A spool is a single file, so nothing is left of this stream.
             return False
         planner = self._new_planner(name)
@@ -392,7 +403,7 @@ class Arrival:
         """Return a planner for the expected size, or for the size so far if that is larger."""
         return self.placer.planner(name, max(self._expected_bytes, self.size_bytes))
 
-    def _can_skip_spool(self, files: Files, planner: WritePlanner) -> bool:
+    def _can_write_directly(self, files: Files, planner: WritePlanner) -> bool:
         """Return whether the body can go straight into the planned files, without a spool.
 
         A spool is needed in three cases:
@@ -420,10 +431,10 @@ class Arrival:
         return {}
 
     def _cannot_store_error(self) -> Exception:
-        """Return the error for a body that cannot be stored because nodes or disks have failed.
+        """Return the error that explains to the client why the body cannot be stored.
 
         Raises:
-            RegionFull: Not even a plan can be made, because the region has no room for the body.
+            RegionFull: The cause is a lack of room. The placer raises this error directly.
         """
         # If the hash is not known, any name of the same form serves to find the cause.
         planner = self._new_planner(self._expected_sha256 or "0" * 64)
@@ -434,12 +445,9 @@ class Arrival:
     def place(self, sha256: str) -> None:
         """Complete the files of the fully received body, and store any that are still missing.
 
-        First, the stream is dealt with according to what it has written:
-
-        - There is no stream, because the whole body is still in memory: nothing is to be done.
-        - The final files, or a spool on another node: the stream is finished.
-        - A spool on this node: the stream is finished only if the spool is to stay as this node's
-          copy. Otherwise the spool is just read back, and the last segment comes from memory.
+        First, the stream is finished, which turns its temporary files into stored files. The
+        exception is a local spool that the final plan does not keep as this node's copy. Such a
+        spool stays temporary, and is only read back.
 
         Then `Placer.complete` writes the missing files, with the bytes from `read`. It raises an
         error if the region is full, or if too few nodes or disks work.
@@ -448,7 +456,7 @@ class Arrival:
         if self._stream is not None:
             # The region's nodes may have changed during a long upload.
             placer.need = self._get_need()
-            if not self._spool_reader or self._should_keep_spool_as_copy(body):
+            if not self._local_spool or self._should_keep_spool_as_copy(body):
                 self._finish(self._stream, sha256)
         placer.complete(body, partial(self.read, sha256))
 
@@ -473,18 +481,20 @@ class Arrival:
     def read(self, sha256: str) -> Iterator[bytes]:
         """Yield the body from its stored files, or else from its spool and from memory.
 
-        Only a spool on this node can be read while it is unfinished. Any other stream is finished
-        first, so a read moves that stream's files into place even before `install`.
+        Only a local spool can be read while it is unfinished. Any other stream is finished first,
+        so a read moves that stream's files into place even before `install`.
 
         Raises:
             BodyMissing: The bytes cannot be read back.
         """
-        if self._stream is not None and self._spool_reader is None:
+        if self._stream is not None and self._local_spool is None:
+            # The route is direct, or a remote spool.
             self._finish(self._stream, sha256)
             yield from self.placer.read_stored((sha256, self.size_bytes))
             return
-        if self._spool_reader is not None:
-            yield from self._spool_reader.read()
+        # The route is a local spool, or in memory. The last segment was not sent.
+        if self._local_spool is not None:
+            yield from self._local_spool.read()
         yield from map(_as_bytes, self._gatherer.rest)
 
     def close(self) -> None:
@@ -493,14 +503,14 @@ class Arrival:
         self._gatherer.rest = []
         if self._stream is not None:
             self._stream.abort()
-        if self._spool_reader is not None:
-            self._spool_reader.file.close()
+        if self._local_spool is not None:
+            self._local_spool.file.close()
 
 
-def _as_bytes(part: Block) -> bytes:
+def _as_bytes(block: Block) -> bytes:
     """Return a block as `bytes`; a view of a whole `bytes` object is not copied."""
-    whole = part.obj if isinstance(part, memoryview) else part
-    return whole if isinstance(whole, bytes) and len(whole) == len(part) else bytes(part)
+    buffer = block.obj if isinstance(block, memoryview) else block
+    return buffer if isinstance(buffer, bytes) and len(buffer) == len(block) else bytes(block)
 
 
 def _provisional_name(chunks: Sequence[Block], expected_bytes: int) -> str:
@@ -513,7 +523,7 @@ def _provisional_name(chunks: Sequence[Block], expected_bytes: int) -> str:
 
 
 class _SpoolReader:
-    """Reads back the temporary whole copy that this node writes of an arriving body.
+    """Reads back a local spool, and verifies its bytes against what was written.
 
     The file is kept open, so it stays readable after it was moved into place or deleted.
     `folder.run` and `file.run` call a function, but raise `OSError` if the disk hangs meanwhile.

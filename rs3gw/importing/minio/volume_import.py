@@ -15,6 +15,8 @@ the *check* (`recheck`), verifies and repairs doubtful copies.
 
 A later start resumes unfinished work, and imports what MinIO has written if it has run again.
 Missing objects do not stop such a start, because clients may already have written to the node.
+To notice that MinIO has run, the node compares the drives' *traces*, the times at which MinIO last
+used each drive, with the traces that the catalog's `State` has from the scan.
 
 Imports run only while the node is not in a cluster, because other nodes cannot read the drives.
 In all functions, the parameter `say` writes a line to the log.
@@ -80,22 +82,22 @@ def take_over(say: Say, protect: Callable[[int], None]) -> None:
     """
     _skip_silent_drives()
     jobs = takeover_status.jobs()
-    # Maps each readable drive that still has MinIO's files to the time when MinIO last used it.
+    # Drives that hang or no longer have MinIO's files have no trace, so this may be empty.
     present_traces = traces.read(settings.RS3GW_MINIO_DRIVES)
+    # A job is *open* until it has ended, even while it is paused.
     has_unfinished_import = any(job.is_open for job in jobs)
     if has_unfinished_import and settings.RS3GW_CLUSTER_ENABLED:
         raise Refused(volume_survey.NOT_ALONE)
 
-    # Two steps for a node that was taken over with rs3gw 0.5.0. First, log the access keys that
-    # 0.5.0 imported although MinIO had restricted them.
+    # Log the access keys that rs3gw 0.5.0 imported although MinIO had restricted them.
     volume_contents.review_earlier_takeover(say)
-    # Second, request the check for the import jobs without records, which 0.5.0 did not keep.
+    # Request the check for the imports whose records are lost, or were never kept (by 0.5.0).
     jobs_without_records = recheck.adopt_unrecorded_imports()
 
     if present_traces:
         _upgrade_catalog_format(say, has_import_jobs=bool(jobs))
         _import_if_needed(say, protect, jobs, present_traces)
-        _restart_imports({job.bucket for job in jobs_without_records})
+        _restart_stopped_or_unrecorded_imports({job.bucket for job in jobs_without_records})
     elif not has_unfinished_import:
         # No drive shows MinIO's files, and no unfinished import needs the catalog any more.
         minio_catalog.delete()
@@ -109,26 +111,36 @@ def take_over(say: Say, protect: Callable[[int], None]) -> None:
 
 
 def _skip_silent_drives() -> None:
-    """Mark the drives that hung earlier in this start, so that no read waits for them again."""
+    """Make all reads skip the drives that hung when the node's start-up code probed them."""
     drive_reads.give_up(silent_drives.among(settings.RS3GW_MINIO_DRIVES))
 
 
 def _import_if_needed(
-    say: Say, protect: Callable[[int], None], jobs: Sequence[CopyJob], present_traces: traces.Traces
+    say: Say,
+    set_parity: Callable[[int], None],
+    jobs: Sequence[CopyJob],
+    present_traces: traces.Traces,
 ) -> None:
     """Run the first import, import MinIO's later changes, or only renew the catalog, as needed.
 
+    The first case that applies decides:
+
+    1. The catalog is current and all its buckets have import jobs: do nothing.
+    2. The node has never served clients: run the first takeover, which may be refused.
+    3. The node is not in a cluster: import what has changed on the drives.
+    4. The node is in a cluster, and MinIO has not run: renew the catalog if necessary.
+    5. The node is in a cluster, and MinIO has run: do nothing. The admin pages show a warning.
+
     Args:
+        set_parity: The callback `protect` of `take_over`.
         jobs: The import jobs that previous starts have created.
-        present_traces: When MinIO last used each drive. `state.traces` has these times as they were
-            at the catalog's scan, so a difference shows that MinIO has run since.
     """
     state = minio_catalog.state()
     were_buckets_created = bool(jobs and state and state.report)
     has_begun_copying = any(job.worked_at for job in jobs)
     may_have_served_clients = were_buckets_created or has_begun_copying
     has_minio_run = bool(state and traces.have_changed(state.traces, present_traces))
-    if state and _is_up_to_date(state, present_traces):
+    if state and _has_nothing_to_import(state, present_traces):
         return
     if not may_have_served_clients:
         # This is the first start, or the previous starts were refused or broke off.
@@ -136,27 +148,25 @@ def _import_if_needed(
         if not selectors.list_buckets():
             # The parity is how many drives may fail: as many as under MinIO, if room allows.
             parity = volume_survey.parity_that_fits(survey)
-            protect(parity)
+            set_parity(parity)
             survey.notes.extend(volume_survey.parity_notes(survey, parity))
-        _start_imports(survey, say, is_first=True)
+        _create_buckets_and_start_imports(survey, say, is_first=True)
     elif not settings.RS3GW_CLUSTER_ENABLED:
-        # This is a later start of a single node, which can import again.
         _import_changes(say, has_minio_run=has_minio_run)
     elif not has_minio_run:
-        # A node of a cluster cannot import. It only renews a catalog that is lost, has no report,
-        # or lacks a drive that has returned.
+        # Renew a catalog that is lost, has no report, or lacks a drive that has returned. Missing
+        # import jobs are no reason, because a node of a cluster cannot start any.
         is_catalog_current = bool(
             state and state.report and volume_survey.is_current(state, present_traces)
         )
         if not is_catalog_current:
             _renew_catalog_in_cluster(say, state)
-    # If MinIO has run on the drives of a cluster's node, `takeover_status` only warns the admin.
 
 
 def _upgrade_catalog_format(say: Say, *, has_import_jobs: bool) -> None:
     """Convert the catalog to the present format, if rs3gw 0.5.0 has written the catalog.
 
-    If the update fails, the error is only logged, and the old catalog stays in use.
+    If the conversion fails, the error is only logged, and the old catalog stays in use.
 
     Args:
         has_import_jobs: If False, nothing was imported, and the old catalog is simply deleted. If
@@ -211,14 +221,14 @@ def _import_changes(say: Say, *, has_minio_run: bool) -> None:
     if has_minio_run:
         say("MinIO has run on these drives since the last start, so its changes are copied")
     try:
-        _start_imports(volume_survey.look(say), say, is_first=False)
+        _create_buckets_and_start_imports(volume_survey.look(say), say, is_first=False)
     except MinioRuns:
         raise
     except Rs3gwError as error:
         say(f"What is on MinIO's drives cannot be imported now. {error.message}")
 
 
-def _is_up_to_date(state: minio_catalog.State, present_traces: traces.Traces) -> bool:
+def _has_nothing_to_import(state: minio_catalog.State, present_traces: traces.Traces) -> bool:
     """Return whether the catalog is current, and all its buckets have import jobs.
 
     The catalog is current if its scan covered all present drives, and MinIO has not run since. The
@@ -229,7 +239,7 @@ def _is_up_to_date(state: minio_catalog.State, present_traces: traces.Traces) ->
     return volume_survey.is_current(state, present_traces)
 
 
-def _restart_imports(buckets_without_records: Collection[str]) -> None:
+def _restart_stopped_or_unrecorded_imports(buckets_without_records: Collection[str]) -> None:
     """Restart, from the first key, the imports that have stopped or that keep no records.
 
     An import has stopped if it was cancelled, or if it is in the phase `READY`, in which it has
@@ -277,7 +287,7 @@ def _buckets_with(state: TakenState) -> set[str]:
     return set(taken_versions.in_state(state).values_list("bucket", flat=True).distinct())
 
 
-def _start_imports(survey: Survey, say: Say, *, is_first: bool) -> None:
+def _create_buckets_and_start_imports(survey: Survey, say: Say, *, is_first: bool) -> None:
     """Create the surveyed buckets and users, start the import jobs, and save the report.
 
     Raises:
@@ -300,8 +310,8 @@ def _save_catalog_state(survey: Survey, report: str) -> None:
     state = replace(survey.state, buckets=sorted(survey.contents.buckets), report=report)
     state.total_keys, state.total_bytes = minio_catalog.totals()
     state.are_files_removed = state.are_files_removed or _has_removal_emptied_drives(state)
-    # A bucket is outdated if its import job is based on a previous scan, and MinIO has added
-    # versions to the bucket since that scan.
+    # List the buckets whose imports lack versions, so that the takeover's status can show them.
+    # Such an import is based on a previous scan, and MinIO has added versions since that scan.
     scan_times_by_bucket = {
         job.bucket: Options.from_json(job.options).scanned_ms for job in takeover_status.jobs()
     }
