@@ -1,23 +1,21 @@
 """Decides this node's next repair step for one body, such as to fetch, move or delete a file.
 
-A *body* is the stored bytes of an object. The nodes of the region (the cluster) keep it as files:
-whole copies, or pieces of an erasure code of which any `k` restore the body. The type `Piece` names
-a file of either kind. Whole copies have k = 1, and `WHOLE` is a node's first whole copy. The files
-with the same k are one *form* of the body. A body has two forms while it is being converted, for
-example from whole copies to pieces.
-
-Each node repairs only its own files. It compares the files that exist with the *wanted* files,
-which are those that the placement map asks for. It makes the wanted files that it lacks, and drops
-its *spare* (unwanted) files once all wanted files exist. For example, a body has copies on the
-nodes A and B, and the map changes to A and C:
+A *body* is the stored bytes of an object. Each node of the region (the cluster) repairs only its
+own files. It compares the files that exist with the *wanted* files, which the placement map asks
+for. It makes the wanted files that it lacks, and drops its *spare* (unwanted) files once all wanted
+files exist. For example, a body has copies on the nodes A and B, and the map changes to A and C:
 
 1. A has nothing to do (`WATCH`). C fetches a copy (`FETCH`). B keeps its spare copy (`WAIT`).
 2. C lists the new copy in its *table* of files, which the other nodes read.
 3. B has A and C confirm their copies, and deletes its own (`DROP`). All is well again (`KEEP`).
 
-Such a body is *plain*: it has and needs at most one whole copy on each node, and no other files.
-Other bodies take more care, because a node's files of one form must be on different *devices*
-(groups of disks that fail together).
+Such a body is *plain* (`wanted.is_plain`): it has and needs at most one whole copy on each node,
+the file `WHOLE`. Any other body has several copies on one node, or pieces of an erasure code of
+which any `k` restore the body. The type `Piece` names every file, even a whole copy (k = 1).
+
+The files with the same k are one *form* of the body. A body has two forms while it is converted,
+for example from whole copies to pieces. A node's files of one form must be on different *devices*
+(groups of disks that fail together). A plain body has only one file per node, so no such limit.
 
 The census, a background task that visits all bodies, puts the chosen step into the repair queue.
 The queue's workers decide again just before they act. This module does no I/O. Start reading at
@@ -57,33 +55,20 @@ def decide(body: BodyState, region: RegionState) -> Step:
 class Decision:
     """This node's next `step` for one body, and the files that the step concerns.
 
+    `step` chooses the step from three results: the files `to_make`, the file `to_move`, and the
+    `spare` files to drop. Each of them has its own section below.
+
     Args:
-        region: The region's settings, and the state of each node (`members`). `own` is this node's
-            name, `up` names the running nodes, and `k` is that of the wanted erasure code. A node
-            `is_known` once its whole table of files has been read.
+        region: The region's settings, such as the `k` of the wanted erasure code, and the state of
+            each node (`members`). `region.own` is this node's name.
 
     Attributes:
-        body: What this node knows about the body.
-
-            - `files`: this node's files, also those on failed disks.
-            - `nodes`: the nodes that have a whole copy.
-            - `order`: the nodes that may take the body, best first. Each body has its own order.
-            - `is_small`: whether the body belongs in the database, and has yet to be fetched there.
-            - `use`: `NEEDED`, `UNUSED` or `KEPT`. A kept body is still referred to, but needs no
-              files on the nodes, for example because it has moved to an external store.
-            - `requested`: a step that an error or a background job has asked for, or None.
-        present: The files that exist.
-
-            - `here`: this node's files on working disks. `failed` are its other files.
-            - `live_copies`: how many whole copies the files on running nodes are worth; 0 if they
-              are too few to read the body.
-            - `is_lost`: whether the files are too few even with those on nodes that are down.
-        wanted: The files that should exist.
-
-            - `files`: the wanted files by node. `own` are those of this node.
-            - `are_coded`: whether `files` are pieces, and not whole copies.
-            - `pieces`: the pieces by node, if the body is to be erasure-coded. While they cannot be
-              made, `files` may name whole copies instead.
+        body: What this node knows about the body. `body.requested` is a step that an error or a
+            background job has asked for, or None.
+        present: The files that exist. This node's files are either `present.here` (on working
+            disks) or `present.failed` (on failed disks). `body.files` has both kinds.
+        wanted: The files that should exist. `wanted.files` has them by node, and `wanted.own` has
+            those of this node.
         room: Which disks and nodes have room for further files of the body.
     """
 
@@ -103,27 +88,27 @@ class Decision:
         if self.body.use is Use.UNUSED:
             return self._step_when_unused()
         if self.body.is_inline and self.body.place is Place.DATABASE:
-            # This node has the body's bytes in its database (*inline*), and no file to look after.
+            # The body is stored in this node's database, and this node has no file of it on a disk.
             return Step.KEEP
         if self._own_state.is_leaving:
             return self._step_when_leaving()
         if self._own_state.is_under_maintenance and self.present.has_file_in(Place.FAILED_DISK):
             # During maintenance a disk may be pulled for a while, so its files are not rebuilt yet.
             return Step.WATCH
-        if self.is_settled and not self.body.requested and not self._is_small_or_on_draining_disk:
-            # The most common case: the files are on the right nodes, and nothing else is due.
+        if self.is_settled and not self.body.requested and not self._is_misplaced_on_this_node:
+            # A shortcut for the most common case: all files are in the right places.
             return Step.KEEP
         return self._step_when_used()
 
     def step_with_mark(self) -> Step:
         """Return the next step for a body that has a file marked for dropping.
 
-        A drop marks the spare files before it deletes them, and removes the marks at its end. So a
-        mark shows a drop that is under way, or that crashed and must run again. The step is `DROP`,
-        unless a check or a send is due or this node has no file left.
+        A drop first marks the spare files, and then deletes them (see `may_drop`). So a mark shows
+        a drop that is under way, or that crashed and must run again. The step is `DROP`, unless a
+        check or a send is due or this node has no file left.
         """
-        is_urgent = self.step in (Step.CHECK, Step.SEND)
-        return self.step if is_urgent or not self.present.here else Step.DROP
+        is_check_or_send = self.step in (Step.CHECK, Step.SEND)
+        return self.step if is_check_or_send or not self.present.here else Step.DROP
 
     def _step_when_unused(self) -> Step:
         """Return the next step for a body that nothing refers to.
@@ -141,7 +126,8 @@ class Decision:
     def _step_when_leaving(self) -> Step:
         """Return the next step on a leaving node, which fetches and drops nothing.
 
-        The node sends a body only when the job that empties the node has `requested` that.
+        The node sends a body only when the job that empties the node has `requested` that. Until
+        then, it moves only the copies of plain bodies between its disks.
         """
         if self.body.requested is Step.SEND and self._must_send:
             return Step.SEND
@@ -150,7 +136,10 @@ class Decision:
         return Step.MOVE if self.wanted.is_plain and self.to_move else Step.WATCH
 
     def _step_when_used(self) -> Step:
-        """Return the first step that is due for a needed or kept body, in the order of urgency.
+        """Return the most urgent step that is due for a body that something refers to.
+
+        The body's use is `NEEDED` or `KEPT`. A kept body needs no files on the nodes, for example
+        because it has moved to an external store.
 
         If no step is due, the result is `WATCH`. An example is a body that lacks only a file that
         another node must make.
@@ -180,8 +169,9 @@ class Decision:
         return next((step for step, is_due in steps_by_urgency if is_due), Step.WATCH)
 
     @property
-    def _is_small_or_on_draining_disk(self) -> bool:
-        """Whether the body must be fetched into the database, or has a file on a draining disk."""
+    def _is_misplaced_on_this_node(self) -> bool:
+        """Whether the body must be fetched into the database, or moved off a draining disk."""
+        # `is_small` says that the body belongs in the database, and has yet to be fetched there.
         return self.body.is_small or self.present.has_file_in(Place.DRAINING_DISK)
 
     def disk_for(self, step: Step) -> str:
@@ -197,10 +187,11 @@ class Decision:
         elif step is Step.DROP and self.spare:
             piece = self.spare[0]
         elif step in (Step.FETCH, Step.FORGET) and self.present.failed:
+            # A fetch that replaces a failed disk's file counts as work on that disk.
             piece = self.present.failed[0]
         return self.body.files[piece].disk if piece else ""
 
-    # What the census records
+    # Whether the census must look at the body again
 
     @cached_property
     def is_settled(self) -> bool:
@@ -214,8 +205,8 @@ class Decision:
         waits_for_drain = not self.wanted.is_plain and self.present.has_file_in(Place.DRAINING_DISK)
         if waits_for_drain or self.present.failed:
             return False
-        # A body `stays_as_it_is` if the placement map does not apply to it, as for a body in the
-        # database. A body `is_final` if it has exactly the files that the map asks for.
+        # Either the placement map does not apply to the body (it is unused or `stays_as_it_is`), or
+        # the body has exactly the files that the map asks for (`is_final`).
         return self.body.use is Use.UNUSED or self.wanted.stays_as_it_is or self.wanted.is_final
 
     @property
@@ -250,9 +241,9 @@ class Decision:
     def _can_check(self) -> bool:
         """Whether a requested check has anything to read on a working disk.
 
-        A plain body is checked unless its file is on a failed disk. That holds even if no file is
-        listed, because the check also looks for a file that the table lacks. Any other body needs a
-        file on the disk that the request names.
+        - A plain body is checked unless its file is on a failed disk. Even a body without a listed
+          file is checked, because the check also looks for a file that the table lacks.
+        - Any other body is checked if it has a file on the disk that the request names.
         """
         return not self.present.failed if self.wanted.is_plain else bool(self._requested_piece)
 
@@ -262,9 +253,10 @@ class Decision:
         # A file on a failed disk may be the body's only file, so it counts until that disk is
         # recorded as replaced, which means that the file is gone for good.
         has_file = any(file.place is not Place.REPLACED_DISK for file in self.body.files.values())
-        # If the body's use is `KEPT`, the other nodes may have deleted their pieces. The remaining
-        # pieces then cannot restore the body, and are not worth sending.
+        # A kept body needs no files, so the other nodes may have deleted their pieces. If the rest
+        # cannot restore the body (`is_lost`), it is not worth sending.
         is_useless = self.body.use is Use.KEPT and self.present.is_lost and not self.present.failed
+        # `order` lists the nodes that may take the body, best first.
         has_receiver = bool(self.body.order)
         return has_file and has_receiver and not is_useless
 
@@ -274,28 +266,31 @@ class Decision:
     def to_make(self) -> list[Piece]:
         """The missing files that this node should fetch or compute now; all have the same k.
 
-        For a plain or a lost body, the list has at most `WHOLE`. Otherwise it is cut to the number
-        of devices that can take a file. It is empty while this node has to wait, for example until
-        its own table of files is complete, or until enough nodes are up to read the body.
+        The list is empty while this node has to wait. There are two cases:
+
+        1. A plain body gets at most one whole copy. So does a lost body, which has too few files
+           to be restored even with those on nodes that are down.
+        2. Any other body gets as many of its missing files as this node has devices for.
         """
         present, wanted = self.present, self.wanted
         missing = sorted(set(wanted.own) - present.here.keys())
         if wanted.is_plain or present.is_lost:
-            # The pieces of a lost body cannot be computed, but a whole copy may still be found on a
-            # failed disk, in a backup or in another region.
+            # Case 1. The pieces of a lost body cannot be computed, but a whole copy may still be
+            # found on a failed disk, in a backup or in another region.
             return [WHOLE] if WHOLE not in present.here and self._should_fetch_copy(missing) else []
-        # `region.copies` is 0 until an operator has set how many disks or nodes may fail.
-        is_protection_set = bool(self._region.copies)
+        # Case 2. `region.copies` is 0 until an operator has set how many disks or nodes may fail.
+        is_redundancy_configured = bool(self._region.copies)
+        # `live_copies` is how many whole copies the files on running nodes are worth.
         is_readable = bool(present.live_copies)
-        if not missing or not is_protection_set or not is_readable:
+        if not missing or not is_redundancy_configured or not is_readable:
             return []
-        # While this node's table is incomplete, a file may only seem to be missing. A file on a
-        # failed disk is certainly missing.
+        # A node `is_known` once its whole table of files has been read. Until then, a file may only
+        # seem to be missing. A file on a failed disk is certainly missing.
         if not self._own_state.is_known and not present.failed:
             return []
         if wanted.are_coded:
-            # Nearly full nodes take turns (`is_own_turn`). Otherwise each might fill up with pieces
-            # of different bodies, and no body would get all its pieces.
+            # The wanted files are pieces. Nearly full nodes take turns to make them, or each might
+            # fill up with pieces of different bodies, and no body would get all its pieces.
             # Coding is useful if all pieces can be made, or if even some improve the redundancy.
             should_code_now = wanted.is_own_turn and wanted.is_coding_useful
             if not should_code_now:
@@ -326,8 +321,8 @@ class Decision:
             # `to_make` asks about such a body only if it seems lost. But more pieces may be in a
             # table that has not been read yet.
             return all(state.is_known for state in members.values() if state.is_up)
-        # While this node's table is incomplete, the copy may be on a disk without being listed, so
-        # the fetch waits. It does not wait if a node that had a copy is no longer in the region.
+        # The body is plain, and `body.nodes` are the nodes with a copy. The fetch waits until this
+        # node's table is complete, unless one of those nodes is no longer in the region.
         counts_as_missing = self._own_state.is_known or not body.nodes.issubset(members)
         # If enough copies exist (one for each node in `wanted.files`) and a leaving node has one of
         # them, that node will send its copy.
@@ -344,7 +339,7 @@ class Decision:
         That way only one node has to read and encode the body. This applies only while the body is
         converted from another form, and only to nodes that are up and have plenty of room.
         """
-        if not self._is_conversion:
+        if not self._is_about_to_convert:
             return {}
         members = self._region.members
         # `present.held` has the existing files of every node.
@@ -357,30 +352,35 @@ class Decision:
         }
 
     @property
-    def _is_conversion(self) -> bool:
+    def _is_about_to_convert(self) -> bool:
         """Whether this node is about to make pieces while the body has files of another form."""
         is_coding = self.step is Step.FETCH and self.wanted.are_coded
-        # `codes` has the k of each existing form.
+        # `codes` has the k of each existing form, for example {1} if there are only whole copies.
         return is_coding and self.present.codes != {self._region.k}
 
     @property
     def is_left_to_another(self) -> bool:
         """Whether this node should wait, because another node is first in line for the same work.
 
-        The work is either to encode the body for all nodes (see `to_make_for_others`), or to read
-        the new pieces back before the files that they replace are dropped (`gives_up_form`).
+        Two kinds of work read the whole body, and are left to one node:
+
+        1. Encoding the body for all nodes (see `to_make_for_others`).
+        2. Reading the new pieces back before the old form is dropped (see `gives_up_form`).
         """
         region, wanted = self._region, self.wanted
-        if self._is_conversion and self.room.is_ample(region.own, self.to_make):
-            # These are the nodes that have not made all their pieces yet.
-            candidates = wanted.nodes_lacking_pieces
+        if self._is_about_to_convert and self.room.is_ample(region.own, self.to_make):
+            # Work 1, if this node has plenty of room (`is_ample`) for its pieces.
+            nodes_with_same_work = wanted.nodes_lacking_pieces
         elif self.step is Step.DROP and self.gives_up_form:
-            candidates = self.present.nodes_with_other_form(region.k)
+            # Work 2, for which the nodes with files of the old form are in line.
+            nodes_with_same_work = self.present.nodes_with_other_form(region.k)
         else:
             return False
         # Nodes with a whole copy come first, because they can read the body from their own disk.
         order = sorted(self.body.order, key=lambda node: node not in self.body.nodes)
-        nodes_in_line = (node for node in order if node in candidates and node in region.up)
+        nodes_in_line = (
+            node for node in order if node in nodes_with_same_work and node in region.up
+        )
         return next(nodes_in_line, region.own) != region.own
 
     # Moving files
@@ -399,8 +399,8 @@ class Decision:
                 or piece == requested
                 or self._shares_device(piece)
             )
-            # A plain body needs no particular disk. Any other file needs a device that can take it,
-            # so at least one of the two sets of `devices_for` must not be empty.
+            # A plain body's copy can go to any disk. Any other file needs a device that can take
+            # it: `any` is True if one of the two sets from `devices_for` is not empty.
             if is_due and (self.wanted.is_plain or any(self.devices_for(piece))):
                 return piece
         return None
@@ -409,8 +409,8 @@ class Decision:
         """Return the devices of this node that have room for a file, as two sets.
 
         Returns:
-            Two sets of device numbers. The first has the devices without another file of the same
-            form. The second has the devices on which all such files are spare, and will be dropped.
+            The numbers of the free devices, which have no other file of the same form; and the
+            numbers of the devices whose files of that form are all spare, and will be dropped.
         """
         here, wanted = self.present.here, self.wanted
         device_by_file_of_same_form = {
@@ -443,7 +443,8 @@ class Decision:
     @cached_property
     def spare(self) -> list[Piece]:
         """This node's files that are not wanted, and can be dropped once the wanted files exist."""
-        # Even while whole copies are wanted, the pieces that are to replace them are not spare.
+        # A body that is to be erasure-coded keeps whole copies as its wanted files while not all
+        # its pieces can be made. The planned pieces (`wanted.pieces`) are not spare even then.
         future_pieces = self.wanted.pieces.get(self._region.own, ())
         return sorted(self.present.here.keys() - {*self.wanted.own, *future_pieces})
 

@@ -96,8 +96,8 @@ def add_stored_bodies(sizes: Mapping[str, int], answer: WantedBodies, sent_by: s
     # 1. Find the possible receivers, each with the missing ranges of its partly received bodies.
     missing_by_node = {this_node: partial_bodies.missing_ranges(sizes.items(), sent_by)}
     if not takes_bodies_itself(sum(sizes.values())):
-        # `level` stands for a node's release. A member that runs 0.5.0 would not record that the
-        # sender has given its proof.
+        # Leave out the members that still run release 0.5.0, because they would not record that
+        # the sender has given its proof.
         members = [node for node in _other_reachable_takers() if node.level >= Level.V0_6_0]
         for node, reply in _offer_to_members(members, sizes, sent_by).items():
             missing_by_node[node] = reply.get("missing", {})

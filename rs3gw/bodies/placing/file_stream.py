@@ -12,17 +12,12 @@ place with the last segment.
 A node that fails is dropped from the stream. The stream does not replace the node, and raises no
 error even if all nodes are dropped. The caller reads the outcome from `FileStream.shares`.
 
-Only a few segments may be in flight to each node. A node that is at this limit *blocks* the stream,
-which then waits for the node's answer. If the wait times out, the node is dropped as *overdue*. The
-caller's function `may_give_up` selects the timeout:
+Only a few segments may be in flight to each node, as in a TCP window. A node with a full window
+*blocks* the stream, which waits for the node's answer and drops the node if the wait times out.
 
-    `may_give_up`    Meaning                                 Timeout
-    returns True     The write can do without the node.      The node's patience (see below)
-    returns False    The write needs the node.               `seconds_max_for`
-    is None          The write is in no hurry.               `PATIENT_SECONDS_MAX`
-
-A node's *patience* is its budget of waiting time for the whole body. It starts at 2 seconds, and
-changes by three rules:
+The timeout is long if the write needs the node. If the write can do without the node, the timeout
+is the node's *patience*: a budget of waiting time for the whole body, which keeps one slow node
+from slowing down the write. The patience starts at 2 seconds, and changes by three rules:
 
 1. Bytes earn time: one second for every 8 MiB that the node has to write.
 2. Load earns time: twice the time that another node has needed meanwhile. This allows for a load
@@ -60,8 +55,8 @@ BYTES_PER_SECOND_MIN = 2**20
 # The longest wait for one segment, in seconds, if `may_give_up` is None. The request to a
 # node that does not answer at all fails much earlier.
 PATIENT_SECONDS_MAX = 900.0
-# How many segments may be in flight to a near node (one with a short round trip), and to a far
-# node. A connection with a long round trip needs more segments to stay busy.
+# The window: how many segments may be in flight to a near node (one with a short round trip), and
+# to a far node. A connection with a long round trip needs more segments to stay busy.
 SEGMENTS_UNDER_WAY, SEGMENTS_UNDER_WAY_IF_FAR = 2, 8
 
 
@@ -71,16 +66,16 @@ class Share:
 
     A share is in one of three states:
 
-    - Writing: `pieces` is not empty.
-    - Finished: `pieces` is empty, and `result.holding` lists the node's stored files of the body.
-    - Dropped: `pieces` and `result.holding` are both empty.
+    - Writing: `being_written` is not empty.
+    - Finished: `being_written` is empty, and `result.holding` lists the node's files of the body.
+    - Dropped: `being_written` and `result.holding` are both empty.
 
     Attributes:
         terms: The node's instructions: how to choose its disks, and how many files it may lose.
         asked: The files that the node was asked to store.
         being_written: The files of `asked` that are still being written. A file that fails is
             removed.
-        temporary: The temporary file of each of these files; None before the node's first answer.
+        temporary: The temporary file for each file being written; None before the first answer.
         result: The node's last answer. Its `full_disks` (how many disks had no room) and its
             `error` also cover the earlier answers.
         is_overdue: Whether the node was dropped because it was too slow.
@@ -119,12 +114,17 @@ class FileStream:
 
     Args:
         files: The files to write, by node ID. All have the same `k`.
-        terms: The instructions for each node. All have the same `name`, from which a node computes
-            the order of its disks. It is the body's hash, or another text that equal bodies share.
+        terms: The instructions for each node, by node ID. All have the same `Terms.name`, a text
+            that equal bodies share and from which a node computes the order of its disks.
         expected_bytes: The size of the body; 0 if it is not known.
-        is_named: Whether the body's hash is known in advance, and is the `name` in the terms.
-        may_give_up: Returns whether the write can do without the given slow nodes. With None, the
-            stream waits much longer, and also resends segments to unreachable nodes.
+        is_named: Whether `Terms.name` is the body's hash, which is then known in advance.
+        may_give_up: Given the IDs of slow nodes, returns whether the write can do without them.
+            This selects the timeout for those nodes:
+
+            - True: the nodes' patience.
+            - False: `seconds_max_for`.
+            - No function (None): `PATIENT_SECONDS_MAX`, for a write that is in no hurry. The
+              stream then also resends segments to unreachable nodes.
     """
 
     def __init__(
@@ -152,8 +152,7 @@ class FileStream:
         self.k = self._cutter.k
         # Whether the previous `send` was blocked for more than `OVERDUE_SECONDS`.
         self._was_last_wait_long = False
-        # When the last segment was sent; `finish` sets this. The caller uses it as the earliest
-        # time at which a file can have been in place.
+        # When `finish` began to send the last segment. No file can be in place before that time.
         self.ended_at = clock.monotonic()
 
     def file_count(self, without: Collection[str] = ()) -> int:
@@ -232,8 +231,8 @@ class FileStream:
         """Wait until no node blocks the stream; on a timeout, drop all nodes that still block it.
 
         Args:
-            in_flight_max: Gives a limit for each node ID. A node blocks the stream while it has
-                more segments in flight than that.
+            in_flight_max: Returns, for a node ID, how many segments may still be unanswered when
+                this method returns. A node with more blocks the stream.
             size_bytes: How many bytes are written to each file. More bytes allow a longer wait.
         """
         # Patience rule 1: bytes earn time.
@@ -248,27 +247,30 @@ class FileStream:
             # Return this thread's database connection to the pool for the time of the wait.
             database.release_connections()
             began_at = clock.monotonic()
-            # First wait only until the patience of one of the nodes is used up.
+            # 1. Wait until the patience of one of the nodes is used up.
             least_patience = min(share.patience_seconds for share in blocking)
             has_answer = _wait_for_any(blocking, min(least_patience, full_timeout))
-            # If the nodes must not be dropped so early, wait for the rest of the full timeout.
+            # 2. If the write needs the nodes, wait for the rest of the full timeout. A negative
+            # patience makes this wait longer than the full timeout.
             if not has_answer and not self._can_do_without(blocking):
                 has_answer = _wait_for_any(blocking, full_timeout - least_patience)
+            # 3. Without an answer, drop the nodes.
             if not has_answer:
                 for share in blocking:
                     share.is_overdue = True
                     self._drop(share)
                 return
 
+            # 4. A node has answered, so update the patience of the nodes.
             waited_seconds = clock.monotonic() - began_at
-            waited_for = blocking
+            blocking_before = blocking
             blocking = self._take_answers_and_find_blocking(in_flight_max)
             # Patience rule 2: the nodes that still block earn time from the node that has answered.
             self._extend_patience(blocking, waited_seconds)
             # Patience rule 3: if no node blocks any more, those of this round were the last to
             # answer. A stream's only node is exempt, because it holds up no other node.
             if not blocking and len(self.shares) > 1:
-                for share in waited_for:
+                for share in blocking_before:
                     share.patience_seconds -= waited_seconds
 
     def _can_do_without(self, shares: Sequence[Share]) -> bool:
@@ -278,23 +280,23 @@ class FileStream:
     def _in_flight_max_for(self, node_id: str) -> int:
         """Return how many segments may still be in flight to a node when `send` returns.
 
-        The result is one below the node's limit, to leave room for the next `send`.
+        The result is the node's window minus one, which leaves room for the next segment.
         """
         # After a long wait, more segments in flight would only queue up, even for a far node.
-        uses_far_limit = not self._was_last_wait_long and not member_files.is_near(node_id)
-        return (SEGMENTS_UNDER_WAY_IF_FAR if uses_far_limit else SEGMENTS_UNDER_WAY) - 1
+        uses_far_window = not self._was_last_wait_long and not member_files.is_near(node_id)
+        return (SEGMENTS_UNDER_WAY_IF_FAR if uses_far_window else SEGMENTS_UNDER_WAY) - 1
 
     def _take_answers_and_find_blocking(self, in_flight_max: Callable[[str], int]) -> list[Share]:
         """Process the answers that have arrived, and return the shares that block the stream."""
         for share in self.shares:
             while share.under_way and share.under_way[0].done():
-                temporary_before = share.temporary
+                files_to_discard_on_failure = share.temporary
                 share.take(share.under_way.popleft().result())
                 # A node that is neither writing nor finished has failed; see `Share`.
                 has_lost_all_files = not share.being_written and not share.result.holding
                 if has_lost_all_files:
                     # `take` has cleared the temporary names, but `_drop` needs them for deleting.
-                    share.temporary = temporary_before
+                    share.temporary = files_to_discard_on_failure
                     self._drop(share)
         return [
             share
@@ -304,7 +306,7 @@ class FileStream:
 
     @staticmethod
     def _extend_patience(shares: Iterable[Share], seconds: float) -> None:
-        """Add patience to the shares, because another node has needed `seconds` (rule 2)."""
+        """Add twice the `seconds` that another node has needed to each share's patience."""
         for share in shares:
             share.patience_seconds += BEHIND_FACTOR * seconds
 
@@ -354,7 +356,7 @@ def _request_for(share: Share, segment: Segment) -> SegmentWrite:
 
 
 def _none_in_flight(_node_id: str) -> int:
-    """Return 0, the limit with which `_wait_while_blocked` waits for all answers."""
+    """Return 0 for every node, which makes `_wait_while_blocked` wait for all answers."""
     return 0
 
 

@@ -181,8 +181,8 @@ def _unlisted_copies(listed: Sequence[ListedVersion], here: Versions) -> Iterato
     """
     listed_ids = {version.version_id for version in listed}
     for version_id, entry in here.items():
-        # `imported` holds the version's id, ETag and date at the import's source. Only a copy that
-        # has kept that id and date can be from the takeover.
+        # `imported` holds the version's id and ETag at the import's source. It has `MODIFIED_MS` if
+        # the copy shows the source's date. A copy from the takeover keeps both the id and the date.
         at_source = entry.headers.imported
         has_kept_id_and_date = at_source.get("version") == version_id and MODIFIED_MS in at_source
         if has_kept_id_and_date and version_id not in listed_ids and not entry.is_delete_marker:
