@@ -17,8 +17,7 @@ The verdict's `Action` says what the node needs:
 
 The verdict also has a `doubt` if the node's data may be a copy, or was restored from a backup. The
 original node might then still be running. So the node is marked as *unconfirmed*, and deletes and
-sends nothing until an operator confirms it. A copied node also needs a new *writer ID*, the label
-on the changes that a node replicates, because two running nodes must not share one.
+sends nothing until an operator confirms it.
 """
 
 import logging
@@ -83,7 +82,7 @@ class Started:
 def carry_out(evidence: Evidence, verdict: Verdict, say: Say) -> Started | Next:
     """Carry out the verdict's action, as far as the running `rs3gw` command needs.
 
-    `evidence.way` is that command. `backup restore` needs nothing from here, and the action
+    That command is `evidence.way`. `backup restore` needs nothing from here, and the action
     `RECOVER` only restores the index. Every other start takes up to four steps:
 
     1. Prepare the data directory. The start ends here for the action `JOIN`, for `migrate`, and
@@ -103,7 +102,7 @@ def carry_out(evidence: Evidence, verdict: Verdict, say: Say) -> Started | Next:
         is_recovered = _recover_index(say)
         return Next.RESTART if is_recovered else Next.ASK_AGAIN
 
-    # Step 1: prepare the data directory.
+    # Before anything is created, read the configuration that is taken over from MinIO.
     if settings.RS3GW_MINIO_DRIVES and command.initialises:
         # The node takes over the drives of a stopped MinIO server. Load MinIO's file of variables
         # into the environment, as MinIO does when it starts.
@@ -112,7 +111,8 @@ def carry_out(evidence: Evidence, verdict: Verdict, say: Say) -> Started | Next:
     # now, so that invalid values fail the start before the admin is created. A later failure would
     # lose the admin's generated password, which is shown only once.
     minio_credentials = first_key.from_minio() if command.initialises else ("", "")
-    # `is_new` means that the data directory has no identity file of a node yet.
+
+    # Step 1: prepare the data directory. `is_new` means that it has no node's identity file yet.
     if evidence.is_new and not _try_set_up_data_directory(evidence, action, say):
         # Another process has stored a different `SECRET_KEY` first. Restart to read that key.
         return Next.RESTART
@@ -210,7 +210,8 @@ def _mark_unconfirmed(doubt: Doubt) -> None:
     A later start compares the recorded location with the actual one to detect a copied directory.
     """
     if doubt.is_copy:
-        # Record that the copy still has its original's writer ID (`actor`), and needs a new one.
+        # The *writer ID* (`actor`) labels the changes that a node replicates, so two running nodes
+        # must not share one. Record that the copy still has its original's ID.
         writer_id = identity.load().actor
         node_confirmation.mark_unconfirmed(Cause.COPIED, doubt.reason, shared_actor=writer_id)
     else:
@@ -221,8 +222,14 @@ def _mark_unconfirmed(doubt: Doubt) -> None:
 def _open_node(evidence: Evidence, verdict: Verdict) -> None:
     """Set up the node's identity and clock, and do the checks that must precede any write.
 
-    A node that is going to serve requests also checks its disks and its configuration.
+    Steps 2 and 4 are only for a command that `serves` requests:
+
+    1. Set up the identity, the writer ID and the clock.
+    2. Check the configuration and the disks.
+    3. Guard against a database that was replaced by an old copy while the node was down.
+    4. Get ready to serve.
     """
+    # Step 1: set up the identity, the writer ID and the clock.
     identity.ensure()
     # `FORMER` means that a database was put back which still has one of the node's past writer IDs.
     # The renewal gives the node and this database the same new ID.
@@ -234,24 +241,27 @@ def _open_node(evidence: Evidence, verdict: Verdict) -> None:
     if verdict.doubt and evidence.is_new:
         _mark_unconfirmed(verdict.doubt)
     data_location.record()
+
+    # Step 2: check the configuration and the disks.
     if evidence.way.serves:
         for warning in report.warnings(evidence):
             logger.warning("%s", warning)
         disk_probes.check_all()
 
-    # The *journal* is the log of the database's changes since its last backup on the disks. A small
-    # file says how far the journal is written, and cannot be trusted after a restart. This call is
-    # made only for its side effect: it resets that file, unless a server is running on this node.
+    # Step 3: guard against a replaced database.
+    # The *journal* logs the database's changes since its last backup on the disks. The node's
+    # processes share its last position in a file, which may be left from the previous run. The
+    # first call of `may_have_journal` resets that file, unless a server is running on this node.
     # A failure need not stop the start, because each later call tries again.
     with suppress(OperationalError):
         index_copies.may_have_journal()
 
-    # While the node was down, its database may have been replaced by an old copy: Monday's copy,
-    # put back on Wednesday, lacks Tuesday's writes. So record the time from the database's newest
-    # write until now, and schedule a search of the disks for files that the database does not know.
+    # Monday's database, put back on Wednesday, lacks Tuesday's writes. So record the time since
+    # the database's newest write, and schedule a search of the disks for unknown files.
     unseen_writes.record_gap()
     unknown_report.plan_search()
 
+    # Step 4: get ready to serve.
     if evidence.way.serves:
         _separate_from_original_if_unconfirmed()
         # Check the encryption keys and the storage, and delete the files left by a crash.
@@ -273,18 +283,19 @@ def _separate_from_original_if_unconfirmed() -> None:
     member_row = member_table.own_row()
     if mark is None:
         return
-    # Save the original's address in the mark. This node's row in the cluster's table of members
-    # still has that address, but is about to get the new one.
+    # Save the original's address in the mark. `member_row`, this node's row in the cluster's table
+    # of members, still has that address, but is about to get the new one.
     address = mark.original_address or ("" if member_row is None else str(member_row.address))
     # `obstacle` is the reason why the last attempt to confirm the node failed. Clear it, so that
     # the other nodes are asked again. With `is_update`, nothing is saved if the node has been
     # confirmed meanwhile.
     node_confirmation.save(replace(mark, obstacle="", original_address=address), is_update=True)
-    # Stop relying on the backups on the disks, which may belong to another database.
+    # Stop relying on the backups on the disks, which may belong to another database. (The module
+    # `opening` turns the journal of those backups on and off.)
     opening.give_up_backups()
     if _is_database_in_data_directory():
-        # Stop numbering the database's changes for the journal. A database at change 90 is known to
-        # be outdated if the disks' journal is at 100, but ten new changes would hide that.
+        # Stop counting the database's changes. An outdated database is recognised by a count that
+        # is lower than the journal's on the disks, and new changes would let the count catch up.
         opening.turn_off()
         # Give a copied node its own writer ID. In a cluster of several nodes this does nothing: the
         # node asks the other members later whether it needs a new ID.

@@ -17,8 +17,15 @@ If a piece finds no stand-in, the outcome depends on the cause:
 - If nodes or disks have failed, and the stored pieces are not enough, the write stores whole
   copies, which background repair encodes later.
 
-Two types recur. `Files` maps each node to the files that the write wants it to have. `Holdings`,
-always in the argument `stored`, maps each node to the files that it has so far, grouped by disk.
+A write has a target and a minimum. Three settings decide them:
+
+- The replication factor (`factor`) is part of the target: how many nodes get a whole copy.
+- The *protection* (`plan.protection`) is the rest of the target: how many disks and nodes may fail
+  without loss, and which erasure code is used. It is None until an operator sets it.
+- The `CopyRule` (`rule`) is the minimum: how many nodes must have the body before the write is
+  *safe*, which means that it may be acknowledged.
+
+With a factor of 3 and a rule of 2 copies, a write aims for three nodes, and is safe on two.
 """
 
 import math
@@ -49,7 +56,7 @@ class CopyRule:
 
 @dataclass(slots=True)
 class Obstacles:
-    """What keeps nodes from taking files: known in advance, or learnt from their answers.
+    """The failures and shortages of space that keep nodes from taking the files of a write.
 
     Attributes:
         down: The nodes that do not answer.
@@ -86,22 +93,18 @@ def data_piece_count_for(plan: Plan, size_bytes: int) -> int:
 class WritePlanner:
     """Plans the files of one body for one write.
 
-    The planner has a target and a minimum. The target is all the files that `plan` and `factor` ask
-    for, such as copies on three nodes. The minimum is `rule`, such as copies on two nodes: from
-    there on, the write is *safe* and may be acknowledged.
-
-    Start with `next_files` and `is_safe`. Their helpers follow the public methods in four sections:
-    choosing nodes, refusing for lack of room, counting a node's capacity, and acknowledging.
+    Start reading at `next_files` and `is_safe`. Both take `stored`, which maps each node to the
+    files that it has so far, grouped by disk. A `Files` maps each node to the files that it should
+    have. `disks_with_code(stored[node], k)` counts the node's disks that have a file with this `k`;
+    with `k` = 1, these are its disks with a whole copy.
 
     Attributes:
-        plan: The cluster's placement map, which says on which nodes each body belongs. Despite its
-            name, `plan.protection` is the *protection*: how many disks and nodes may fail without
-            loss. It is None until an operator sets it. For example, if two disks or one node may
-            fail:
+        plan: The cluster's placement map, which says on which nodes each body belongs. Its
+            `protection` has these fields:
 
-            - `copies` is 3: a body may be lost only when 3 disks have failed.
-            - `node_copies` is 2: a body may be lost only when 2 nodes have failed.
-            - `scheme` is the erasure code, or None if all bodies are kept as whole copies. A 4+2
+            - `copies`: The tolerated disk failures plus one, so 3 if two disks may fail.
+            - `node_copies`: The tolerated node failures plus one, so 2 if one node may fail.
+            - `scheme`: The erasure code, or None if all bodies are kept as whole copies. A 4+2
               code on three nodes has `k` = 4, `pieces` = 6, and `per_node` = 2 pieces on a node.
         own: The name of this node.
         name: The body's hash, by which the map chooses the body's nodes. While the hash is not
@@ -146,8 +149,8 @@ class WritePlanner:
                 return {}
         # The body is not to be encoded, or its stored pieces are not enough: plan whole copies.
         copies = self.copies(stored)
-        is_complete = file_sets.are_held(copies, stored) and self._has_all_copies(copies)
-        if not is_complete:
+        is_target_met = file_sets.are_held(copies, stored) and self._has_all_copies(copies)
+        if not is_target_met:
             # If only failures keep copies out, this passes, and the write stores fewer copies.
             self._require_room_for_copies(stored)
         return copies if file_sets.missing_from(copies, stored) else {}
@@ -193,8 +196,8 @@ class WritePlanner:
         if node_count <= 1:
             return False
         if protection and protection.scheme and self.k > 1:
-            # `seats` lists the places where a piece may go; a node may have several such places.
-            # If a body has as many pieces, it fills all places. Otherwise the hash chooses some.
+            # `seats` lists the places for pieces, up to `per_node` on each node. With 6 seats and 6
+            # pieces, every body fills all seats. With 8 seats, the hash chooses 6 of them.
             return len(protection.seats) > protection.scheme.pieces
         only_some_get_copy = 0 < self.factor < node_count
         # If the copies do not divide evenly, the hash chooses the nodes that get more than others.
@@ -214,13 +217,13 @@ class WritePlanner:
     # Choosing the nodes for pieces and whole copies
 
     def _assign_pieces(self, stored: Holdings, *, if_repaired: bool = False) -> Files | None:
-        """Return the pieces of each node, with stand-ins; None if not all pieces find a place.
+        """Return a node or a stand-in for every piece; None if any piece finds no place.
 
         Args:
             if_repaired: Plan as if all nodes were up and all disks worked.
         """
         assert self.plan.protection is not None
-        # `slots` returns the map's node for each piece, such as ["A", "B", "A"]. `pieces_on` groups
+        # `slots` names the map's node for each piece, such as ["A", "B", "A"]. `pieces_on` groups
         # the pieces by node, and lets each node keep the pieces that it has stored already.
         pieces_by_node = file_sets.pieces_on(self.plan.protection.slots(self.name), self.k, stored)
         # The map may lack a node for some pieces (the name is then ""), or for all (no slots).
@@ -248,15 +251,15 @@ class WritePlanner:
         ranked = self._ranked_nodes
         candidates = [node for node in ranked if max_copies_on(node) > 0]
         nodes = file_sets.spread_over_zones(candidates, self._zones, self.factor or len(ranked))
-        lacks_nodes = len(nodes) < self.rule.copies
-        if lacks_nodes and self.own not in ranked and max_copies_on(self.own) > 0:
+        are_nodes_too_few = len(nodes) < self.rule.copies
+        if are_nodes_too_few and self.own not in ranked and max_copies_on(self.own) > 0:
             # The map gives this node no bodies. But the other nodes are too few for the rule, so
             # this node keeps a copy of the write that it has received.
             nodes.append(self.own)
         return file_sets.copies_on(nodes, self._copies_wanted, max_copies_on, stored)
 
     def _has_all_copies(self, copies: Files) -> bool:
-        """Return whether the planned copies are as many as the body should have."""
+        """Return whether the planned whole copies reach the write's target."""
         return sum(map(len, copies.values())) >= self._copies_wanted
 
     # Refusing a write for lack of room
@@ -283,7 +286,8 @@ class WritePlanner:
     def _require_room_for_copies(self, stored: Holdings) -> None:
         """Raise `NoRoom` if too few nodes, or too few disks, have space for a whole copy.
 
-        Nodes that are down and disks that have failed count as if they worked.
+        Nodes that are down and disks that have failed count as if they worked. A body that
+        `is_accepted` is never refused.
         """
         nodes, protection = self._ranked_nodes, self.plan.protection
         # How many copies each node can keep, which is at least as many as it has.
@@ -301,7 +305,6 @@ class WritePlanner:
             nodes_needed = copies_needed = min(len(nodes), self.factor or majority)
         nodes_with_room = sum(1 for capacity in capacities if capacity)
         if self.is_accepted:
-            # An object already refers to the body, so no shortage of room refuses it.
             return
         if nodes_with_room < nodes_needed:
             raise NoRoom(fitting=nodes_with_room, needed=nodes_needed)
@@ -323,43 +326,46 @@ class WritePlanner:
 
     def _capacity_if_repaired(self, node: str, k: int) -> int:
         """Return how many files a node has room for, if it were up and all its disks worked."""
-        disks = self._disk_count(node, k) - self.obstacles.full_disks.get((node, k), 0)
+        disks_with_room = self._disk_count(node, k) - self.obstacles.full_disks.get((node, k), 0)
         # Each file takes 1/k of the body's size.
         by_free_space = self.obstacles.free_bytes.get(node, math.inf) * k / max(1, self.size_bytes)
-        return max(0, int(min(disks, by_free_space)))
+        return max(0, int(min(disks_with_room, by_free_space)))
 
     def _capacity_now(self, node: str, k: int) -> int:
         """Return how many files with this `k` a node can take now, given all obstacles."""
         if node in self.obstacles.down:
             return 0
-        usable, protection = self._capacity_if_repaired(node, k), self.plan.protection
+        capacity, protection = self._capacity_if_repaired(node, k), self.plan.protection
         if protection and protection.disk_counts.get(node):
             # The count so far includes failed disks, so limit it to the working disks.
-            full = self.obstacles.full_disks.get((node, k), 0)
-            usable = min(usable, protection.working_disks.get(node, 0) - full)
-        return max(0, min(usable, self.obstacles.files_max.get((node, k), usable)))
+            full_disks = self.obstacles.full_disks.get((node, k), 0)
+            capacity = min(capacity, protection.working_disks.get(node, 0) - full_disks)
+        return max(0, min(capacity, self.obstacles.files_max.get((node, k), capacity)))
 
     # Deciding whether the write may be acknowledged
 
     def _has_enough_copies(self, stored: Holdings) -> bool:
         """Return whether whole copies are on enough nodes, zones and disks to satisfy the rule."""
-        disks = {node: disks_with_code(holding, 1) for node, holding in stored.items()}
-        nodes = {node for node, count in disks.items() if count}
-        is_spread = not missing_copies(self.rule, self._zones, nodes)
-        return is_spread and sum(disks.values()) >= self._disks_to_acknowledge
+        copies_by_node = {node: disks_with_code(holding, 1) for node, holding in stored.items()}
+        nodes = {node for node, count in copies_by_node.items() if count}
+        satisfies_rule = not missing_copies(self.rule, self._zones, nodes)
+        return satisfies_rule and sum(copies_by_node.values()) >= self._disks_to_acknowledge
 
     def _has_enough_pieces(self, stored: Holdings) -> bool:
         """Return whether the stored pieces are enough to acknowledge the write.
 
-        The measure is how many failures it takes to lose the body. For example, a 4+2 body with two
-        pieces on each of three nodes is lost with 3 disks, or with 2 nodes. As n whole copies are
-        lost with n failures, these numbers can be compared with numbers of copies.
+        Pieces are judged by how many failures it takes to lose the body. For example, a 4+2 body
+        with two pieces on each of three nodes is lost with 3 disks, or with 2 nodes. It is thus as
+        safe as 3 whole copies on 2 nodes. The pieces are enough in either of two cases:
+
+        1. They give the full protection.
+        2. They are as safe as the whole copies with which the write would be acknowledged.
         """
         protection = self.plan.protection
         if protection is None:
             return False
-        # `group_of` names each stored file with a string, leaving out duplicates and files that
-        # share a disk, which add no safety. `is_coded` tells pieces from whole copies.
+        # `group_of` lists the stored files, without duplicates and without files that share a disk,
+        # which add no safety. `is_coded` tells pieces from whole copies.
         distinct_pieces = frozenset(
             file for file in holdings.group_of(stored) if holdings.is_coded(file)
         )
@@ -370,11 +376,10 @@ class WritePlanner:
             fatal_disk_failures >= protection.copies
             and fatal_node_failures >= protection.node_copies
         ):
-            # The pieces give the full protection.
+            # Case 1.
             return True
-        # Less will do, if the pieces are as safe as the whole copies that would be acknowledged.
-        # Those need `rule.copies` nodes and as many disks, but at least `_disks_to_acknowledge`.
-        # Neither requirement may exceed the full protection.
+        # Case 2. Whole copies would need `rule.copies` nodes and as many disks, but at least
+        # `_disks_to_acknowledge` disks. Never require more than the full protection.
         nodes_required = min(self.rule.copies, protection.node_copies)
         disks_required = min(max(self.rule.copies, self._disks_to_acknowledge), protection.copies)
         if fatal_disk_failures < disks_required or fatal_node_failures < nodes_required:
@@ -394,13 +399,13 @@ class WritePlanner:
 
     @property
     def _disks_to_acknowledge(self) -> int:
-        """The least number of disks that must have the body before a write is acknowledged.
+        """The number of disks that must have the body before a write is acknowledged.
 
-        The number is 2 for a single node that must survive a disk failure, and otherwise 1. With
-        several nodes, `rule` provides the redundancy.
-
-        There is one exception. Suppose that a single node has two disks, of which one may fail.
-        After that failure the node must still accept writes, so its last usable disk is enough.
+        - With several nodes, the number is 1, because `rule` provides the redundancy.
+        - On a single node that need not survive a disk failure, the number is 1 too.
+        - On a single node that must survive a disk failure, the number is 2. But if the tolerated
+          failures can leave the node with one disk, and only one is usable, that disk is enough.
+          So a node with two mirrored disks still accepts writes after one of them has failed.
         """
         if self.plan.protection is None or not self.is_alone:
             return 1
@@ -408,7 +413,7 @@ class WritePlanner:
         if disk_count > copies_wanted:
             # At least two disks are left after the failures that the protection tolerates.
             return min(2, copies_wanted)
-        # The exception: the tolerated failures may leave the node with only one disk.
+        # The tolerated failures may leave the node with only one disk.
         usable_disks = max(1, self._capacity_now(self.own, 1))
         return min(2, copies_wanted, usable_disks)
 

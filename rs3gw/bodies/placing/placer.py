@@ -3,25 +3,25 @@
 A *body* is the stored bytes of an object; the type `Body` is a pair of its SHA-256 and its size.
 Its files are whole copies (`k` = 1), or *pieces* of an erasure code of which any `k` restore it.
 
-A plan (`Files`) maps each node's ID to the files that the node should have. The type `Piece` names
-one file, even a whole copy. The body has its *final form* when it has all the files that it would
-get in a healthy *region* (cluster). A write is *safe* when it has enough files to be acknowledged
-to the client, which may be fewer.
-
 The code that writes a body creates a `Placer` and calls `complete`, which works in *rounds*:
 
-1. `next_files` asks a `WritePlanner` for a plan.
+1. `next_files` asks a `WritePlanner` for a *plan* (`Files`): the files that each node should have.
 2. `open_stream` creates a `FileStream`, which sends the missing files to their nodes.
 3. `learn` records which files were stored, and which nodes or disks have failed.
 
 For example, the plan is one copy each on the nodes A, B and C. Normally the first round stores all
 three. If C fails, a second round reads the body again and sends that copy to D. If there is no D,
-the write succeeds only if two copies suffice. Otherwise `complete` raises the error of `refusal`.
+the write ends with two copies. If they are enough to acknowledge the write to the client, the write
+is *safe*. Otherwise `complete` raises the error of `refusal`.
 
 An upload runs the three steps itself while the client's bytes arrive, and then calls `complete`.
 
-Each file also needs a row in its node's database. Other nodes write their rows themselves. The
-rows of this node are put off until `record_own_files`, which the caller must call at the end.
+Two duties accompany the rounds:
+
+- Each file needs a row in its node's database. Other nodes write their rows themselves. The rows
+  of this node are put off until `record_own_files`, which the caller must call at the end.
+- No object refers to the files during the write, so a nearly full node would soon delete them as
+  garbage. A long write therefore *renews* its files: it regularly asks the nodes to keep them.
 """
 
 import hashlib
@@ -57,8 +57,7 @@ from rs3gw.storage.errors import (
 logger = logging.getLogger(__name__)
 # How many rounds a write tries at most. Each failed round rules out some nodes or disks.
 ROUNDS_MAX = 8
-# How often, in seconds, a long write asks the nodes to keep the files that they have stored so far.
-# A nearly full node deletes a file that nothing refers to after a minute.
+# How often a write renews its files. A nearly full node deletes an unused file after a minute.
 RENEW_SECONDS = 20.0
 # A function that yields the body from its start each time it is called.
 Read = Callable[[], Iterable[bytes]]
@@ -93,7 +92,7 @@ class Placer:
         self._can_erasure_code = True
 
     def planner(self, name: str, size_bytes: int) -> WritePlanner:
-        """Return a planner that knows the region's state, and the failures of this write so far.
+        """Return a planner that knows the cluster's state, and the failures of this write so far.
 
         `name` is the body's SHA-256, or a temporary name while the hash is not known yet.
         """
@@ -116,7 +115,7 @@ class Placer:
         The plan may include files that are stored already.
 
         Raises:
-            RegionFull: The region has no room for the body's final form.
+            RegionFull: The cluster (a *region*) has no room for all the body's files.
         """
         if self._is_own_copy_enough(planner):
             return {} if self.stored.get(self.own) else write_plans.only_here(self.own)
@@ -131,12 +130,12 @@ class Placer:
         """Return whether one copy on this node is enough for now.
 
         An asynchronous write is acknowledged after one local copy, and its other files are stored
-        later. This node must be able to take the copy, and the region must have plenty of room.
+        later. This node must be able to take the copy, and the cluster must have plenty of room.
         """
         must_wait_for_other_nodes = self.need.is_synchronous
         if must_wait_for_other_nodes or not planner.takes_copy(self.own):
             return False
-        # If no other node takes bodies, the final form is on this node and is written at once.
+        # If no other node takes bodies, all the files belong here, and are written at once.
         if planner.is_alone:
             return False
         has_no_files_elsewhere = self.stored.keys() <= {self.own}
@@ -146,11 +145,11 @@ class Placer:
         """Store the missing files of a body, and raise an error unless the write is then safe.
 
         `read` is called once in each round that sends files. A safe write succeeds even if some
-        files of the final form are still missing. After an error, the files that were stored stay
-        on their nodes, and garbage collection deletes them unless an object comes to use them.
+        files are still missing. After an error, the files that were stored stay on their nodes,
+        and garbage collection deletes them unless an object comes to use them.
 
         Raises:
-            RegionFull: The region has no room for the final form.
+            RegionFull: The cluster has no room for all the body's files.
             TooFewHolders, StorageFull, BodyStoreDown: Too few nodes or disks work.
         """
         sha256, size_bytes = body
@@ -168,11 +167,11 @@ class Placer:
             except BodyMissing:
                 # The body cannot be read again, so the files stored so far have to be enough.
                 break
-            # Stop if the plan is stored and no renewal is due. After a longer time, a nearly full
-            # node may have deleted its files, so the next round checks what the nodes still have.
+            # A stored plan ends the write, unless a renewal is due. The next round then renews the
+            # files, and replaces any that a node has deleted meanwhile.
             if is_plan_stored and clock.monotonic() - self._renewed_at < RENEW_SECONDS:
                 break
-            # A new planner sees the current state of the region, and what this round has shown.
+            # A new planner sees the current state of the cluster, and what this round has shown.
             planner = self.planner(sha256, size_bytes)
         if not planner.is_safe(self.stored):
             raise self.refusal(planner)
@@ -180,10 +179,15 @@ class Placer:
     def _run_round(self, files: Files, planner: WritePlanner, read: Read) -> bool:
         """Send the planned files that are missing, and return whether the whole plan is stored."""
         missing = file_sets.missing_from(files, self.stored)
-        # Keep each node's whole plan, so that its new files avoid the disks of its stored files.
-        unfinished_plans = {node: planned for node, planned in files.items() if node in missing}
-        if unfinished_plans:
-            stream = self.open_stream(unfinished_plans, planner, may_lose=planner.may_lose(files))
+        # Leave out the nodes that have all their files. The other nodes keep their whole plan, from
+        # which `open_stream` learns which disks their new files must avoid.
+        plans_with_missing_files = {
+            node: planned for node, planned in files.items() if node in missing
+        }
+        if plans_with_missing_files:
+            stream = self.open_stream(
+                plans_with_missing_files, planner, may_lose=planner.may_lose(files)
+            )
             # In `complete`, `planner.name` is always the body's real hash.
             stream.send_all(self._chunks_with_renewal(planner.name, read()), planner.name)
             self.learn(stream)
@@ -255,18 +259,18 @@ class Placer:
             for node, missing_files in missing.items()
         }
 
-        def may_give_up(nodes: Collection[str]) -> bool:
+        def can_drop_slow_nodes(nodes: Collection[str]) -> bool:
             """Return whether the stream may go on without these slow nodes."""
             # `stream` is created below, and calls this function while it sends.
-            is_readable = can_read_again or stream.file_count(without=nodes) >= stream.k
-            return is_readable and planner.can_do_without(nodes, self.stored)
+            can_restore_body = can_read_again or stream.file_count(without=nodes) >= stream.k
+            return can_restore_body and planner.can_do_without(nodes, self.stored)
 
         stream = FileStream(
             missing,
             terms,
             expected_bytes=planner.size_bytes,
             is_named=is_named,
-            may_give_up=None if self.need.is_patient else may_give_up,
+            may_give_up=None if self.need.is_patient else can_drop_slow_nodes,
         )
         return stream
 
@@ -275,9 +279,8 @@ class Placer:
 
         Call this when the stream has ended, or midway when some of its files have failed.
 
-        The stream has a `Share` for each node. `share.asked` lists the files that the node was
-        asked to write. `share.being_written` lists the files still in progress: it starts equal to
-        `asked`, and a file leaves it when the file is stored or has failed.
+        The stream has a `Share` for each node, with the files that the node was `asked` to write,
+        and those of them that are still `being_written`.
         """
         if not self.stored:
             # These are the first files, so start the timer of `_renew_if_due`. `ended_at` is when
@@ -287,10 +290,10 @@ class Placer:
             if share.is_overdue:
                 self._avoid_slow_node(share.node_id)
             elif len(share.being_written) < len(share.asked):
-                # At least one file is stored or has failed. The node's last answer tells which.
-                self._learn_from_answer(share, stream.k)
+                # The node has finished at least one file, with success or with a failure.
+                self._record_node_result(share, stream.k)
 
-    def _learn_from_answer(self, share: Share, k: int) -> None:
+    def _record_node_result(self, share: Share, k: int) -> None:
         """Record a node's stored files, and limit later plans if some of its files have failed.
 
         For example, a node should have three pieces, but stores two because a disk is full. Later
@@ -300,8 +303,8 @@ class Placer:
         # The node's plan is the files of this stream, plus those that it had before (`apart_from`).
         planned_count = len(share.asked) + len(share.terms.apart_from)
 
-        # Record the stored files. `holding` is empty until the node has finished, and then lists
-        # all the node's files of this body.
+        # Step 1: record the stored files. `holding` is empty until the node has finished, and then
+        # lists all the node's files of this body.
         if result.holding:
             self.stored[node] = result.holding
         # Only this node's result has `new_files`. Other nodes write their own database rows.
@@ -310,26 +313,26 @@ class Placer:
         if node == self.own:
             self._own_storage_error = result.error or self._own_storage_error
 
-        # Check whether any file has failed. Only stored files with the stream's `k` count, and
-        # files on the same disk count as one, because they fail together.
+        # Step 2: check whether any file has failed. `disks_with_code` counts the stored files with
+        # this `k`. Files on the same disk count as one, because they fail together.
         stored_count = holdings.disks_with_code(self.stored.get(node, ()), k)
-        stored_or_writing_count = stored_count + len(share.being_written)
-        if stored_or_writing_count >= planned_count:
+        taken_count = stored_count + len(share.being_written)
+        if taken_count >= planned_count:
             return
 
-        # Some files have failed. Later rounds plan no more files for the node than it has managed.
-        self._obstacles.files_max[node, k] = stored_or_writing_count
-        is_peer_without_files = node != self.own and not stored_or_writing_count
+        # Step 3: some files have failed, so plan no more files for the node than it has taken.
+        self._obstacles.files_max[node, k] = taken_count
+        is_peer_that_took_nothing = node != self.own and not taken_count
         # `full_disks` is the number of the node's disks that had no room for a file.
         if result.full_disks:
             self._obstacles.full_disks[node, k] = result.full_disks
             # `_obstacles` lasts only for this write, so warn later writes too.
             planners.record_full_disk(node)
-            if is_peer_without_files:
+            if is_peer_that_took_nothing:
                 # For a while, assume that the peer has less free space than this file needs.
-                # `file_bytes` is 0 if the body's size is not known yet.
+                # `file_bytes` is 0 while the body's size is unknown; assume at least one byte.
                 write_room.record_refusal(node, size_bytes=max(1, share.terms.file_bytes))
-        elif is_peer_without_files:
+        elif is_peer_that_took_nothing:
             # The peer has taken no file although no disk was full, so treat it as down.
             self._obstacles.down.add(node)
 
@@ -342,7 +345,6 @@ class Placer:
     def _renew_if_due(self, sha256: str) -> None:
         """Ask the nodes to keep the files of earlier rounds, if `RENEW_SECONDS` have passed.
 
-        No object refers to these files yet, so a nearly full node would delete them as garbage.
         `stored` is replaced by the files that the nodes confirm, so any other file counts as
         missing again.
         """
@@ -389,7 +391,8 @@ class Placer:
     def record_own_files(self) -> None:
         """Commit the database rows of this node's new files, unless they are committed already.
 
-        Errors of the database or the disk are ignored.
+        Errors of the database or the disk are ignored. A file whose row is not committed keeps a
+        mark in the data directory, by which a background task finds the file later.
         """
         for files in self._new_own_files:
             with body_locations.if_possible():
