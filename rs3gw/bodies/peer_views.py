@@ -146,7 +146,7 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
     sending_region = offer.get("sent_by", "") if caller.is_member else caller.region
     is_forwarded = caller.is_member and bool(sending_region)
     # For a forwarded offer, report the missing ranges of unwanted bodies too. The paired region may
-    # have begun to upload such a body in order to show it.
+    # have begun to upload such a body, to show that it has the bytes.
     hashes_to_resume = size_by_hash if is_forwarded else wanted
     missing_ranges = partial_bodies.missing_ranges(
         ((sha256, size_by_hash[sha256]) for sha256 in hashes_to_resume), sending_region

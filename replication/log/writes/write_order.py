@@ -177,8 +177,8 @@ def _rivals_in_region(bucket: Bucket, event: ReplicationEvent) -> list[Entry]:
 def _are_all_covered_by_promises(bucket: Bucket, rivals: list[Entry]) -> bool:
     """Return whether each rival is covered by a promise of the node that wrote the rival.
 
-    A covered rival that was acknowledged before this node's write began would have been fetched in
-    step 1. It was not, so the two writes overlapped in time, and the rival may win.
+    A covered rival that was acknowledged before this node's write began would have been fetched by
+    `fetch_earlier_writes`. It was not, so the two writes overlapped in time, and the rival may win.
 
     Raises:
         PeerError: The node that wrote one of the rivals does not answer.

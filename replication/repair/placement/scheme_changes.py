@@ -12,14 +12,20 @@ larger node. If nothing fits, both go on waiting. A raised replication factor wa
 `map_versions` calls `decide`, and stores the result in the placement map, which all nodes follow.
 The other public functions give previews. Nothing here stores anything.
 
-The present state is a `PlanInputs`. Each *option* for the next state is a copy of it that differs
-only in `stored_pieces`, the map's record of three things:
+A state of the region is a `PlanInputs`, here called *inputs*. The functions below make changed
+copies of the present inputs (*options*), and ask `plan_room` whether the data would fit. They use:
 
-- The admitted nodes (`admitted`), from which `waiting_nodes` follows.
-- The replication factor that applies now (`factor_in_force`). `factor` is the configured one.
-- The scheme. `with_best_scheme()` returns a copy with the best scheme for the admitted nodes.
+    admitted             the nodes and the factor for which room has been found
+    waiting_nodes        the new nodes that get no data yet
+    factor               the configured replication factor
+    factor_in_force      the factor that applies now, which is lower while `factor` waits
+    stored_pieces        the part of the map that records `admitted` and the scheme
+    with_best_scheme()   a copy of the inputs with the best scheme for the admitted nodes
+    piece_plan()         the resulting *plan*: the scheme, and the failures that the data survives
 
-`piece_plan()` computes an option's *plan*: the scheme, and the failures that the data survives.
+`decide` normally only goes forward: it admits nodes or raises the factor. A *fallback* goes back to
+fewer nodes or a lower factor, and may leave out nodes that are admitted already. Only `for_goal`
+and a region's first decision try fallbacks.
 """
 
 from collections.abc import Iterator, Sequence
@@ -38,8 +44,8 @@ from rs3gw.bodies.core.admissions import Admitted
 from rs3gw.bodies.core.piece_plans import PiecePlan
 from rs3gw.bodies.core.schemes import Goal
 
-# While a region stores fewer bytes than this, changes are not checked. Any node has room for that
-# much, so a new region takes its nodes without waiting for a decision.
+# A region makes its first decision only once it stores this many bytes. Until then no node waits,
+# because any node has room for that much.
 CHECKED_BYTES_MIN = 16 * 2**20
 
 
@@ -55,7 +61,7 @@ def decide(present: PlanInputs) -> PlanInputs:
     # While some files are not counted, nothing can be judged, and the change waits as if it did not
     # fit. The next call of `decide` tries again.
     fitting = first_that_fits(present) if _has_counted_all_files(present) else None
-    return fitting or _unchanged(present)
+    return fitting or _keep_present_state(present)
 
 
 def is_about_to_begin() -> bool:
@@ -70,9 +76,8 @@ def for_goal(goal: Goal) -> PlanInputs:
 
     The result is the first of these that applies:
 
-    1. If a node is too full to begin the full change: a *fallback*, which has fewer nodes or a
-       lower factor, and fits.
-    2. The best option that fits.
+    1. A fallback that fits, if a node is too full to begin the full change.
+    2. The best option that fits, even if it changes nothing.
     3. The best scheme for the nodes that are admitted now. The caller must check it for room.
     """
     present = replace(body_holders.current_inputs(), goal=goal)
@@ -87,8 +92,10 @@ def for_goal(goal: Goal) -> PlanInputs:
         fallback = next(_fallbacks_that_fit(full_change), None)
         if fallback is not None:
             return fallback
-    fitting = (option for option in _options(present) if _fits_with_spare_room(option, present))
-    return next(fitting, _unchanged(present).with_best_scheme())
+    fitting = (
+        option for option in _options_best_first(present) if _fits_with_spare_room(option, present)
+    )
+    return next(fitting, _keep_present_state(present).with_best_scheme())
 
 
 def plan_full_change(present: PlanInputs) -> PlanInputs:
@@ -96,7 +103,7 @@ def plan_full_change(present: PlanInputs) -> PlanInputs:
 
     The result admits all nodes, and has the configured factor and the best scheme for these nodes.
     """
-    return _admit(present, without=(), factor=present.factor).with_best_scheme()
+    return _with_admitted_nodes(present, without=(), factor=present.factor).with_best_scheme()
 
 
 def is_change(before: PlanInputs, after: PlanInputs) -> bool:
@@ -112,7 +119,7 @@ def first_that_fits(present: PlanInputs, rooms: NewRooms = None) -> PlanInputs |
     Args:
         rooms: For a preview with nodes that have not joined yet, their disk space by node ID.
     """
-    changes = (option for option in _options(present) if is_change(present, option))
+    changes = (option for option in _options_best_first(present) if is_change(present, option))
     return next(
         (option for option in changes if _fits_with_spare_room(option, present, rooms)), None
     )
@@ -131,7 +138,7 @@ def _fits_without_spare_room(option: PlanInputs) -> bool:
     return not why_no_room
 
 
-def _options(present: PlanInputs) -> Iterator[PlanInputs]:
+def _options_best_first(present: PlanInputs) -> Iterator[PlanInputs]:
     """Yield the possible next inputs, from the full change down to ever smaller steps.
 
     First all waiting nodes are admitted, and then they are left out one by one, the smallest first.
@@ -144,18 +151,20 @@ def _options(present: PlanInputs) -> Iterator[PlanInputs]:
     # `dict.fromkeys` drops the second factor if both are equal.
     for factor in dict.fromkeys((present.factor, present.factor_in_force)):
         for admitted_count in range(len(waiting_largest_first), -1, -1):
-            option = _admit(present, without=waiting_largest_first[admitted_count:], factor=factor)
-            # `_admit` leaves the recorded scheme alone, so `option` still has the present scheme.
+            option = _with_admitted_nodes(
+                present, without=waiting_largest_first[admitted_count:], factor=factor
+            )
+            # `option` itself still has the present scheme.
             yield option.with_best_scheme()
             yield option
 
 
-def _unchanged(present: PlanInputs) -> PlanInputs:
+def _keep_present_state(present: PlanInputs) -> PlanInputs:
     """Return the inputs that change nothing: waiting nodes still wait, and the factor stays."""
-    return _admit(present, present.waiting_nodes, present.factor_in_force)
+    return _with_admitted_nodes(present, present.waiting_nodes, present.factor_in_force)
 
 
-def _admit(present: PlanInputs, without: Sequence[str], factor: int) -> PlanInputs:
+def _with_admitted_nodes(present: PlanInputs, without: Sequence[str], factor: int) -> PlanInputs:
     """Return the inputs with this factor, admitting all nodes that take data, except `without`.
 
     A node that was admitted before stays admitted while it is a member, even while it is leaving or
@@ -185,12 +194,14 @@ def _first_decision(present: PlanInputs) -> PlanInputs:
     if copy_counts.total().size_bytes < CHECKED_BYTES_MIN:
         return present
     full_change = plan_full_change(present)
+    # A scheme of None means that no erasure code is recorded.
     scheme_in_use, best_scheme = present.stored_pieces.scheme, full_change.stored_pieces.scheme
     if scheme_in_use is not None and scheme_in_use != best_scheme:
         # The upgrade itself calls for another scheme, as when it finds that two of a node's disks
-        # are on one physical device. Admit the present state, and check the change like any other.
-        # `_unchanged` records the admitted nodes, so `decide` does not come here again.
-        return decide(_unchanged(present))
+        # are on one physical device. Check that change like any other.
+        # No node waits yet, so the call below records all nodes as admitted. Therefore `decide`
+        # does not come here again.
+        return decide(_keep_present_state(present))
     if not _has_counted_all_files(present):
         return present
     return _full_change_or_fallback(present, full_change)
@@ -205,12 +216,12 @@ def _full_change_or_fallback(present: PlanInputs, full_change: PlanInputs) -> Pl
     # Without a goal there is no erasure coding, so no rewriting into pieces can be stuck.
     if present.goal is None or _fits_without_spare_room(full_change):
         return full_change
-    if _may_lack_room_by_failure(full_change.piece_plan()):
+    if _has_failure_in_multi_node_plan(full_change.piece_plan()):
         return present
     return next(_fallbacks_that_fit(full_change), full_change)
 
 
-def _may_lack_room_by_failure(plan: PiecePlan) -> bool:
+def _has_failure_in_multi_node_plan(plan: PiecePlan) -> bool:
     """Return whether a plan has several nodes, and a node is down or a disk has failed."""
     # `machines` are the plan's nodes, and `working_disks` counts the working disks of each.
     has_failed_disk = any(
@@ -223,14 +234,11 @@ def _may_lack_room_by_failure(plan: PiecePlan) -> bool:
 
 
 def _fallbacks_that_fit(stuck: PlanInputs) -> Iterator[PlanInputs]:
-    """Yield the fallbacks from `stuck`, a change that does not fit.
+    """Yield the fallbacks that fit, given a change (`stuck`) that does not fit.
 
-    A *fallback* has fewer nodes or a lower factor. Unlike `_options`, it may leave out nodes that
-    are admitted already. For example, with three nodes and a factor of 3, the candidates are the
-    two largest nodes, the largest node alone, and then all nodes with the factors 2 and 1.
-
-    A candidate is yielded only if it has room for all data, and loses no protection that the
-    objects have had.
+    For example, with three nodes and a factor of 3, the candidates are the two largest nodes, the
+    largest node alone, and then all nodes with the factors 2 and 1. A candidate is yielded only if
+    the disks can hold all data in the end, and the objects lose no protection that they have had.
     """
     stuck_plan, stored_bodies = stuck.piece_plan(), plan_room.stored_body_totals()
     largest_first = admissions.storing(stuck.nodes)
@@ -239,10 +247,10 @@ def _fallbacks_that_fit(stuck: PlanInputs) -> Iterator[PlanInputs]:
         (largest_first[kept_count:], stuck.factor)
         for kept_count in range(len(largest_first) - 1, 0, -1)
     ]
-    # Count down from the factor that the stuck plan amounts to, which is its `node_copies`.
+    # `node_copies` is the factor at which whole copies survive as many failed nodes as the plan.
     lower_factors = [((), factor) for factor in range(stuck_plan.node_copies - 1, 0, -1)]
     for without, factor in (*fewer_nodes, *lower_factors):
-        option = _admit(stuck, without, factor).with_best_scheme()
+        option = _with_admitted_nodes(stuck, without, factor).with_best_scheme()
         if (
             _loses_no_protection(stuck_plan, option.piece_plan(), stored_bodies)
             and is_change(stuck, option)
@@ -254,8 +262,9 @@ def _fallbacks_that_fit(stuck: PlanInputs) -> Iterator[PlanInputs]:
 def _loses_no_protection(stuck: PiecePlan, fallback: PiecePlan, stored_bodies: Stored) -> bool:
     """Return whether the plan of a fallback keeps the protection that the objects have.
 
-    The fallback must survive as many failed disks. It may survive fewer failed nodes only if
-    the stored objects show that they have never had the protection of the `stuck` plan.
+    The fallback must survive the same number of failed disks. It may survive fewer failed nodes
+    only if the stored objects have never had the protection of the `stuck` plan. For example,
+    `stuck` spreads three copies over two nodes, but many objects still have all three on one node.
     """
     # `copies` and `node_copies` are one more than the disks and the nodes that may fail.
     survives_as_many_disks = fallback.copies == stuck.copies

@@ -22,16 +22,22 @@ The steps that matter here are:
 - check: read a file to find damage;
 - move: take a file to another disk of this node;
 - send: hand the files to other nodes, because this node leaves the region;
-- drop: remove a spare file of a body that is in use;
+- drop: remove a spare file of a body that is in use. The file is first *marked* as about to go,
+  so that no other node relies on it;
 - wait: postpone a drop until other nodes have fetched their files;
 - delete: remove the files of an unused body.
 
-This module chooses no steps. It chooses only an item's disk and priority (`_Changes.queue`), its
-job (`_Changes._choose_job`) and its due time (`_delay_seconds`). It has two inputs for that:
+This module chooses no steps. It chooses only an item's disk, priority, job and due time. For that
+it compares the past with the present:
 
-- `body.facts` is what the database said before this count, including the body's old item.
-- The verdict's `decision` describes the present: the body's state (`decision.body`), the files that
-  exist (`decision.present`), and the files that should exist (`decision.wanted`).
+    body.facts          the database before this count: the last count, the old item, any mark
+    decision.body       the body now: its use, this node's copy, any requested step
+    decision.present    the files that exist now, on all nodes
+    decision.wanted     the files that should exist
+
+`decision` is a part of the verdict. A step is *requested* if an error (such as a failed read) or a
+job has asked for it, and not the census itself. A body is *plain* (`decision.wanted.is_plain`)
+under ordinary replication: no single node has, or is to get, anything but one whole copy.
 """
 
 import secrets
@@ -98,37 +104,40 @@ _DELETE_GROUP = "DELETE FROM replication_copygroup WHERE nodes = %s AND bodies =
 _TRIM_REPORTS = "DELETE FROM replication_bodyreport WHERE position < %s"
 
 # The SQL statements for `_Changes.queue`.
-# `HealingItem` is the repair queue, and an item's `kind` is its step. `is_requested` means that an
-# error (such as a failed read) or a job has asked for the step, and not the census itself.
+# `HealingItem` is the repair queue, and an item's `kind` is its step.
 # This condition matches an item only if it is still as the census has read it. An error may have
 # requested another step meanwhile, and that request must win.
-_UNCHANGED = "WHERE id = %s AND kind = %s AND is_requested = %s"
-_DELETE_ITEM = f"DELETE FROM replication_healingitem {_UNCHANGED}"  # noqa: S608
+_WHERE_ITEM_UNCHANGED = "WHERE id = %s AND kind = %s AND is_requested = %s"
+_DELETE_ITEM = f"DELETE FROM replication_healingitem {_WHERE_ITEM_UNCHANGED}"  # noqa: S608
 _UPDATE_ITEM = (
     "UPDATE replication_healingitem "  # noqa: S608
-    f"SET disk = %s, job = %s, live_copies = %s {_UNCHANGED}"
+    f"SET disk = %s, job = %s, live_copies = %s {_WHERE_ITEM_UNCHANGED}"
 )
 # Makes an item that has failed before due again.
-_RETRY_ITEM = (
+_RETRY_FAILED_ITEM = (
     "UPDATE replication_healingitem SET next_attempt_at = %s WHERE id = %s AND attempts > 0"
 )
 # Makes an item due that has never been tried, and that is delayed beyond a given time.
-_END_DELAY = (
+_END_ITEM_DELAY = (
     "UPDATE replication_healingitem SET next_attempt_at = %s "
     "WHERE id = %s AND attempts = 0 AND next_attempt_at > %s"
 )
+# Does nothing if an error has queued an item for the body meanwhile.
 _INSERT_ITEM = (
     "INSERT INTO replication_healingitem (sha256, size_bytes, kind, is_requested, disk, job, "
     "live_copies, next_attempt_at, created_at, damaged_files, attempts, last_error) "
     "VALUES (%s, %s, %s, %s, %s, %s, %s, %s, %s, %s, 0, '') ON CONFLICT (sha256) DO NOTHING"
 )
-# A drop first *marks* its file, so that no other node relies on the file. This statement removes
-# all marks of one body. The names of the body's files sort between the two parameters.
+# Removes the marks of all files of one body, whose names sort between the two parameters.
 UNMARK = "DELETE FROM replication_dropmark WHERE sha256 BETWEEN %s AND %s"
 # The next two statements close the record of a damaged body: as repaired, or as no longer needed.
-_OPEN_DAMAGE = "WHERE sha256 = %s AND repaired_at IS NULL"
-_CLOSE_DAMAGE_AS_REPAIRED = f"UPDATE replication_damagedbody SET repaired_at = %s {_OPEN_DAMAGE}"  # noqa: S608
-_CLOSE_DAMAGE_AS_UNNEEDED = f"UPDATE replication_damagedbody SET is_needed = FALSE {_OPEN_DAMAGE}"  # noqa: S608
+_WHERE_DAMAGE_OPEN = "WHERE sha256 = %s AND repaired_at IS NULL"
+_CLOSE_DAMAGE_AS_REPAIRED = (
+    f"UPDATE replication_damagedbody SET repaired_at = %s {_WHERE_DAMAGE_OPEN}"  # noqa: S608
+)
+_CLOSE_DAMAGE_AS_UNNEEDED = (
+    f"UPDATE replication_damagedbody SET is_needed = FALSE {_WHERE_DAMAGE_OPEN}"  # noqa: S608
+)
 
 
 class _ItemFields(NamedTuple):
@@ -251,7 +260,7 @@ class _Changes:
         is_wait_without_job = step is Step.WAIT and step_job == NO_JOB
         needs_item = step not in STEPS_WITHOUT_WORK and not is_wait_without_job
 
-        # Add the body to the progress of each job that has dealt with it and keeps no item for it.
+        # Record progress: a job is done with the body unless the next item belongs to that job.
         # For example, a refill is done with a body when its fetch has turned into "keep".
         involved_jobs = {for_job, old_item.job if old_item else NO_JOB}
         unfinished_job = step_job if needs_item else NO_JOB
@@ -260,8 +269,8 @@ class _Changes:
         if not old_item and not needs_item:
             return
 
-        # A step that works on one of this node's disks names the disk, because each disk has its
-        # own worker.
+        # Choose the item's disk and priority. Each disk has its own worker, so a step that works on
+        # one of this node's disks must name the disk.
         is_for_disk_worker = step.value in body_queue.DISK_KINDS
         disk = _disk_for(decision, step) if is_for_disk_worker else ""
         is_requested = step is decision.body.requested
@@ -272,8 +281,7 @@ class _Changes:
             # Known damage comes before everything else.
             priority = 0
 
-        # If an error has requested another step since the census read the body, that request stays:
-        # the update and the delete then match no row (`_UNCHANGED`), and the insert does nothing.
+        # Update the old item if the step stays the same. Otherwise replace or remove the item.
         if old_item and needs_item and old_item.kind == step:
             # The `disk` of a fetch names its source. The module `fetches` sets it when it takes up
             # the item, so the census must keep it.
@@ -284,56 +292,50 @@ class _Changes:
             self._delete_item(body, decision, step)
         if needs_item:
             due_at = self._now + timedelta(seconds=_delay_seconds(body, decision, step, step_job))
-            first_columns = body.sha256, body.size_bytes, step.value, is_requested
+            body_and_step = body.sha256, body.size_bytes, step.value, is_requested
             # Only a check inherits the list of damaged files.
             damaged_files = old_item.damaged_files if old_item and step is Step.CHECK else None
             self._sql_params[_INSERT_ITEM].append(
-                (*first_columns, disk, step_job, priority, due_at, self._now, damaged_files)
+                (*body_and_step, disk, step_job, priority, due_at, self._now, damaged_files)
             )
 
     def _choose_job(self, body: Body, decision: Decision, step: Step, for_job: int) -> int:
         """Return the ID of the job that a body's next step belongs to, or `NO_JOB`.
 
-        A step belongs to the first of these jobs that exists:
-
-        1. The open job for the step's kind of work:
-
-           - for a send, the `DRAIN` job of this leaving node;
-           - for a move, the `UNLOAD` job that empties the step's disk;
-           - for other steps, the `REFILL` job that restores the files of the step's failed disk.
-
-        2. `for_job`, unless the step is a send.
-        3. The job of the body's old item (`inherited_job`), with two exceptions:
-
-           - The job of a move passes to no other step, because the move may have been cancelled.
-           - A paused or ended job carries out no items, so it loses the fetches that cannot wait.
-
-        Three steps never join a job. They skip 1 and 2, and can only stay in the inherited job:
-
-        - a delete or a check, which stays only if the old item had the same step;
-        - a requested fetch of a body of which this node has no whole copy.
+        The job matters because a paused or ended job holds up its items. Normally a step goes to
+        the open job for its kind of work, or else to `for_job`, or else it stays in the job of the
+        body's old item.
         """
+        # The job of a move passes to no other step, because the move may have been cancelled.
         old_item = body.facts.item
-        inherited_job = old_item.job if old_item else NO_JOB
+        old_item_job = old_item.job if old_item else NO_JOB
         if old_item and old_item.kind == Step.MOVE and step is not Step.MOVE:
-            inherited_job = NO_JOB
+            old_item_job = NO_JOB
+
+        # A new delete or check belongs to no job. One that is queued already keeps its job.
         if step in (Step.DELETE, Step.CHECK):
-            return inherited_job if old_item and old_item.kind == step else NO_JOB
-        is_job_stopped = inherited_job != NO_JOB and inherited_job not in self._running_jobs
+            return old_item_job if old_item and old_item.kind == step else NO_JOB
+
+        # A fetch that cannot wait leaves a paused or ended job.
+        is_job_stopped = old_item_job != NO_JOB and old_item_job not in self._running_jobs
         if old_item and is_job_stopped and _must_leave_stopped_job(old_item, decision, step):
-            inherited_job = NO_JOB
-        # `place` says where this node has a whole copy.
+            old_item_job = NO_JOB
+
+        # A requested fetch joins no other job if this node has no whole copy (`Place.NOWHERE`).
         is_requested_fetch = step is Step.FETCH and decision.body.requested is Step.FETCH
         if is_requested_fetch and decision.body.place is Place.NOWHERE:
-            return inherited_job
+            return old_item_job
 
-        # `view.jobs` has the ID of each open job by its kind and its disk.
+        # Look for the open job for this kind of work. `view.jobs` has the IDs by kind and disk:
+        # - `DRAIN` sends the files of this leaving node to other nodes;
+        # - `UNLOAD` moves the files off a disk;
+        # - `REFILL` restores the files of a failed disk.
         if step is Step.SEND:
-            return self._view.jobs.get((JobKind.DRAIN, ""), inherited_job)
+            return self._view.jobs.get((JobKind.DRAIN, ""), old_item_job)
         job_kind = JobKind.UNLOAD if step is Step.MOVE else JobKind.REFILL
         disk_job = self._view.jobs.get((job_kind, _disk_for(decision, step)))
         # `NO_JOB` is 0, so this picks the first that is a job.
-        return disk_job or for_job or inherited_job
+        return disk_job or for_job or old_item_job
 
     @cached_property
     def _running_jobs(self) -> list[int]:
@@ -356,11 +358,10 @@ class _Changes:
             self._sql_params[_UPDATE_ITEM].append((*fields, *_unchanged_parameters(item)))
         is_damaged_and_unused = item.damaged_files and decision.body.use is Use.UNUSED
         if _has_new_files(body, decision) or is_damaged_and_unused:
-            self._sql_params[_RETRY_ITEM].append((self._now, item.id))
+            self._sql_params[_RETRY_FAILED_ITEM].append((self._now, item.id))
 
-        # The rest ends the long delay that `_delay_seconds` may have given to a fetch. There is no
-        # such delay for a fetch that has been taken up (it has a `disk`), nor for a *plain* body:
-        # a body of which no node has or is to get anything but one whole copy.
+        # The rest ends the long delay that `_delay_seconds` may have given to a fetch. That does
+        # not apply once the fetch has been taken up (it has a `disk`), nor to a plain body.
         if item.kind != Step.FETCH or item.disk or decision.wanted.is_plain:
             return
         # These are the two reasons for the delay; `_delay_seconds` explains them.
@@ -369,7 +370,7 @@ class _Changes:
         if has_lost_copy or not has_reason_to_wait:
             # Make the item due now, unless it is due within `HEAD_START_SECONDS` anyway.
             soon = self._now + timedelta(seconds=HEAD_START_SECONDS)
-            self._sql_params[_END_DELAY].append((self._now, item.id, soon))
+            self._sql_params[_END_ITEM_DELAY].append((self._now, item.id, soon))
 
     def _delete_item(self, body: Body, decision: Decision, step: Step) -> None:
         """Remove a body's queue item, because the body's next step has changed to `step`.
@@ -391,14 +392,14 @@ class _Changes:
     def save(self) -> None:
         """Write all collected changes in one transaction; do nothing if there are none."""
         for nodes in sorted(self._joining_sizes.keys() | self._leaving_sizes.keys()):
-            # The four totals of the joining bodies, minus those of the leaving bodies.
-            change = map(
+            # Each total of the group grows by the joining bodies, and shrinks by the leaving ones.
+            change_of_totals = map(
                 sub,
                 _group_totals(self._joining_sizes[nodes]),
                 _group_totals(self._leaving_sizes[nodes]),
                 strict=True,
             )
-            self._sql_params[_ADD_TO_GROUP].append((nodes, *change))
+            self._sql_params[_ADD_TO_GROUP].append((nodes, *change_of_totals))
             self._sql_params[_DELETE_GROUP].append((nodes,))
         if self._done_by_job or any(self._sql_params.values()):
             # `commit.run` calls the function in a database transaction.
@@ -425,12 +426,12 @@ class _Changes:
             )
             # `given_up` has the members that failed long ago. They read the reports if they return.
             has_readers = len(self._region.members) > 1 or self._view.plan.given_up
-            kept = REPORTED_CHANGES_MAX if has_readers else 0
-            database.execute(_TRIM_REPORTS, (position - kept,))
+            kept_changes = REPORTED_CHANGES_MAX if has_readers else 0
+            database.execute(_TRIM_REPORTS, (position - kept_changes,))
 
 
 def _unchanged_parameters(item: Item) -> tuple[int, str, bool]:
-    """Return the values with which the condition `_UNCHANGED` matches a queue item."""
+    """Return the values with which the condition `_WHERE_ITEM_UNCHANGED` matches a queue item."""
     return item.id, item.kind, item.is_requested
 
 
@@ -504,9 +505,8 @@ def _may_be_arriving(body: Body, decision: Decision) -> bool:
     """Return whether the write of a body may still be bringing the body's files."""
     state = decision.body
     if decision.wanted.is_plain or state.requested:
-        # A plain body (only single whole copies), or a body with a requested step, may be arriving
-        # if this node has no whole copy. `was_protected` rules out a body that has had its full
-        # redundancy at some time, or that is too old to be a new write.
+        # `was_protected` rules out a body that has had its full redundancy at some time, or that is
+        # too old to be a new write. `Place.NOWHERE` means that this node has no whole copy.
         return not state.was_protected and state.place is Place.NOWHERE
     # Any other body may be arriving if this is its first count, or if it came into its present
     # condition (`since_ms`) only seconds ago.
