@@ -143,7 +143,9 @@ class _BatchState:
     Attributes:
         gate: The checks for another region's events; None for a batch from a member.
         newer: For each event that has lost to a concurrent change, the change that has won.
-        logged: The dots of events from another region that this node's log has already.
+        logged: The dots of events from another region that this node's log has already. The set
+            grows during the batch, because a batch can have an event twice: a lane that has gone
+            back may send it both as a retry and from its place in the log.
         written: The dots of the events that `_write_in_bulk` has stored ahead of the others.
         may_be_elsewhere: The dots of events whose version may be stored here as a stand-in.
         has_savepoints: Whether this is the second attempt, after an event has failed.
@@ -157,7 +159,7 @@ class _BatchState:
         self.sender = sender
         self.is_member = sender.is_member()
         self.newer: dict[Dot, ConcurrentWinner] = {}
-        self.logged: frozenset[Dot] = frozenset()
+        self.logged: set[Dot] = set()
         self.written: frozenset[Dot] = frozenset()
         self.may_be_elsewhere: frozenset[Dot] = frozenset()
         self.has_savepoints = False
@@ -445,7 +447,7 @@ def _apply_all(
     observe_clocks(events)
     state.has_savepoints = has_savepoints
     if not state.is_member:
-        state.logged = event_log.logged_dots((event.actor, event.seq) for event in events)
+        state.logged.update(event_log.logged_dots((event.actor, event.seq) for event in events))
         state.may_be_elsewhere = stand_ins.candidate_dots(events, state.places)
     if len(events) > 1 and not has_savepoints:
         state.written = _write_in_bulk(events, ranges, state)
@@ -604,6 +606,7 @@ def _apply_event(event: ReplicationEvent, state: _BatchState) -> tuple[str, int 
     if code == "applied" and event.bucket_incarnation in state.places.notifying:
         event = notification_hooks.attach(event, state.places.notifying[event.bucket_incarnation])
     event_log.append(event.forwarded(state.sender.node_id), shard=shard, position=position)
+    state.logged.add((event.actor, event.seq))
     return code, shard
 
 

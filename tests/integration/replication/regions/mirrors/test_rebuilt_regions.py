@@ -1,6 +1,7 @@
 """A region that is built again under its name gets everything back, and harms nothing."""
 
 import json
+from dataclasses import replace
 from itertools import count
 
 import pytest
@@ -94,6 +95,28 @@ def test_each_region_in_turn_is_rebuilt_and_gets_everything_back(regions, networ
         assert set(rebuilt.buckets_of(survivor.region)["copied"]) > set(BUCKETS)
         assert "catching up" not in findings(rebuilt) + findings(survivor)
         work(survivor)
+
+
+def test_region_is_refilled_by_batches_that_have_each_change_twice(regions, rebuild, monkeypatch):
+    """A lane that has gone back sends a change both as a retry and from its place in the log."""
+    us, eu = regions
+    create_buckets(us)
+    write_objects(us, "first")
+    mirror(us, eu)
+    apply_batch, failures = applier.apply_batch, []
+
+    def apply_each_change_twice(batch, sender, **options):
+        results = apply_batch(replace(batch, events=(*batch.events,) * 2), sender, **options)
+        failures.extend(result.reason for result in results if result.code == "parked")
+        return results[: len(batch.events)]
+
+    monkeypatch.setattr(applier, "apply_batch", apply_each_change_twice)
+    refill(us, eu := rebuild(EU))
+    write_objects(us, "second")
+    work(us, eu)
+
+    assert failures == []
+    assert contents(eu) == contents(us)
 
 
 def test_rebuilt_standby_gets_what_a_rule_outside_the_mirror_selects(regions, rebuild):
