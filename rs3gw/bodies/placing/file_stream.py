@@ -248,10 +248,9 @@ class FileStream:
             database.release_connections()
             began_at = clock.monotonic()
             # 1. Wait until the patience of one of the nodes is used up.
-            least_patience = min(share.patience_seconds for share in blocking)
+            least_patience = max(0.0, min(share.patience_seconds for share in blocking))
             has_answer = _wait_for_any(blocking, min(least_patience, full_timeout))
-            # 2. If the write needs the nodes, wait for the rest of the full timeout. A negative
-            # patience makes this wait longer than the full timeout.
+            # 2. If the write needs the nodes, wait for the rest of the full timeout.
             if not has_answer and not self._can_do_without(blocking):
                 has_answer = _wait_for_any(blocking, full_timeout - least_patience)
             # 3. Without an answer, drop the nodes.

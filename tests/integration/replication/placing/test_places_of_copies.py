@@ -7,12 +7,12 @@ from dataclasses import replace
 
 import pytest
 
-from cluster import round_trips
+from cluster import round_trips, transport
 from cluster.core.placement import Member
 from replication.log.writes import new_bodies
 from rs3gw.bodies.core.node_room import Room
 from rs3gw.bodies.errors import TooFewHolders
-from rs3gw.bodies.placing import async_writes, placer
+from rs3gw.bodies.placing import async_writes, file_stream, placer
 from rs3gw.common import clock
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import RegionFull
@@ -52,6 +52,24 @@ def test_later_writes_do_not_wait_for_a_hung_member(members, short_waits):
     members.hung = {"first"}
     assert [members.write(QUORUM) for _ in range(3)] == [{"second", "third"}] * 3
     assert members.asked["first"] == 1
+
+
+def test_members_that_were_slow_before_get_no_more_than_the_timeout(
+    members, short_waits, monkeypatch
+):
+    # A member that is the last to answer for many segments has a patience far below zero.
+    monkeypatch.setattr(file_stream, "OVERDUE_SECONDS", -600.0)
+    ended_requests = []
+
+    def hang(name, *_, **__):
+        members.wake.wait(20)
+        ended_requests.append(name)
+        raise transport.PeerUnreachable
+
+    members.request = hang
+    with pytest.raises(TooFewHolders):
+        members.write(QUORUM)
+    assert ended_requests == []
 
 
 def test_stand_in_comes_from_a_zone_without_a_copy(members):
