@@ -21,8 +21,8 @@ facts, the command maps to a function that takes the facts and returns the outco
 
 from collections.abc import Callable, Iterator
 
+from rs3gw.command_line.for_people import cell
 from rs3gw.command_line.outcomes.outcome import Facts, Outcome, Outcomes
-from rs3gw.command_line.printing import format_cell
 from rs3gw.common.units import format_exact_rate
 
 # Next steps that several outcomes share.
@@ -103,12 +103,12 @@ def _rule_warnings(rule: Facts) -> Iterator[str]:
 def _paused_region(facts: Facts) -> Outcome:
     """Return the outcome of `regions pause`, with the details of a pause that has an end time."""
     # `until` is the command's option for the end time. `pause` is the stored pause, with its
-    # author, start, end and reason. `format_cell` turns a value into one printable line.
+    # author, start, end and reason. `cell` describes these in one line.
     has_end_time = bool(facts["until"])
     return Outcome(
         "Replication to {name} is paused, and its changes wait.",
         "to send them, run `rs3gw regions resume {name}`.",
-        details=[format_cell(facts["pause"])] if has_end_time else [],
+        details=[cell("pause", facts["pause"])] if has_end_time else [],
     )
 
 

@@ -143,6 +143,13 @@ def test_commands_and_tokens_are_never_broken(copied):
     assert terminal.wrap(f"Take this: {copied}") == f"Take this:\n{copied}"
 
 
+def test_pause_with_an_end_is_described_in_words():
+    pause = {"author": "olga", "since": None, "until": "2027-01-08T18:00:00+00:00", "reason": ""}
+    facts = {"name": "west", "until": "18:00", "pause": pause}
+    text = " ".join(OUTCOMES["regions pause"](facts).lines(facts))
+    assert "author olga" in text and "until 2027-01-08 18:00 UTC" in text
+
+
 def test_column_that_does_not_fit_goes_below_its_row():
     rows = [("a", "x " * 60, "", "ok"), ("b", "", "", "bad")]
     assert list(terminal.table(("NAME", "PROBLEM", "EMPTY", "STATE"), rows)) == [
