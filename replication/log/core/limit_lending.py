@@ -111,13 +111,14 @@ def lend(lender: str, demands: Mapping[str, Demand], nodes: int) -> dict[str, fl
         return {}
     # The borrowers, each with the amount by which its need exceeds its own part. A busy node whose
     # need fits into its part lacks 0, and so only shares in what remains after all needs are met.
+    # Such a node can both lend and borrow.
     borrowers = {
         node: max(0.0, demand.need - part)
         for node, demand in demands.items()
         if demand.need > part or demand.used >= BUSY * part
     }
-    # Every lender computes this same division from the reported demands. So the proportions that
-    # the lenders give to a borrower add up to the borrower's amount.
+    # Every lender computes the same division of the pool, and lends its own share of each amount. A
+    # lender that has put in a third of the pool lends a third of what each borrower gets.
     pool = sum(spare.values())
     return {
         node: amount * spare[lender] / pool

@@ -50,8 +50,9 @@ _failures: OrderedDict[tuple[str, str], None] = process_state.resettable(Ordered
 def prove(client: PeerClient, bodies: Sequence[Body], must_end: Callable[[], bool]) -> set[str]:
     """Send a region the proofs of some bodies, and return the hashes of the bodies that it accepts.
 
-    The caller sends the bytes of the other bodies. A sender works in *turns* of limited length, but
-    a proof cannot be resumed. So a request is always finished, even if that outlasts the turn.
+    The caller sends the bytes of the other bodies. Replication gives the caller a limited time, its
+    *turn*, and continues unfinished work in a later turn. But a proof cannot be resumed, so a
+    request is always finished, even if that outlasts the turn.
 
     A failed proof is remembered and not tried again. Otherwise each turn might be spent on the same
     failing proof, and the body's bytes would never be sent. If the region refuses a request, all

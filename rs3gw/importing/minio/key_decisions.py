@@ -8,13 +8,14 @@ So each doubtful key or public bucket has a `Record` with the reason, in `key_re
 combines these records with the present state of the keys and buckets into a list, the *review*. Two
 kinds of items in it wait for a decision:
 
-- `TO_REVIEW`: in force, but perhaps should not be. Release 0.5.0 imported doubtful keys enabled.
-- `HELD`: disabled, but perhaps need not be. Release 0.6.0 imports doubtful keys disabled, which is
-  called "arriving off".
+- `HELD`: disabled, but perhaps need not be. A takeover imports doubtful keys disabled, which their
+  records note as `has_arrived_off`.
+- `TO_REVIEW`: in force, but perhaps should not be. These items come from a takeover by release
+  0.5.0, which imported doubtful keys enabled.
 
 The REST API and the web interface offer three decisions: `turn_off`, `turn_on` and `keep`. Each
 applies to all items in the states concerned, records its `author` as the person who has decided,
-and returns the new review. The constant `AUTHOR` is the author of the takeover's own writes.
+and returns the new review.
 """
 
 from dataclasses import dataclass, replace
@@ -37,8 +38,8 @@ class State(StrEnum):
     # The key or the bucket's public policy is in force, although MinIO may have refused such
     # requests. Nobody has decided about the item yet.
     TO_REVIEW = "to_review"
-    # The key arrived turned off, although MinIO may have admitted it. Nobody has decided about the
-    # key yet.
+    # The key was imported disabled, although MinIO may have admitted it. Nobody has decided about
+    # the key yet.
     HELD = "held"
     ON = "on"
     OFF = "off"
@@ -119,7 +120,7 @@ def _key_item(key: AccessKey, record: Record) -> ReviewedItem:
     might_have_been_admitted = not record.is_certain
     if key.is_enabled:
         # An enabled key needs a review unless a person has decided about it. Enabling a key that
-        # arrived off counts as such a decision.
+        # was imported disabled counts as such a decision.
         state = State.ON if is_decided or record.has_arrived_off else State.TO_REVIEW
     elif record.has_arrived_off and might_have_been_admitted and not is_decided:
         # The key is disabled on a mere suspicion, unless a person has changed it since.
@@ -145,6 +146,7 @@ def _was_changed_by_person(key: AccessKey) -> bool:
     A key that a person has turned on and then off again is revoked, and must not count as held.
     """
     last_write = access_keys.KEYS.last_write(key.access_key_id)
+    # `AUTHOR` is the name under which the takeover makes its own writes.
     return last_write is not None and last_write.author != AUTHOR
 
 
@@ -205,7 +207,7 @@ def turn_on(*, author: str) -> KeyReview:
 
 
 def keep(*, author: str) -> KeyReview:
-    """Record that all undecided keys and buckets stay as they are, which ends the warnings.
+    """Record that all undecided keys and buckets stay as they are, and so need no review.
 
     If the review is incomplete (`KeyReview.unknown`), this also records that the author accepts the
     risk that further keys or buckets are affected.
@@ -223,7 +225,7 @@ def keep(*, author: str) -> KeyReview:
 
 
 def _items_in(*states: State) -> list[ReviewedItem]:
-    """Return the items of the current review that are in one of these states."""
+    """Return the items of the current review that are in one of `states`."""
     return [item for item in current().items if item.state in states]
 
 

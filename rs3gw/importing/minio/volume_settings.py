@@ -74,9 +74,9 @@ class StoredSettings:
     def iam(self) -> Iam:
         """Return MinIO's users, groups, policies and keys (IAM).
 
-        The records are the files in `config/iam`. The rest of `config` is searched too, for files
-        that rs3gw does not know. Such a file might limit access, so the result then includes a
-        restriction: a reason to import some access keys disabled.
+        These are read from the files in `config/iam`. The result also reports each file below
+        `config` that rs3gw does not know. Such a file might have limited access in MinIO, so the
+        access keys that it may concern are imported disabled.
         """
         format_path = f"{_IAM}/format.json"
         with _reading(format_path):
