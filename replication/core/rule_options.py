@@ -66,13 +66,11 @@ class Option:
     Attributes:
         default: The value in a rule that does not set the option. Its type is the option's type:
             `bool`, `int`, `str`, a `StrEnum`, a tuple of JSON objects, or a `ReplicationFilter`.
-        meaning: What the option does, for users. The manual, REST, the admin and `--help` show it.
+        meaning: What the option does, for users. It is the default help text.
         group: The section of the admin's form that shows the option.
         since: The release that added the option, such as "0.6.0"; "" for the options of 0.5.0.
-            Every new option must set `since`, so that nodes can be upgraded one by one. The
-            option's column then gets a default in the database. And while a rule does not use the
-            option, the rule's ETag (a hash of its options, to detect concurrent edits) is the same
-            as before the upgrade.
+            Every new option must set `since`, so that nodes that do not know the option keep
+            working during a rolling upgrade.
         minimum: The smallest number that is accepted. A `minimum` above 0 needs a `maximum`.
         maximum: The largest number that is accepted; None if only the column limits the number.
         needs_64_bits: Whether the number may be larger than 2**31 - 1.
@@ -80,13 +78,12 @@ class Option:
         commands: The commands that offer the option.
         label: What messages and the admin call the option; None for its name with spaces.
         choice_labels: What the admin calls each choice; None for its capitalized value.
-        api_help: Replaces `meaning` in REST and in the admin.
-        form_label: Replaces `label` in the admin's form.
-        form_help: Replaces `meaning` and `api_help` in the admin's form.
-        flag_help: Replaces `meaning` in `rs3gw rules create --help`.
+        api_help: The help text in REST, in the model and in the admin; None for `meaning`.
+        form_label: The label in the admin's form; None for `label`.
+        form_help: The help text in the admin's form; None for the same text as in REST.
+        flag_help: The help text in `rs3gw rules create --help`; None for `meaning`.
 
-    In `api_help`, `form_help` and `flag_help`, None means "do not replace", and "" means "show no
-    help text in that place".
+    A help text of "" shows no help in that place.
     """
 
     default: Any
@@ -119,7 +116,7 @@ class Option:
 
     @property
     def help_text(self) -> str:
-        """Return the description of the option in REST and in the model."""
+        """Return the option's help text for REST, the model and the admin."""
         return self.meaning if self.api_help is None else self.api_help
 
     def to_json(self, value: Any) -> Any:
@@ -215,6 +212,7 @@ class RuleOptions:
         label="deletes of versions",
         form_label="Copy deletes of versions",
     )
+    # Whether changes to the tags and locks of replicas are copied to the destination too.
     replica_changes: bool = option(
         default=True,
         meaning="Tags and locks set here on objects of other regions go there.",
@@ -253,6 +251,7 @@ class RuleOptions:
         form_label="Storage class of the copies",
         form_help="Leave it empty to keep the class of each object.",
     )
+    # A step looks like {"kind": "recompress", "encoding": "zstd"}.
     transforms: tuple[Mapping[str, Any], ...] = option(
         default=(),
         meaning="Steps that change the keys, headers or bytes of the copies, in this order.",
@@ -298,6 +297,7 @@ class RuleOptions:
         api_help="Bytes per second; 0 for no limit of its own.",
         form_help="Such as 10 MB/s or 100 Mbit/s. Counts what is sent, after compression.",
     )
+    # An item: {"days": ["mon"], "from": "22:00", "to": "06:00", "bytes_per_second": 1048576}.
     schedule: tuple[Mapping[str, Any], ...] = option(
         default=(),
         meaning="Other bandwidth limits for certain days and hours.",
@@ -305,7 +305,8 @@ class RuleOptions:
         commands=Commands.SHOW,
         api_help="",
     )
-    # "A new limit" means a limit set with 0.6.0 or later; see `is_limit_per_node`.
+    # With a limit of 10 MB/s, True lets each node send 10 MB/s, and False lets all nodes together
+    # send 10 MB/s. The text says "a new limit" because limits set with 0.5.0 stay per node.
     limit_per_node: bool = option(
         default=False,
         meaning="Each node may send as much as the limit. The nodes share a new limit otherwise.",
@@ -335,7 +336,7 @@ class RuleOptions:
         label="RPO target",
         form_help="How long a change may wait, such as 15 min; 0 for no target.",
     )
-    # "That region" is the destination region.
+    # Whether the destination region's clients can read objects that are still waiting to be copied.
     read_through: bool = option(
         default=False,
         meaning="Clients of that region can read objects that have not arrived there yet.",
@@ -354,9 +355,10 @@ LATER_OPTIONS = frozenset(name for name, declared in OPTIONS.items() if declared
 
 
 def options_from_json(stored: Mapping[str, Any]) -> dict[str, Any]:
-    """Convert the options in a register, a row or a file from JSON to the types of `RuleOptions`.
+    """Convert options from JSON values to the Python types of the fields of `RuleOptions`.
 
-    Keys that are not options are ignored, and missing options are left out of the result.
+    `stored` comes from a register, a database row or the configuration file. Keys that are not
+    options are ignored. Missing options stay missing; `stored_options` is what fills in defaults.
     """
     return {
         name: declared.from_json(stored[name])
@@ -366,7 +368,7 @@ def options_from_json(stored: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def stored_options(register: Mapping[str, Any]) -> dict[str, Any]:
-    """Return all options of a rule's register as JSON, with defaults for those that it lacks.
+    """Return the options in a rule's register as JSON, with defaults for missing options.
 
     A register lacks the options that were unknown to the release that wrote it.
     """
@@ -374,7 +376,7 @@ def stored_options(register: Mapping[str, Any]) -> dict[str, Any]:
         name: register[name] if name in register else declared.to_json(declared.default)
         for name, declared in OPTIONS.items()
     }
-    # This option does not simply take its default if it is missing; see `is_limit_per_node`.
+    # A rule of 0.5.0 lacks this option, and the default would change what its limit means.
     options["limit_per_node"] = is_limit_per_node(register)
     return options
 

@@ -1,9 +1,9 @@
 """Encodes and decodes the records of the database's journal, and chains them for a recovery.
 
-A node with too few other nodes to protect its database backs the database up to the disks that
-store its objects. The journal is an append-only log, on the same disks, of the rows that have
-changed since that backup. The writer calls `seal` and `padded`. A recovery calls `scan` to find the
-intact records, `Chains` to order them, and `unseal` to read them.
+If a region has too few nodes to protect a node's database, the node backs the database up to the
+disks that store its objects. The journal is an append-only log, on the same disks, of the rows that
+have changed since that backup. The writer calls `seal` and `padded`. A recovery calls `scan` to
+find the intact records, `Chains` to order them, and `unseal` to read them.
 
 Each change of a row has a *position*, a sequence number that only grows. A *record* has the rows
 that changed between two positions. It is usable only after a record or a backup that ends exactly
@@ -55,7 +55,7 @@ Changes = dict[str, TableChanges]
 
 @dataclass(frozen=True, slots=True)
 class Span:
-    """The positions that a record covers: those above `after`, up to and including `last`.
+    """The range of positions that a record covers: above `after`, up to and including `last`.
 
     Attributes:
         written_ms: When the record was written, in Unix milliseconds.
@@ -129,7 +129,7 @@ def unseal(record: Record, stored: bytes, key: bytes) -> Changes:
 
 
 def scan(file: str, data: bytes) -> tuple[list[Record], bool]:
-    """Return the intact records in a file's `data`, and whether damage precedes any of them.
+    """Return the intact records in a file's `data`, and whether damage precedes any record.
 
     `file` only labels the records; nothing is read from it.
 

@@ -4,12 +4,15 @@ rs3gw can be started in place of a MinIO server, with the same drives and the sa
 must then arrive at the same root user, password and settings as MinIO did. But MinIO takes a value
 from several places:
 
-- the variable itself, such as `MINIO_ROOT_USER`, or its older name, such as `MINIO_ACCESS_KEY`;
+- the variable itself, such as `MINIO_ROOT_USER`, or its deprecated name, `MINIO_ACCESS_KEY`;
 - a *secret file*, which contains just that value, and whose path is in `MINIO_ROOT_USER_FILE`;
 - the *file of variables*, which has `NAME=value` lines, and is named by `MINIO_CONFIG_ENV_FILE`.
 
-The code that starts or sets up such a node calls `resolve`, which merges the older names and the
-file of variables into `os.environ`. Secret files are read later, by `minio_drives.variable`.
+Under the current names, the file of variables wins over a secret file, and a secret file wins over
+the variable itself.
+
+The code that starts or sets up such a node calls `resolve`, which merges the deprecated names and
+the file of variables into `os.environ`. Secret files are read later, by `minio_drives.variable`.
 """
 
 import os
@@ -20,29 +23,35 @@ from rs3gw.common.errors import SettingError
 from rs3gw.common.text_files import decode_text
 
 CONFIG_FILE = "MINIO_CONFIG_ENV_FILE"
-# The next two constants name variables of rs3gw's own. The module `key_review` reads them to find
-# imported access keys that work here but did not work in MinIO. They are kept in the environment so
-# that they survive when the process replaces itself with `exec`.
+
+# The next two constants name variables that rs3gw sets for its module `key_review`, which looks for
+# imported access keys that MinIO would have refused. Environment variables survive an `exec`.
 #
-# `rs3gw server` sets this variable to say that the process has all of MinIO's variables. A node
-# that was made by `rs3gw setup` has only the variables which that command has copied.
+# Set by `rs3gw server`, which runs with MinIO's whole environment. Without this mark, `key_review`
+# warns that it may not have seen all of MinIO's variables.
 ARE_COMPLETE = "_RS3GW_HAS_MINIO_VARIABLES"
-# If the file of variables overrides the root user or password, this variable keeps the root user
-# from before the override. MinIO accepted only the file's values.
+# Set by `resolve` to the root user that the file of variables overrides. Suppose that the
+# environment says "minioadmin" and the file says "alice". MinIO accepted only "alice", but rs3gw
+# 0.5.0 may have imported an access key "minioadmin". `key_review` finds that key by this variable.
 REPLACED_ROOT_USER = "_RS3GW_REPLACED_MINIO_ROOT_USER"
-# MinIO's container image sets these defaults. MinIO ignores a default whose file does not exist.
-_DEFAULTS_OF_IMAGE = {
+
+# MinIO's container image presets these variables to these names of secret files. MinIO ignores such
+# a default if the file does not exist.
+_DEFAULT_SECRET_FILES = {
     "MINIO_ACCESS_KEY_FILE": "access_key",
     "MINIO_SECRET_KEY_FILE": "secret_key",
     "MINIO_ROOT_USER_FILE": "access_key",
     "MINIO_ROOT_PASSWORD_FILE": "secret_key",
     "MINIO_KMS_SECRET_KEY_FILE": "kms_master_key",
 }
-# The former names of the root user's variables, each with its current name.
-_OLDER_NAMES = {"MINIO_ACCESS_KEY": "MINIO_ROOT_USER", "MINIO_SECRET_KEY": "MINIO_ROOT_PASSWORD"}
+# The variables for the root user and password have two names each.
+_CURRENT_NAME_BY_DEPRECATED = {
+    "MINIO_ACCESS_KEY": "MINIO_ROOT_USER",
+    "MINIO_SECRET_KEY": "MINIO_ROOT_PASSWORD",
+}
 # MinIO evaluates these variables before it reads `MINIO_CONFIG_ENV_FILE`, so they have no effect in
 # that file.
-_USED_BEFORE_FILE = frozenset(
+_IGNORED_IN_VARIABLES_FILE = frozenset(
     {
         "MINIO_ACCESS_KEY_FILE",
         "MINIO_SECRET_KEY_FILE",
@@ -60,31 +69,33 @@ def current() -> dict[str, str]:
 
 
 def resolve() -> None:
-    """Apply MinIO's file of variables and its older variable names to `os.environ`.
+    """Apply MinIO's file of variables and its deprecated variable names to `os.environ`.
 
     MinIO does the same when it starts. A second call changes nothing.
 
     Raises:
         SettingError: The file of variables exists, but it cannot be read.
     """
-    _drop_defaults_without_file()
-    # Rename `MINIO_ACCESS_KEY_FILE` to `MINIO_ROOT_USER_FILE`, and likewise for the password.
-    for older, newer in _OLDER_NAMES.items():
-        if secret_file := os.environ.pop(f"{older}_FILE", ""):
-            os.environ.setdefault(f"{newer}_FILE", secret_file)
+    _unset_absent_default_secret_files()
+    # Secret files: rename `MINIO_ACCESS_KEY_FILE` to `MINIO_ROOT_USER_FILE`, and likewise for the
+    # password.
+    for deprecated_name, current_name in _CURRENT_NAME_BY_DEPRECATED.items():
+        if secret_file := os.environ.pop(f"{deprecated_name}_FILE", ""):
+            os.environ.setdefault(f"{current_name}_FILE", secret_file)
     # Apply the file of variables. `MINIO_CONFIG_ENV_FILE` is unset so that the file is read only
     # once, because the process may later lose the right to read the file.
     if variables_file := os.environ.pop(CONFIG_FILE, ""):
-        _apply(_read_file(variables_file))
-    # Copy the values from the former names last, because the file may use those names too.
-    for older, newer in _OLDER_NAMES.items():
-        if os.environ.get(older) and not os.environ.get(newer):
-            os.environ[newer] = os.environ[older]
+        _apply_variables_file(_read_variables_file(variables_file))
+    # Plain values: copy `MINIO_ACCESS_KEY` to `MINIO_ROOT_USER`, and likewise for the password.
+    # This comes last, because the file of variables may use the deprecated names too.
+    for deprecated_name, current_name in _CURRENT_NAME_BY_DEPRECATED.items():
+        if os.environ.get(deprecated_name) and not os.environ.get(current_name):
+            os.environ[current_name] = os.environ[deprecated_name]
 
 
-def _drop_defaults_without_file() -> None:
-    """Unset each variable that has the image's default, if the file that it names is absent."""
-    for name, default_file in _DEFAULTS_OF_IMAGE.items():
+def _unset_absent_default_secret_files() -> None:
+    """Unset each `*_FILE` variable that names a default secret file which does not exist."""
+    for name, default_file in _DEFAULT_SECRET_FILES.items():
         if os.environ.get(name) != default_file:
             continue
         # The file may be in the working directory, or in the container's folder of secrets.
@@ -93,28 +104,30 @@ def _drop_defaults_without_file() -> None:
             del os.environ[name]
 
 
-def _apply(values: dict[str, str]) -> None:
+def _apply_variables_file(values: dict[str, str]) -> None:
     """Copy the `MINIO_*` entries of the file of variables into `os.environ`.
 
     As in MinIO, the file's values replace the values from the environment and from secret files.
-    If the file sets a root user or password, `REPLACED_ROOT_USER` is set first.
+    If the file sets a root user or password, the previous user is saved in `REPLACED_ROOT_USER`.
     """
-    sets_root_key = any(
-        name in values for name in (*minio_drives.ROOT_KEY_VARIABLES, *_OLDER_NAMES)
+    # `ROOT_KEY_VARIABLES` are `MINIO_ROOT_USER` and `MINIO_ROOT_PASSWORD`.
+    sets_root_credentials = any(
+        name in values for name in (*minio_drives.ROOT_KEY_VARIABLES, *_CURRENT_NAME_BY_DEPRECATED)
     )
-    if sets_root_key:
+    if sets_root_credentials:
         # `variable` reads the secret file if there is one, and else the variable itself.
         user = minio_drives.variable("MINIO_ROOT_USER") or os.environ.get("MINIO_ACCESS_KEY", "")
         os.environ[REPLACED_ROOT_USER] = user
     for name, value in values.items():
-        if name.startswith("MINIO_") and name not in _USED_BEFORE_FILE:
+        if name.startswith("MINIO_") and name not in _IGNORED_IN_VARIABLES_FILE:
             os.environ[name] = value
             if name in (*minio_drives.ROOT_KEY_VARIABLES, minio_drives.MASTER_KEY_VARIABLE):
-                # Otherwise the secret file would win over this value.
+                # The root user, its password and the encryption key can have secret files. Unset
+                # the secret file, or `minio_drives.variable` would prefer it to this value.
                 os.environ.pop(f"{name}_FILE", None)
 
 
-def _read_file(path: str) -> dict[str, str]:
+def _read_variables_file(path: str) -> dict[str, str]:
     """Read and parse the file of variables; return {} if it is absent.
 
     Raises:

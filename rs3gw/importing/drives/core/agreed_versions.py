@@ -1,15 +1,20 @@
 """Decides which versions of an object exist, when MinIO's drives are missing or disagree.
 
-The import from MinIO's drives calls `agree` for each key (object name) that it reads there.
+MinIO spreads each object over an erasure set of drives, one shard on each. Each drive keeps its own
+list of the versions of a key (an object's name) in a file `xl.meta`, with one `Record` per version.
+These lists can differ, so the import from MinIO's drives calls `agree` for each key.
 
-MinIO spreads each object over an "erasure set" of drives, one shard on each, and any `data_shards`
-of the shards give the object. Each drive keeps its own list of the key's versions, in its file
-`xl.meta`, with one `Record` for each version. These lists can differ. A drive's "place" is its
-position in the set. A "healing" drive is a replacement that MinIO had not finished filling.
+`agree` counts the drives that have each version. Suppose that a set has 6 drives, and that any 4
+shards give the object. The read quorum is then 4, and a version is one of three things:
 
-As in MinIO, an object exists if at least `data_shards` drives have it, and a delete marker exists
-if at least half of the drives have it. A version on fewer drives is "doubtful" if unreadable or
-healing drives can explain the shortage. Otherwise it is a "leftover" of a delete or a failed write.
+- Readable: at least 4 drives have the version.
+- Doubtful: fewer drives have it, but unreadable or healing drives can explain the shortage. For
+  example, 3 drives have it and 1 is unreadable. A healing drive is a replacement that MinIO had not
+  finished filling.
+- A leftover of a delete or a failed write: for example, 2 drives have it and 4 sound drives do not.
+
+Two smaller functions also count drives: `is_unknown` for a key that seems to be absent, and
+`is_bucket` for a bucket's folder. A drive's "place" is its index in the erasure set.
 """
 
 from collections import defaultdict
@@ -34,9 +39,12 @@ class Held(NamedTuple):
     def is_on_write_quorum(self, drives: int, missing: int) -> bool:
         """Return whether the version may be on as many drives as MinIO needs to accept a write.
 
+        A readable version can be on fewer drives than that. An import by release 0.5.0 could
+        mistake such a version for deleted, so the caller asks this to find skipped versions.
+
         Args:
             drives: The number of drives in the erasure set.
-            missing: The number of missing drives, each of which is assumed to have the version.
+            missing: How many of the set's drives are absent. Each is assumed to have the version.
         """
         _, write_quorum = _quorums(self.version, drives)
         return len(self.records) + missing >= write_quorum
@@ -50,7 +58,7 @@ class Agreement:
         versions: The versions that are on enough drives to be read, the oldest first.
         doubtful: The versions that are on too few drives to be read, but may not have been deleted:
             unreadable drives may have them, or drives that were replaced may have had them.
-            The scan of the drives reports these versions as damaged.
+            They are listed newest first. The scan of the drives reports them as damaged.
         has_leftovers: Whether some drives have a version that was deleted, or never completed.
     """
 
@@ -62,6 +70,11 @@ class Agreement:
 def agree(copies: Sequence[Copy], healing: Collection[int] = ()) -> Agreement:
     """Return the versions of a key that enough drives of an erasure set have.
 
+    Drives are counted per write (one upload or delete marker), which is identified by its version
+    id and its time. The id alone is not enough: without versioning, every write has the id `null`,
+    and a drive that missed an overwrite still has the write before it. For each id, the newest
+    write that is readable or doubtful wins.
+
     Args:
         copies: The key's records on each drive, in the order of the set.
         healing: The places of the drives that MinIO had not finished filling.
@@ -69,17 +82,16 @@ def agree(copies: Sequence[Copy], healing: Collection[int] = ()) -> Agreement:
     Raises:
         BadFormat: A version cannot be decoded.
     """
-    by_write = _group_by_write(copies)
+    record_groups_by_write = _group_by_write(copies)
     agreement = Agreement()
-    unreadable = sum(copy is None for copy in copies)
+    unreadable_count = sum(copy is None for copy in copies)
     decided_ids = set()
-    writes = sorted(by_write, key=_time_of)
-    # Take the newest write first. In a bucket without versioning every write has the version id
-    # `null`. So once a write is found readable or doubtful, older writes with its id are skipped.
-    for version_id, modified_ns in reversed(writes):
+    writes_oldest_first = sorted(record_groups_by_write, key=_time_of)
+    for version_id, modified_ns in reversed(writes_oldest_first):
         if version_id in decided_ids:
             continue
-        groups = by_write[version_id, modified_ns]
+        # Each group has the records of drives with identical metadata, by place.
+        groups = record_groups_by_write[version_id, modified_ns]
         # Every drive that has this write counts, even if its metadata differs from the others'.
         holders = {place: record for group in groups for place, record in group.items()}
         # The metadata on which most drives agree is used.
@@ -87,18 +99,19 @@ def agree(copies: Sequence[Copy], healing: Collection[int] = ()) -> Agreement:
         version = xl_meta.parse_version(next(iter(largest_group.values())))
         read_quorum, write_quorum = _quorums(version, len(copies))
         if version.is_deleted:
-            # `is_deleted` does not mean a delete marker, which is judged below like any version.
-            # This version itself was deleted, and MinIO keeps its record only until a replica or
-            # the data in a remote tier is deleted too. It is neither returned nor counted as a
-            # leftover, and an older write with the same id is still considered.
+            # Not a delete marker, but a deleted version whose record MinIO keeps until it has also
+            # deleted the remote copies. Treat the write as if no drive had it.
             continue
-        # The number of readable healing drives that lack this version. The drives that they replace
-        # may have had it.
-        unhealed = sum(place not in holders and copies[place] is not None for place in healing)
-        # In the best case the unreadable drives have the version too. Unhealed drives cannot help
-        # to read the version, but their predecessors may have helped to acknowledge its write.
-        might_be_readable = len(holders) + unreadable >= read_quorum
-        might_have_been_acknowledged = len(holders) + unreadable + unhealed >= write_quorum
+        # Count the healing drives that can be read but lack this version.
+        unhealed_count = sum(
+            place not in holders and copies[place] is not None for place in healing
+        )
+        # In the best case, the unreadable drives have the version too, and the drives that the
+        # unhealed ones replaced had it when MinIO acknowledged the write.
+        might_be_readable = len(holders) + unreadable_count >= read_quorum
+        might_have_been_acknowledged = (
+            len(holders) + unreadable_count + unhealed_count >= write_quorum
+        )
         if len(holders) >= read_quorum:
             agreement.versions.append(Held(version, holders))
         elif might_be_readable or might_have_been_acknowledged:
@@ -119,22 +132,25 @@ def _time_of(write: tuple[str, int]) -> int:
 
 
 def _group_by_write(copies: Sequence[Copy]) -> dict[tuple[str, int], list[dict[int, Record]]]:
-    """Group the drives' records by the write that made them, named by version id and time.
+    """Group the drives' records first by write, and then by their metadata.
 
-    Each write maps to a list of groups. A group has the records whose `header`, MinIO's summary of
-    the version, is identical, by their drives' places. Usually a write has one group. A drive that
-    has missed a change of tags or locks has another header, but its shard is still good.
+    The result is `{(version id, time): [group, ...]}`. A group is `{place: record}` for the drives
+    whose records have the same `header`, MinIO's summary of the version's metadata.
+
+    Usually a write has one group. A drive that has missed a change of tags or locks falls into a
+    second group, but its shard is still good.
     """
-    by_header: dict[bytes, dict[int, Record]] = defaultdict(dict)
+    records_by_header: dict[bytes, dict[int, Record]] = defaultdict(dict)
     for place, records in enumerate(copies):
-        # A drive lists its newest version first. Writes with equal times keep the order found here.
+        # A drive lists its newest version first. Go oldest first, because `agree` sorts by time
+        # alone, and writes with equal times keep the order in which they are found here.
         for record in reversed(records or ()):
-            by_header[record.header][place] = record
-    by_write: dict[tuple[str, int], list[dict[int, Record]]] = defaultdict(list)
-    for header, group in by_header.items():
+            records_by_header[record.header][place] = record
+    record_groups_by_write: dict[tuple[str, int], list[dict[int, Record]]] = defaultdict(list)
+    for header, group in records_by_header.items():
         version_id, modified_ns = xl_meta.identify(header)
-        by_write[version_id, modified_ns].append(group)
-    return by_write
+        record_groups_by_write[version_id, modified_ns].append(group)
+    return record_groups_by_write
 
 
 def is_unknown(copies: Sequence[Copy], healing: Collection[int] = ()) -> bool:
@@ -150,8 +166,8 @@ def is_unknown(copies: Sequence[Copy], healing: Collection[int] = ()) -> bool:
 def is_bucket(holders: int, lacking: int, drives: int) -> bool:
     """Return whether a folder is a bucket, rather than a deleted bucket on an outdated drive.
 
-    The folder counts as deleted only if at least half of all drives lack it, and more drives lack
-    it than have it.
+    The folder is a bucket if at least as many drives have it as lack it, or if fewer than half of
+    all drives lack it.
 
     Args:
         holders: How many drives of the set have the folder.
@@ -168,11 +184,11 @@ def _quorums(version: Version, drives: int) -> tuple[int, int]:
     The read quorum is how many drives must have the version for it to be read. The write quorum is
     how many had to store it before MinIO acknowledged the write, always more than half of them.
     """
-    stored = version.stored
-    if stored is None:
-        # A delete marker has no shards.
+    layout = version.stored
+    if layout is None:
+        # The version is a delete marker, which has no shards. Half of the drives suffice to read.
         return (drives + 1) // 2, drives // 2 + 1
-    if stored.data_shards == stored.parity_shards:
+    if layout.data_shards == layout.parity_shards:
         # The data shards are exactly half of the drives, so a write needs one more.
-        return stored.data_shards, stored.data_shards + 1
-    return stored.data_shards, stored.data_shards
+        return layout.data_shards, layout.data_shards + 1
+    return layout.data_shards, layout.data_shards
