@@ -73,9 +73,9 @@ def why_unreachable() -> str:
     problem = addresses.loopback_problem() or addresses.port_problem()
     if not problem:
         return ""
-    # A test connection to the advertised address detects such a proxy. Skip the test if it would
-    # reach this node's own socket, and so succeed without a proxy. That happens on Debian, which
-    # resolves the machine's name to a loopback address.
+    # A test connection to the advertised address detects such a proxy, unless the node itself would
+    # answer. For example, Debian resolves the machine's own name to 127.0.1.1. The node listens
+    # there, on the advertised port, and the test would succeed without any proxy.
     would_reach_itself = any(added.port == addresses.advertised.port for added in addresses.added)
     if would_reach_itself:
         return f"{problem} {addresses.advice()}"
@@ -98,7 +98,7 @@ def _is_forwarded(advertised: Address) -> bool:
 
 
 def known_listening() -> Listening | None:
-    """Return the result of `listening`, or None if that would need a slow name resolution.
+    """Return the cluster port's addresses, or None if finding them needs a slow DNS lookup.
 
     `connection_failures` uses this when it explains why a connection to another node has failed.
     """

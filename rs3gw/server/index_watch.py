@@ -93,8 +93,8 @@ class _Watch:
 
     def __init__(self, *, is_index_elsewhere: bool) -> None:
         self.is_index_elsewhere = is_index_elsewhere
-        # The errors of the last checks, if those failed in a row; at most two.
-        self._errors: list[str] = []
+        # The errors of the last checks, if those failed in a row.
+        self._last_two_errors: list[str] = []
         # How many checks have ended, now and at the last call of `problem`.
         self._checks = self._checks_seen = 0
         # How many calls of `problem` in a row have seen no new check.
@@ -107,13 +107,13 @@ class _Watch:
         while True:
             try:
                 self._check()
-                self._errors = []
+                self._last_two_errors = []
             except OSError as error:
-                error_before = self._errors[-1:]
-                self._errors = [*error_before, str(error)]
+                error_before = self._last_two_errors[-1:]
+                self._last_two_errors = [*error_before, str(error)]
             except DiskError:
                 # The node's list of disks is damaged, which does not show whether the drive works.
-                # So `_errors` stays as it is.
+                # So `_last_two_errors` stays as it is.
                 logger.exception("the drive of the index cannot be watched")
             self._checks += 1
             clock.sleep(CHECK_SECONDS)
@@ -125,8 +125,8 @@ class _Watch:
         """
         folder, index_file = settings.RS3GW_DATA_DIR, connection.settings_dict["NAME"]
         is_elsewhere = _is_index_elsewhere()
-        # `is_elsewhere` was read from the watched drive, so it is stored only if the drive passes
-        # two tests. First, the folder must be writable and have the marker file of a node's disk.
+        # A failed drive may have given a wrong `is_elsewhere`, so store it only after two tests.
+        # First, the folder must be writable and have the marker file of a node's disk.
         folders.require_working(folder)
         # Second, the node's identity file must exist. If the drive was unmounted, the node's
         # background worker may have set the empty mount point up as a new disk, with a marker.
@@ -153,12 +153,12 @@ class _Watch:
         if self._stuck_count * CHECK_SECONDS > settings.RS3GW_DISK_TIMEOUT_SECONDS:
             return "it does not answer"
         # Read the list once, because the checking thread may replace it at any time.
-        errors = self._errors
+        errors = self._last_two_errors
         return errors[-1] if len(errors) >= 2 else ""
 
 
 def _is_locked(path: Path) -> bool:
-    """Return whether a process holds an exclusive `flock` on this file."""
+    """Return whether a process holds an exclusive `flock` on the file at `path`."""
     try:
         with path.open("rb") as file:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)

@@ -1,20 +1,19 @@
 """Inspects the drives of a stopped MinIO, to find out whether this node can take them over.
 
 In a takeover, the node copies MinIO's objects into its own folders, normally on the same drives.
-`volume_import` calls these functions while the node starts, before it serves anything:
+MinIO's files stay in place meanwhile. The starting node asks three questions before it serves:
 
-- `look` makes sure that MinIO has stopped, reads its settings and users, and lists all its object
-  versions in the "catalog", a database file of the takeover (`minio_catalog`).
-- `obstacles` gives the reasons to refuse the takeover.
-- `parity_that_fits` checks that a copy of the objects fits beside MinIO's files. The "parity" is
-  the number of drives that may fail.
+1. What is on the drives? `look` makes sure that MinIO has stopped, reads its settings and users,
+   and lists all its object versions in a database file, the *catalog* (`minio_catalog`).
+2. Does anything forbid the takeover? `obstacles` gives the reasons to refuse it.
+3. Is there room for the copy? `parity_that_fits` chooses the *parity*, the number of drives that
+   may fail. If MinIO had a parity of 2 and the copy fits only with 1, the node uses 1, and
+   `parity_notes` tells the operator why.
 
-`obstacles` and `parity_that_fits` apply only to the *first takeover*: a start before clients can
-have used the imported buckets. Later starts call `look` again if the catalog is lost or outdated,
-for example because MinIO has run in between, but skip these two checks.
+Questions 2 and 3 are asked only until clients can have used the imported buckets. Later starts call
+only `look`, if the catalog is lost or outdated.
 
 A `Volume` is all drives of one MinIO. MinIO groups them into erasure sets, and the sets into pools.
-MinIO's "traces" are modification times on its drives that change whenever it runs.
 """
 
 import shutil
@@ -44,7 +43,7 @@ from rs3gw.storage.disks import disk_reserve, shared_space
 Say = Callable[[str], None]
 # The variable with which the operator chooses how many drives may fail.
 CHOSEN_PARITY = "RS3GW_INIT_PROTECTION_DISKS"
-# The reason with which `Refused` rejects a node of a cluster. "Them" means MinIO's drives.
+# Why a node that is part of a cluster cannot take over MinIO's drives.
 NOT_ALONE = "Other nodes cannot read them. Set RS3GW_CLUSTER_ENABLED=false until all is copied."
 
 
@@ -73,7 +72,7 @@ class Survey:
     """The result of `look`: MinIO's settings and users. The objects are listed in the catalog.
 
     Attributes:
-        state: The catalog's facts about the scan, with MinIO's parity filled in.
+        state: The catalog's summary of the drives, such as the bucket names, with MinIO's parity.
         contents: The settings of the buckets, and the users, groups, policies and keys.
         config: The settings of MinIO's server.
         notes: Sentences on what is left out, or works differently here.
@@ -95,23 +94,29 @@ def look(say: Say) -> Survey:
     drives = settings.RS3GW_MINIO_DRIVES
     if process := traces.running_process(drives):
         raise MinioRuns(f"it is the process {process}")
+    # MinIO's "traces" are modification times that it updates at least every 15 seconds. They are
+    # compared after the scan, to detect a MinIO whose process this node cannot see.
     traces_at_start = traces.read(drives)
+
     volume = open_volume(drives)
     stored = StoredSettings(volume)
-    _require_all_sets(volume, stored)
+    _require_complete_volume(volume, stored)
     config, iam = stored.config(), stored.iam()
     drives_per_set = len(volume.sets[0])
     parity = stored_settings.parity(config, drives_per_set)
     _require_enough_drives(volume, parity)
+
     state = minio_catalog.state()
     if state is None or not is_current(state, traces_at_start):
         scan.write_catalog(volume, traces_at_start, say)
+
     if traces.seconds_until_certain(traces_at_start):
         say("waiting a few seconds, to be sure that MinIO has stopped")
     # This call does the waiting, until a running MinIO would have left new traces.
     if not traces.stay_unchanged(traces_at_start):
         raise MinioRuns("it has just written to them")
-    # Read the state again, because a scan may have written the catalog meanwhile.
+
+    # Read the state again, because the scan above may have replaced the catalog.
     state = minio_catalog.state()
     assert state is not None
     # A bucket whose name is invalid in rs3gw is left out if it is empty. If it has objects, it is
@@ -119,7 +124,8 @@ def look(say: Say) -> Survey:
     kept_names = [name for name in state.buckets if _has_objects(name) or _is_valid_name(name)]
     left_out_buckets = sorted(set(state.buckets) - set(kept_names))
     settings_files = {name: stored.bucket_files(name) for name in kept_names}
-    # A size of 0 tells the import not to check the room for a bucket; `parity_that_fits` does that.
+    # `bucket_import` skips a bucket whose size exceeds the free room. A size of 0 turns that check
+    # off, because `parity_that_fits` checks the room for all buckets together.
     sizes = dict.fromkeys(settings_files, 0)
     return Survey(
         state=replace(state, parity=parity),
@@ -149,7 +155,7 @@ def _is_valid_name(bucket: str) -> bool:
     return not problem
 
 
-def _require_all_sets(volume: Volume, stored: StoredSettings) -> None:
+def _require_complete_volume(volume: Volume, stored: StoredSettings) -> None:
     """Raise `VolumeUnusable` if the node was not given all of MinIO's drives and pools."""
     drive_count = sum(map(len, volume.sets))
     named_count = len(settings.RS3GW_MINIO_DRIVES)
@@ -158,8 +164,8 @@ def _require_all_sets(volume: Volume, stored: StoredSettings) -> None:
         raise VolumeUnusable(
             f"MinIO had {drive_count} drives, and the command names {named_count}. {advice}"
         )
-    # MinIO's parity is in its settings, which are not read yet. So allow the highest possible one,
-    # half of a set. `look` repeats this check with the real parity.
+    # Reading the list of pools below needs enough drives. MinIO's parity is not known yet, so allow
+    # the highest possible one, half of a set. `look` repeats this check with the real parity.
     _require_enough_drives(volume, max(map(len, volume.sets), default=0) // 2)
     # MinIO has recorded the command-line argument of each pool. `volume.pools` counts those found.
     recorded_pools = stored.pools()
@@ -183,9 +189,8 @@ def _notes(
         yield f"MinIO's objects are read without {folder}, because {why}."
     if volume.healing:
         yield f"MinIO had not finished healing {', '.join(sorted(volume.healing))}."
-    # `with_obstacle` and `with_remark` return the affected keys or files: a result has a `count`,
-    # and prints as its first few names. An `Obstacle` says why an object cannot be copied, and
-    # prints as the end of a sentence, such as "are compressed".
+    # `damaged`, `leftovers` and `files` each print as their first few names. An `Obstacle` prints
+    # as the end of a sentence, such as "are compressed".
     damaged = minio_catalog.with_obstacle(Obstacle.DAMAGED)
     if damaged.count:
         yield f"These objects {Obstacle.DAMAGED}: {damaged}."
@@ -203,7 +208,8 @@ def _notes(
         yield f"These have no objects, and cannot be buckets here: {', '.join(left_out_buckets)}."
     if count := stored.open_uploads():
         yield f"Multipart uploads that were not completed must begin again: {count:,}."
-    # Mention CORS if MinIO allowed only certain origins, while this node allows all of them.
+    # If MinIO allowed only certain origins and this node allows all, `volume_contents` gives the
+    # imported buckets a CORS rule.
     origins = config.get("api", "cors_allow_origin")
     if origins not in ("", "*") and "*" in settings.RS3GW_CORS_ORIGINS:
         yield (
@@ -213,7 +219,7 @@ def _notes(
 
 
 def obstacles(survey: Survey) -> Iterator[str]:
-    """Yield a sentence for each reason to refuse the first takeover (see the module's docstring).
+    """Yield a sentence for each reason to refuse the takeover.
 
     Most reasons are objects or buckets that MinIO can serve and rs3gw would leave out. Damaged
     objects are no reason, because MinIO cannot serve them either.
@@ -243,9 +249,8 @@ def parity_that_fits(survey: Survey) -> int:
     Raises:
         Refused: The copy does not fit even with the lowest acceptable parity.
     """
-    # The objects are grouped by how rs3gw will store them, whatever MinIO did. "Inline" objects, of
-    # up to `RS3GW_INLINE_BODY_MAX_BYTES`, get no files: their bytes go into the "index", which is
-    # this node's database. Small objects get whole copies, and large objects erasure coding.
+    # The catalog adds up the bytes by how rs3gw will store them: the tiniest objects inline in the
+    # node's database, small objects as whole copies, and large objects with erasure coding.
     versions, inline_bytes, small_bytes, large_bytes = minio_catalog.sizes()
     objects = drive_room.Objects(
         versions=versions,
@@ -254,30 +259,35 @@ def parity_that_fits(survey: Survey) -> int:
         large_bytes=large_bytes,
     )
     drives = _measure_drives()
-    index_free_bytes = shutil.disk_usage(settings.RS3GW_DATA_DIR).free
+    # The node's database is also called the "index". With SQLite, it is in the data directory.
+    data_dir_free_bytes = shutil.disk_usage(settings.RS3GW_DATA_DIR).free
     is_in_sqlite = settings.RS3GW_DATABASE_URL.startswith("sqlite")
     if not is_in_sqlite:
         # A database server takes no room on these drives.
         drives = replace(drives, index_drive=None)
-    elif objects.database_bytes > index_free_bytes:
+    elif objects.database_bytes > data_dir_free_bytes:
         raise Refused(
             f"The index needs room for about {format_bytes(objects.database_bytes)} in "
-            f"{settings.RS3GW_DATA_DIR}, which has {format_bytes(index_free_bytes)} free."
+            f"{settings.RS3GW_DATA_DIR}, which has {format_bytes(data_dir_free_bytes)} free."
         )
-    is_chosen = env.is_set(CHOSEN_PARITY)
-    wanted = settings.RS3GW_INIT_PROTECTION_DISKS if is_chosen else survey.state.parity
+    is_parity_chosen = env.is_set(CHOSEN_PARITY)
+    wanted_parity = (
+        settings.RS3GW_INIT_PROTECTION_DISKS if is_parity_chosen else survey.state.parity
+    )
     # Try the parities from the highest to the lowest. At least one drive must survive. Lack of room
     # never lowers a parity that the operator has chosen, and lowers MinIO's parity at most to 1.
     drive_count = len(drives.total_bytes)
-    most = min(wanted, drive_count - 1, PARITY_MAX)
-    least = most if is_chosen else min(1, most)
-    for parity in range(most, least - 1, -1):
+    highest_parity = min(wanted_parity, drive_count - 1, PARITY_MAX)
+    lowest_parity = highest_parity if is_parity_chosen else min(1, highest_parity)
+    for parity in range(highest_parity, lowest_parity - 1, -1):
         if drive_room.fits(objects, drives, parity):
             return parity
-    raise Refused(_lack_of_room(objects, drives, least))
+    raise Refused(_lack_of_room_message(objects, drives, lowest_parity))
 
 
-def _lack_of_room(objects: drive_room.Objects, drives: drive_room.Drives, parity: int) -> str:
+def _lack_of_room_message(
+    objects: drive_room.Objects, drives: drive_room.Drives, parity: int
+) -> str:
     """Return the message that says how much room the copy needs, and what the operator can do."""
     size = format_bytes(objects.inline_bytes + objects.small_bytes + objects.large_bytes)
     needed = format_bytes(drive_room.needed_bytes(objects, drives, parity))
@@ -311,41 +321,45 @@ def parity_notes(survey: Survey, parity: int) -> Iterator[str]:
 def _measure_drives() -> drive_room.Drives:
     """Return the size and the usable room of the node's drives; folders on one drive count once."""
     data_dir = str(settings.RS3GW_DATA_DIR)
-    # These are the folders in which the node stores objects, without those on drives that hang.
-    # Each folder becomes a `Disk`, and several disks may be on one physical drive.
+    # The folders in which the node stores objects, without those on drives that hang.
     folders = silent_drives.leave_out(settings.RS3GW_BODY_DIRS or [data_dir])
-    disks = [disk for folder in folders if (disk := _disk_at(folder))]
-    if not disks:
+    measured_folders = [measured for folder in folders if (measured := _measure_folder(folder))]
+    if not measured_folders:
         # `OWN_FOLDER` is `.rs3gw`, the hidden folder for the node's files on a drive of MinIO.
         raise Refused(f"The node cannot use the folder {OWN_FOLDER} on any drive.")
-    disks_of_each_drive = by_drive(disks)
-    spaces = list(map(space_of, disks_of_each_drive))
+    folders_by_drive = by_drive(measured_folders)
+    free_and_total_by_drive = list(map(space_of, folders_by_drive))
     # Find the drive that has the node's database. A `device` is the number of a file system.
-    index_device = shared_space.space_at(data_dir).device
-    positions_with_index = (
+    database_device = shared_space.space_at(data_dir).device
+    positions_with_database = (
         position
-        for position, disks_of_drive in enumerate(disks_of_each_drive)
-        if any(disk.device == index_device for disk in disks_of_drive)
+        for position, folders_of_drive in enumerate(folders_by_drive)
+        if any(measured.device == database_device for measured in folders_of_drive)
     )
     return drive_room.Drives(
-        total_bytes=[total for _free, total in spaces],
-        usable_bytes=[_usable_bytes(free, total) for free, total in spaces],
-        index_drive=next(positions_with_index, None),
+        total_bytes=[total for _free, total in free_and_total_by_drive],
+        usable_bytes=[_usable_bytes(free, total) for free, total in free_and_total_by_drive],
+        index_drive=next(positions_with_database, None),
     )
 
 
 def _usable_bytes(free_bytes: int, total_bytes: int) -> int:
-    """Return a drive's free room, less its reserve and the share kept for clients' new writes."""
+    """Return a drive's free room, less what must stay free and what is kept for new uploads."""
     reserve_bytes = int(disk_reserve.reserve_bytes(total_bytes))
-    # `rebuild_bytes` is the room that background copying may fill: it excludes the clients' share.
+    # `rebuild_bytes` subtracts a fixed share of the drive's size, which is kept for new uploads.
     return Room(free_bytes - reserve_bytes, total_bytes).rebuild_bytes
 
 
-def _disk_at(path: str) -> Disk | None:
-    """Describe the file system of a folder as a `Disk`, or return None if it cannot be read."""
+def _measure_folder(path: str) -> Disk | None:
+    """Return a folder's room and location, or None if the folder cannot be read.
+
+    The result is a `Disk`, the node's type for a storage folder, as `by_drive` requires.
+    """
     try:
-        usage, space = shutil.disk_usage(path), shared_space.space_at(path)
+        usage, location = shutil.disk_usage(path), shared_space.space_at(path)
     except OSError:
         return None
-    disk = Disk(id=path, path=path, use=DiskUse.IN_USE, state=DiskState.OK, **space._asdict())
+    # `location` has the fields that say on which file system and physical drives the folder is.
+    disk = Disk(id=path, path=path, use=DiskUse.IN_USE, state=DiskState.OK, **location._asdict())
+    # Unlike `usage.total`, this total leaves out the blocks that are reserved for root.
     return replace(disk, free_bytes=usage.free, total_bytes=usage.used + usage.free)

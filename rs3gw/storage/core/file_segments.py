@@ -31,7 +31,7 @@ class Ending:
 
     Attributes:
         sha256: The body's hash, which gives the files their names.
-        headers: The final header of each piece whose provisional header must be overwritten.
+        headers: The final header of each piece whose initial header must be overwritten.
         sums: The checksums of the blocks of a whole copy; None for pieces, which contain theirs.
     """
 
@@ -128,7 +128,7 @@ class Cutter:
 
     @property
     def _initial_header(self) -> bytes:
-        """The header with which each piece begins; final if hash and size were known."""
+        """The header written first to each piece; it stays if hash and size were known."""
         return pieces.HEADER.pack(pieces.MAGIC, self._expected_bytes)
 
     def _ending(self, sha256: str) -> Ending:
