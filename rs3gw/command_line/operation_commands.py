@@ -1,17 +1,21 @@
 """Builds and runs the commands that consist of a single REST request.
 
-Such a command is declared as an `Operation` in `operations.py`: a name, an HTTP method, a path and
-the request's fields. `commands.py` turns each operation into a click command, with `params_of` for
-its arguments and `run` as its callback.
+Such a command is declared as an `Operation` in `operations.py`. `commands.py` turns each operation
+into a click command, with `params_of` for its arguments and `run` as its callback.
 
-Some resources, such as disks, are "node-owned": each node of the region (the cluster) has its own.
-For those, `run` first chooses one node, or collects the answers of all nodes. The *answering node*
-is the one that the command connects to; it forwards (relays) requests that are for another node.
+For example, `rs3gw disks drain ID` is declared as `POST /api/disks/{id}/drain/`. `run` then:
 
-An operation with `columns` returns a list, which is printed as a table; its `rows` names the field
-of the response that has this list. A *view* is a function that formats a response as lines of text.
-A person at a terminal and a script get different views. The module `invocation` knows which of them
-reads the output of the running command, and has that command's connection to the API.
+1. Turns the arguments into the request's fields (`_request_fields`).
+2. Chooses the node of the region (the cluster) that has the disk (`_choose_one_node_or_all`). Only
+   *node-owned* resources, of which each node has its own, need this step. The command always
+   connects to the same address, and the node there forwards the request to the chosen node.
+3. Fills in the path and sends the request (`_send`).
+4. Prints the response with a *view*, a function that formats a response as lines of text. A person
+   at a terminal and a script get different views. If the operation has `columns`, the response has
+   a list, in the field that `rows` names, and the list is printed as a table.
+
+The module `invocation` has the state of the running command: its connection to the API, and whether
+a person or a script reads its output.
 """
 
 import base64
@@ -52,8 +56,8 @@ CHECKS: Mapping[str, Callable[[Any], bool]] = {
 # The commands that take a new disk into use; see `_send_new_disk`.
 _NEW_DISK_COMMANDS = frozenset({"disks add", "disks replace"})
 _CHECK = flag("--check", "Exit with status 1 unless all is well.")
-# For these commands, a function yields the warnings that a script gets on standard error.
-_WARNINGS: dict[str, terminal_views.View] = {
+# The views that yield the warnings which a script gets on standard error, by command.
+_WARNING_VIEWS: dict[str, terminal_views.View] = {
     "rules": terminal_views.rule_warnings,
     "disks": disk_guides.warnings,
 }
@@ -117,19 +121,19 @@ def run(operation: Operation, /, **params: Any) -> None:
         # This command chooses its nodes itself, and merges their answers into one response.
         response = region_sync.read()
     else:
-        is_for_all_nodes = _choose_nodes(operation, fields)
+        is_for_all_nodes = _choose_one_node_or_all(operation, fields)
         if is_for_all_nodes:
-            _show_region(operation, fields)
+            _ask_all_nodes_and_print(operation, fields)
             return
         if operation.command in _NEW_DISK_COMMANDS:
             response = _send_new_disk(operation, fields, is_confirmed=is_confirmed)
         else:
             response = _send(operation, fields)
-    invocation.show(response, _piped_view(operation), for_people=terminal_views.of(operation))
+    invocation.show(response, _script_view(operation), for_people=terminal_views.of(operation))
     _warn_scripts(operation, response)
     if operation.command == "regions pair" and not _is_read_by_person():
-        # `show` has told the next step only if a person reads the output. A script gets the step
-        # here, and `is_warning` sends the text to standard error.
+        # A person has seen the next step in the output above. A script gets the step on standard
+        # error (`is_warning`).
         add_rule = f"rs3gw rules create NAME BUCKET {response['name']}"
         invocation.tell([f"Next: add a rule with `{add_rule}`."], is_warning=True)
     # A command in CHECKS that is called by its former name, such as `sync_status` for `sync`,
@@ -148,22 +152,20 @@ def _is_read_by_person() -> bool:
     return invocation.reader() is invocation.Reader.PERSON
 
 
-def _choose_nodes(operation: Operation, fields: dict[str, Any]) -> bool:
-    """Choose the node for a node-owned request, and return whether to ask all nodes instead.
+def _choose_one_node_or_all(operation: Operation, fields: dict[str, Any]) -> bool:
+    """Choose the node that gets a request, or return True if all nodes are to be asked.
 
-    `node_choice` remembers the chosen node for the requests that follow. For a request that is not
-    node-owned, nothing is chosen and the result is False.
-
-    For `rs3gw tasks` against a node of release 0.5.0, the node's name is added to `fields`.
+    `node_choice` remembers the chosen node, and `invocation.api` addresses later requests to that
+    node. Only a GET for a node-owned resource can go to all nodes.
     """
     if not is_node_owned(operation.method, operation.path):
         return False
-    if operation.command == "tasks" and _asks_older_node_for_another():
+    if operation.command == "tasks" and _is_node_option_without_forwarding():
+        # The request cannot be forwarded, so name the wanted node in the query instead.
         fields["node"] = node_choice.given_node()
     elif operation.method == "GET":
-        # `show_all_nodes_or_choose_one` decides for a list, and `shows_each` for any other
-        # response. Each returns True to ask all nodes, or else chooses the single node and returns
-        # False.
+        # Both calls return True for all nodes, or else choose one node. The first has the rules for
+        # a table, and the second those for any other response.
         return (
             node_choice.show_all_nodes_or_choose_one()
             if operation.columns
@@ -177,8 +179,8 @@ def _choose_nodes(operation: Operation, fields: dict[str, Any]) -> bool:
 
 
 @fallback_for(Level.V0_5_0)
-def _asks_older_node_for_another() -> bool:
-    """Return whether `--node` names a node while the answering node cannot forward requests.
+def _is_node_option_without_forwarding() -> bool:
+    """Return whether `--node` names a node, but the connected node cannot forward requests.
 
     A node of release 0.5.0 cannot forward requests, but does accept `?node=` for the list of tasks.
     `@fallback_for` changes nothing: it labels code that exists only for nodes of that release.
@@ -187,7 +189,7 @@ def _asks_older_node_for_another() -> bool:
     return names_one_node and not node_choice.region().has_relay
 
 
-def _show_region(operation: Operation, fields: dict[str, Any]) -> None:
+def _ask_all_nodes_and_print(operation: Operation, fields: dict[str, Any]) -> None:
     """Send a GET for all nodes of the region, and print their answers.
 
     Lists are merged into one table with the further column `node`. Other responses are printed in
@@ -196,16 +198,17 @@ def _show_region(operation: Operation, fields: dict[str, Any]) -> None:
     path, _ = _fill_path(operation, fields)
     if not operation.columns:
         answers = node_answers.ask(path, fields)
-        node_answers.show_each(answers, _piped_view(operation), terminal_views.of(operation))
+        node_answers.show_each(answers, _script_view(operation), terminal_views.of(operation))
         return
     answers = node_answers.all_pages(path, fields)
     response = node_answers.merged(answers, operation.rows)
     with_node_column = replace(operation, columns=f"{operation.columns} node")
-    # A script gets the merged table as it is: `show` might replace it with a single node's format.
     if _is_read_by_person():
         invocation.show(response, terminal_views.of(with_node_column))
     else:
-        invocation.show_plain(response, _piped_view(with_node_column))
+        # Avoid `show` here. For scripts that run on a node, `show` gives some commands a special
+        # format, which would replace the merged table.
+        invocation.show_plain(response, _script_view(with_node_column))
     _warn_scripts(operation, response)
     # Name the nodes that have not answered, and so are missing from the table.
     node_answers.tell_unknown(answers)
@@ -217,21 +220,26 @@ def _warn_scripts(operation: Operation, response: Any) -> None:
     Scripts parse the columns of these tables, so the warnings must not appear on standard output.
     """
     is_read_by_script = not _is_read_by_person()
-    if operation.command in _WARNINGS and is_read_by_script and not invocation.is_json():
-        invocation.warn(_WARNINGS[operation.command](response))
+    if operation.command in _WARNING_VIEWS and is_read_by_script and not invocation.is_json():
+        invocation.warn(_WARNING_VIEWS[operation.command](response))
 
 
 def _send_new_disk(operation: Operation, fields: dict[str, Any], *, is_confirmed: bool) -> Any:
     """Send the request that adds or replaces a disk, and return the response.
 
-    If the node reports that no disk seems to be mounted at the folder, the user is asked, unless
-    `--yes` was given (`is_confirmed`). The request is then repeated with `allow_shared`.
+    A folder that shares its file system with the operating system or another disk suggests that the
+    new disk is not mounted. The node checks for that, as the field `allow_shared` directs:
+
+    - False: a strict check.
+    - Absent: a lenient check, which lets existing scripts keep working.
+    - True: no check.
+
+    If the check fails, the user must agree, at a prompt or with `--yes` (`is_confirmed`). The
+    request is then repeated with True.
     """
     can_ask = sys.stdin.isatty() and _is_read_by_person()
-    # The node refuses a folder on the file system of the operating system or of another disk.
-    # Without `allow_shared`, it makes exceptions, such as for its first disk; False asks for the
-    # whole check. False is sent only to the local node, because a node at another address may run
-    # a release that rejects the field.
+    # Ask for the strict check only if a person can overrule it, and only on this machine's node: a
+    # node at another address may run a release that rejects the field.
     first_try_fields = dict(fields)
     if can_ask and invocation.is_local():
         first_try_fields["allow_shared"] = False
@@ -241,7 +249,7 @@ def _send_new_disk(operation: Operation, fields: dict[str, Any], *, is_confirmed
         if error.code != "DiskNotMounted":
             raise
         if not is_confirmed:
-            # Keep the node's explanation, without the advice in its last line.
+            # Keep the node's explanation, but not its last line, which says to set `allow_shared`.
             reason, _, _advice = error.message.rpartition("\n")
             if not sys.stdin.isatty():
                 raise RemoteError(f"{reason} Add --yes to use the folder all the same.") from None
@@ -251,24 +259,24 @@ def _send_new_disk(operation: Operation, fields: dict[str, Any], *, is_confirmed
 
 
 def _send(operation: Operation, fields: dict[str, Any]) -> Any:
-    """Send an operation's request to one node, and return the response; for a list, all its rows.
+    """Send an operation's request to one node, and return the response, with all pages of a list.
 
-    A disk may be given by its path, which is first translated into its ID. If the named resource
-    does not exist, the error names the command that lists such resources. The values of the path's
-    placeholders are removed from `fields`.
+    The values of the path's placeholders are removed from `fields`.
     """
     api = invocation.api(seconds=operation.seconds)
+    # The user may name a disk by its folder, such as `/mnt/d`, but the API needs the disk's ID.
     if operation.path.startswith("/api/disks/{id}") and "/" in fields["id"]:
         fields["id"] = owners.find_disk(fields["id"])["id"]
     path, path_values = _fill_path(operation, fields)
     resource_name = " ".join(path_values)
-    list_command = _listing_of(operation) if path_values else ""
-    explaining_not_found = (
+    list_command = _list_command_for(operation) if path_values else ""
+    # `looking_for` rewords a "not found" error: "Nothing has the name 'x'. See `rs3gw disks`."
+    rewording_not_found_error = (
         invocation.looking_for(resource_name, listed_by=list_command)
         if list_command
         else nullcontext()
     )
-    with explaining_not_found:
+    with rewording_not_found_error:
         if operation.columns:
             return invocation.all_pages(path, fields, seconds=operation.seconds)
         if operation.method == "GET":
@@ -289,7 +297,7 @@ def _fill_path(operation: Operation, fields: dict[str, Any]) -> tuple[str, list[
     return path, values
 
 
-def _listing_of(operation: Operation) -> str:
+def _list_command_for(operation: Operation) -> str:
     """Return the command that lists the collection in an operation's path, or "" if none does.
 
     For the path `/api/disks/{id}/drain/`, that is `disks`, which sends a GET for `/api/disks/`.
@@ -302,8 +310,8 @@ def _listing_of(operation: Operation) -> str:
     return ""
 
 
-def _piped_view(operation: Operation) -> invocation.Lines:
-    """Return the function that formats an operation's response as text for scripts."""
+def _script_view(operation: Operation) -> invocation.Lines:
+    """Return the view that formats an operation's response for scripts."""
     if columns := operation.columns.split():
         return lambda response: printing.table(printing.rows_in(response, operation.rows), columns)
     # Some commands have a view of their own; the others print the fields of the response.
@@ -324,6 +332,7 @@ def _request_fields(operation: Operation, given: Mapping[str, Any]) -> dict[str,
     fields = {
         field_by_option.get(name, name): value for name, value in given.items() if value is not None
     }
+    # A switch without a value, such as a bare `--force`, means True.
     for name in fields.keys() & operation.switches.split():
         if fields[name] == NO_VALUE:
             fields[name] = True
@@ -334,7 +343,7 @@ def _request_fields(operation: Operation, given: Mapping[str, Any]) -> dict[str,
             fields[name.removesuffix("_file")] = invocation.read_file(file).strip()
         else:
             fields[name] = base64.b64encode(file.read()).decode()
-    # The token `-` stands for standard input.
+    # `regions pair` and `mirror join` take another region's token; `-` reads it from stdin.
     if "token" in operation.needs.split() and fields["token"] == "-":  # noqa: S105
         fields["token"] = invocation.read_file(sys.stdin.buffer).strip()
     if "policy" in fields:
@@ -357,7 +366,7 @@ def read_filter(text: str | None, prefix: str | None) -> Any:
 
 
 def _read_policy(argument: str) -> str:
-    """Return the text of a policy that is given as JSON, as a file name, or as `-` for stdin."""
+    """Return the text of an S3 policy that is given as JSON, as a file name, or as `-` (stdin)."""
     text = argument.removeprefix(BOM)
     is_blank_or_json = not text.strip() or "{" in text
     if is_blank_or_json:

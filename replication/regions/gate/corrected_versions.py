@@ -62,7 +62,7 @@ ACCEPTS_CORRECTIONS = Endpoint(
     request=EMPTY,
     answer=json_of(dict[str, bool]),
     timeout_seconds=5.0,
-    scopes=("pair",),
+    scopes=("pair",),  # Only paired regions may call the endpoint.
 )
 
 
@@ -105,8 +105,7 @@ def is_proven(
     if not is_protected:
         return False
     new = entry_conversion.entry_from_event(event, bucket)
-    # `has_same_content` is also False if `new` only adds the mark `WRONG_BYTES`, because readers
-    # then no longer get the bytes.
+    # Adding the mark `WRONG_BYTES` counts as a change, because readers then lose the bytes.
     is_unchanged_for_readers = lock_and_history_checks.has_same_content(old, new)
     if is_unchanged_for_readers or not _may_be_correction(old, new):
         return False
@@ -182,14 +181,13 @@ def _may_be_correction(old: Entry, new: Entry) -> bool:
     if old.headers.source:
         return False
     if _has_same_bodies(old, new):
-        # The event keeps the bytes and marks them as wrong, which stops them from being served.
-        # Refuse that if the bytes may be right without matching the entity tag: for an encrypted
-        # version, and for an `UNVERIFIED` one, whose source had recorded nothing to verify it by.
+        # The event only marks the bytes as wrong, so the mismatch is the whole proof. Right bytes
+        # can mismatch too if the version is encrypted, or if it is `UNVERIFIED` (the import's
+        # source had recorded nothing to verify it by).
         return UNVERIFIED not in old.headers.imported and not old.headers.encryption
-    # The event brings new bytes. If the version is encrypted here, its entity tag might not come
-    # from the MD5s of its content. So such a version qualifies only if it still has the entity tag
-    # that it had at the import's source. This test can be milder than the one above, because
-    # `_compare` also requires the new bytes to match the entity tag.
+    # The event brings new bytes, which `_compare` will check against the entity tag as well. With
+    # that second proof, an encrypted version qualifies too, if it still has the entity tag from the
+    # import's source. Any other entity tag of an encrypted version might not be made from MD5s.
     return not old.headers.encryption or old.headers.imported.get("etag") == old.etag
 
 

@@ -75,7 +75,7 @@ def _serve(connection: Connection) -> None:
 
 
 def may_delete(drive: str, buckets: Sequence[str]) -> bool:
-    """Return whether this process can delete in the folders of these buckets.
+    """Return whether this process can delete in the folders of the given buckets.
 
     With the root helper it always can. Buckets that the drive does not have are ignored.
     """
@@ -112,7 +112,7 @@ def _delete_here(drive: str, paths: Sequence[str]) -> Deletion:
 
 
 def _delete_path(drive: str, path: str) -> int:
-    """Delete one path in a bucket, and its parent folders if empty; return the bytes freed.
+    """Delete one path in a bucket, and its empty parent folders; return the bytes freed.
 
     Each folder is opened relative to its parent and without following links, so that a symbolic
     link cannot lead root out of the drive.
@@ -146,7 +146,8 @@ def _delete_path(drive: str, path: str) -> int:
             file_name = names[-1]
             size_bytes = os.stat(file_name, dir_fd=folder_fd, follow_symlinks=False).st_size
             os.unlink(file_name, dir_fd=folder_fd)
-        # Remove the folders from the innermost outwards, until a folder is not empty.
+        # Remove the folders from the innermost outwards, until a folder is not empty. The bucket's
+        # own folder is the last to be removed.
         with suppress(OSError):
             for name, parent_fd in reversed(names_with_parents):
                 os.rmdir(name, dir_fd=parent_fd)
