@@ -5,12 +5,18 @@ receive the request. The receiving node checks the login, and packs the request 
 identity into an RPC message, the "envelope". On the owning node, `cluster.relay.answering` runs the
 view as that person, and returns the HTTP response in another envelope.
 
-`forward` relays one request unchanged, `ask_all` sends a GET to every member, and `post_to_all`
-sends a form to several members. A "member" is any node of the region, including this node, and a
-"peer" is any other member. A node's ID is also its name.
+A "member" is any node of the region, and a "peer" is a member other than this node. A node's ID is
+also its name. The entry points are:
 
-Where a member gives no response, the functions here use a string in place of the response: a
-sentence for the person that begins with the member's name, such as "node-2 does not answer."
+- `forward` relays one request unchanged to one member, for example for the page of its disks.
+- `ask_all` sends a GET to every member, so that the caller can show one list for the region.
+- `post_to_all` sends a form to several members.
+
+All three build envelopes, and pass them to `_exchange`, which gives one *reply* for each node:
+
+- a `ResponseEnvelope` with the view's HTTP response, whatever its status is; or
+- a `str` if there is no response. This is an error message that begins with the node's name, such
+  as "node-2 does not answer."
 """
 
 import json
@@ -49,13 +55,13 @@ from rs3gw.people.relayed_logins import RelayedLogin
 
 # The query parameter that names the node which is to answer, and its value for all nodes.
 NODE_PARAMETER, ALL_NODES = "node", "all"
-# How many seconds `ask_all` waits for the slowest node, which may first have to import the admin's
-# modules. This is also the normal timeout of a ping.
+# The timeout, in seconds, of the GETs of `ask_all`, and the normal timeout of a ping. It allows
+# for a node that first has to import the admin's modules.
 LIST_SECONDS = 5.0
-# The timeout, in seconds, of a ping to a node that has recently failed to answer. It is short, so
-# that a dead node does not slow down every page.
+# The timeout, in seconds, of a ping to a node that was recently silent (has failed to answer). It
+# is short, so that a dead node does not slow down every page.
 SILENT_NODE_SECONDS = 1.0
-# For how many seconds after a failed request a node counts as having recently failed to answer.
+# For this many seconds after a failed request, a node counts as recently silent.
 SILENCE_COUNTS_SECONDS = 30.0
 # How many seconds a forwarded request or a posted form may take. The admin's JavaScript gives up
 # after 30 seconds, and the error message must arrive before that.
@@ -89,7 +95,7 @@ class NodeAnswer:
 
     Attributes:
         body: The body of the member's response, if its status was 200.
-        unknown: A sentence that says why the member's answer is unknown; "" after a status 200.
+        unknown: The error message if there was no response with status 200; otherwise "".
     """
 
     node_id: str
@@ -102,16 +108,15 @@ class NodeAnswer:
 
 
 def is_relayed(request: HttpRequest) -> bool:
-    """Return whether a request came through the relay, and so concerns only this node."""
+    """Return whether a request came through the relay. Such a request is for this node only."""
     return isinstance(request, RelayedRequest)
 
 
 def forward(request: HttpRequest, node_id: str) -> HttpResponse:
     """Relay a request to one member, which may be this node, and return the member's response.
 
-    Pending Django messages travel with the request for a page, and the messages that come back are
-    kept for the next page. If the member responds, the entry in the audit log is left to the
-    member. Otherwise this node audits the request like any other.
+    The member renders the page, so the person's pending Django messages travel with a request for
+    a page, each packed as a `Notice`. The messages that come back are kept for the next page.
 
     Raises:
         NoSuchNode: The region has no member of this name.
@@ -123,10 +128,9 @@ def forward(request: HttpRequest, node_id: str) -> HttpResponse:
     if node is None:
         raise NoSuchNode
     envelope = _envelope_from_request(request)
-    # The member renders the page, so it needs the pending messages, each packed as a `Notice`. A
-    # request with `?live` only refreshes a part of an open page, and shows no messages.
-    # `_new_envelope` sets a CSRF token only for admin pages.
+    # Only an envelope for an admin page has a CSRF token (see `_new_envelope`).
     is_admin_page = bool(envelope.csrf_token)
+    # A GET with `?live` only refreshes a part of an open page, and shows no messages.
     if is_admin_page and request.method == "GET" and "live" not in request.GET:
         pending_notices = list(map(Notice.from_message, messages.get_messages(request)))
         envelope = replace(envelope, notices=pending_notices)
@@ -137,6 +141,7 @@ def forward(request: HttpRequest, node_id: str) -> HttpResponse:
         messages.add_message(request, notice.level, notice.content)
     if isinstance(reply, str):
         raise NodeUnavailable(reply)
+    # The member has written the request to its audit log, so this node does not log it again.
     leave_entry_to_owner(request)
     return HttpResponse(reply.body, status=reply.status, headers=reply.headers)
 
@@ -150,9 +155,10 @@ def ask_all(
     `LIST_SECONDS`. The result has one element for each member, in the order of their names.
     """
     nodes = selectors.members()
-    common = _new_envelope(request, "GET", path, headers={"Accept": "application/json"})
+    template = _new_envelope(request, "GET", path, headers={"Accept": "application/json"})
     envelopes = {
-        node.node_id: replace(common, query=_query_for(node.node_id, query or {})) for node in nodes
+        node.node_id: replace(template, query=_query_for(node.node_id, query or {}))
+        for node in nodes
     }
     replies = _exchange(envelopes, nodes, LIST_SECONDS)
     return [_as_answer(node.node_id, replies[node.node_id]) for node in nodes]
@@ -174,9 +180,11 @@ def post_to_all(
     if forms is None:
         forms = {node.node_id: dict(request.POST.lists()) for node in selectors.members()}
     path, _, query = path.partition("?")
-    common = _new_envelope(request, "POST", path, query=query, headers={"Content-Type": FORM_TYPE})
+    template = _new_envelope(
+        request, "POST", path, query=query, headers={"Content-Type": FORM_TYPE}
+    )
     envelopes = {
-        node_id: replace(common, body=urlencode(fields, doseq=True).encode())
+        node_id: replace(template, body=urlencode(fields, doseq=True).encode())
         for node_id, fields in forms.items()
     }
     nodes = [node for node in selectors.members() if node.node_id in forms]
@@ -185,12 +193,13 @@ def post_to_all(
         # `replies` lacks only the IDs in `forms` that name no member.
         reply = replies.get(node_id, f"{node_id} is no member of this region. {NOTHING_CHANGED}")
         if isinstance(reply, str) or reply.status >= HTTPStatus.BAD_REQUEST:
+            # `unknown` has the error message for both kinds of failure.
             why_failed = _as_answer(node_id, reply).unknown
             show_problem(request, why_failed)
             continue
         for notice in reply.notices:
-            named = format_html("On {}: {}", node_id, notice.content)
-            messages.add_message(request, notice.level, named)
+            text_with_node = format_html("On {}: {}", node_id, notice.content)
+            messages.add_message(request, notice.level, text_with_node)
     # Each member that has responded has written its own entry in the audit log. If all have
     # responded, this node leaves the request out of its audit log.
     if all(isinstance(reply, ResponseEnvelope) for reply in replies.values()):
@@ -198,7 +207,7 @@ def post_to_all(
 
 
 def show_problem(request: HttpRequest, sentence: str) -> None:
-    """Show the person a sentence that begins with a node's name, as an error message.
+    """Show the person an error message that begins with a node's name.
 
     The words "The node" are put in front, because the admin would capitalise the name.
     """
@@ -264,7 +273,7 @@ def _query_for(node_id: str, query: Mapping[str, Any]) -> str:
     return urlencode(parameters, doseq=True)
 
 
-def _addressed(envelope: RequestEnvelope, node_id: str) -> RequestEnvelope:
+def _address_to(envelope: RequestEnvelope, node_id: str) -> RequestEnvelope:
     """Return a copy of an envelope that is addressed to one node.
 
     An admin path gets the node's name: `/admin/disks/` becomes `/admin/node/node-1/disks/`.
@@ -279,68 +288,67 @@ def _exchange(
 ) -> dict[str, ResponseEnvelope | str]:
     """Send each node its envelope concurrently, and wait for the responses.
 
-    This node's own envelope is answered in the current thread. A peer gets no envelope if its
-    release has no relay, or if it fails a ping. Before a request that may change something, every
-    peer is pinged. Before a read, only the peers that have recently been silent are pinged.
-
     Returns:
-        For each node ID, the view's response with any HTTP status, or a sentence that says why
-        there is none. There are three such cases: the node was not asked; the call has failed, and
-        the view may have run all the same; or the node has refused to run the view.
+        For each node ID, the view's response, or an error message in these three cases:
+
+        - The node was skipped, because its release has no relay or it has failed a ping.
+        - The call has failed. The view may have run all the same.
+        - The node has refused to run the view.
     """
     # Imported here because an idle node does not load the admin.
     from cluster.relay import answering
 
     is_change = any(envelope.method not in READS for envelope in envelopes.values())
     peers = [node for node in nodes if not node.is_self]
-    # The nodes that get no request, each with the sentence that says why.
-    unasked = _nodes_without_relay(peers)
-    # The ping keeps a change away from a frozen node, which would carry the change out whenever it
-    # wakes, long after the person has given up.
+
+    # 1. Find the peers to skip. `skip_reasons` has an error message for each of them.
+    skip_reasons = _nodes_without_relay(peers)
+    # Before a change, ping every peer: a frozen node would carry the change out when it wakes, long
+    # after the person has given up. Before a read, ping only the peers that were recently silent.
     to_ping = [
         node
         for node in peers
-        if node.node_id not in unasked and (is_change or _was_recently_silent(node))
+        if node.node_id not in skip_reasons and (is_change or _was_recently_silent(node))
     ]
-    unasked |= _nodes_failing_ping(to_ping)
+    skip_reasons |= _nodes_failing_ping(to_ping)
 
-    # Start the calls to the other nodes, and answer this node's envelope while they run.
-    requests = {node_id: _addressed(envelope, node_id) for node_id, envelope in envelopes.items()}
-    pending = start_calls(
+    # 2. Start the calls to the other peers. Meanwhile, answer this node's own envelope, if any.
+    addressed = {node_id: _address_to(envelope, node_id) for node_id, envelope in envelopes.items()}
+    running_calls = start_calls(
         RELAY,
-        [(node, requests[node.node_id]) for node in peers if node.node_id not in unasked],
+        [(node, addressed[node.node_id]) for node in peers if node.node_id not in skip_reasons],
         timeout_seconds=seconds,
     )
-    own_response = {
-        node.node_id: answering.answer(requests[node.node_id]) for node in nodes if node.is_self
+    own_response_by_id = {
+        node.node_id: answering.answer(addressed[node.node_id]) for node in nodes if node.is_self
     }
     # Give the database connection back to the pool, because the wait may be long.
     database.release_connections()
-    peer_replies = pending.wait()
+    call_outcomes = running_calls.wait()
 
-    # Collect the results of the nodes that were not asked, have failed, or have responded.
+    # 3. Collect the replies: of the skipped peers, of the failed calls, and of the other nodes.
     unchanged_note = f" {NOTHING_CHANGED}" if is_change else ""
-    results: dict[str, ResponseEnvelope | str] = {
-        node_id: reason + unchanged_note for node_id, reason in unasked.items()
+    replies: dict[str, ResponseEnvelope | str] = {
+        node_id: reason + unchanged_note for node_id, reason in skip_reasons.items()
     }
-    for node_id, error in peer_replies.errors.items():
-        results[node_id] = _why_no_answer(node_id, error)
+    for node_id, error in call_outcomes.errors.items():
+        replies[node_id] = _failed_call_message(node_id, error)
         if is_change:
-            results[node_id] = f"{results[node_id]} Check whether the change took effect there."
-    for node_id, response in (*own_response.items(), *peer_replies.answers.items()):
+            replies[node_id] = f"{replies[node_id]} Check whether the change took effect there."
+    for node_id, response in (*own_response_by_id.items(), *call_outcomes.answers.items()):
         if response.refusal:
             # The node has not run the view, because it is not the addressee, or does not know the
             # person with the same rights. `refusal` has the words that follow the node's name.
-            results[node_id] = f"{node_id} {response.refusal}.{unchanged_note}"
+            replies[node_id] = f"{node_id} {response.refusal}.{unchanged_note}"
         else:
-            results[node_id] = response
-    return results
+            replies[node_id] = response
+    return replies
 
 
 # The decorator changes nothing. It marks code that is needed only while nodes may run 0.5.0.
 @fallback_for(Level.V0_5_0)
 def _nodes_without_relay(peers: Iterable[NodeInfo]) -> dict[str, str]:
-    """Return, for each node whose release has no relay, a sentence that says so."""
+    """Return an error message for each peer whose release has no relay, by node ID."""
     # A node's `level` stands for its release. A node that reports no version is assumed to run the
     # oldest release that may share a region with this one.
     return {
@@ -361,22 +369,22 @@ def _was_recently_silent(node: NodeInfo) -> bool:
 
 
 def _nodes_failing_ping(nodes: Sequence[NodeInfo]) -> dict[str, str]:
-    """Ping nodes, and return an explaining sentence for each node that fails, by node ID."""
+    """Ping nodes, and return an error message for each node that fails, by node ID."""
     # All pings share one timeout, so the short one applies only if every node has been silent.
     seconds = SILENT_NODE_SECONDS if all(map(_was_recently_silent, nodes)) else LIST_SECONDS
     errors = call_many(nodes, PING, None, timeout_seconds=seconds).errors if nodes else {}
-    return {node_id: _why_no_answer(node_id, error) for node_id, error in errors.items()}
+    return {node_id: _failed_call_message(node_id, error) for node_id, error in errors.items()}
 
 
-def _why_no_answer(node_id: str, error: PeerError) -> str:
-    """Return the sentence that tells a person why a call to a node has failed."""
+def _failed_call_message(node_id: str, error: PeerError) -> str:
+    """Return the error message that tells a person why a call to a node has failed."""
     if isinstance(error, PeerRefused):
         return f"{node_id} refuses this node's request. {error.message}"
     return f"{node_id} does not answer."
 
 
 def _as_answer(node_id: str, reply: ResponseEnvelope | str) -> NodeAnswer:
-    """Convert a result of `_exchange` into a `NodeAnswer`. Only status 200 counts as an answer."""
+    """Convert a node's reply into a `NodeAnswer`. Any status but 200 becomes an error message."""
     if isinstance(reply, str):
         return NodeAnswer(node_id, unknown=reply)
     if reply.status == HTTPStatus.OK:

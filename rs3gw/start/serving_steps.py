@@ -3,13 +3,9 @@
 Other commands, such as `migrate`, also start the node, but skip these steps. `prepare` runs before
 the node opens its ports, and can still refuse the start. `begin` runs once the ports are open.
 
-These terms recur:
-
-- A *body* is the content of an object. It is stored as whole copies or as erasure-coded *pieces*,
-  either on the node's disks (also called drives) or at another S3 endpoint.
-- The *protection goal* says how many disks or nodes of the region (the cluster) may fail.
-- The *index* is the database with the metadata of all objects.
-- In a *takeover*, the node imports the data from the drives of a stopped MinIO.
+The *protection goal* says how many disks (drives) or nodes of the region (the cluster) may fail. To
+meet the goal, the content of an object, its *body*, is stored as several whole copies or as
+erasure-coded *pieces*. A node can also keep its bodies at another S3 endpoint.
 """
 
 import logging
@@ -38,8 +34,7 @@ logger = logging.getLogger(__name__)
 def prepare() -> None:
     """Check the keyring, the S3 body store and erasure coding; delete files left by a crash.
 
-    The keyring has the master keys for the encryption of objects. This function also logs warnings
-    about the database's configuration, and creates the lock file for the deletion of unused bodies.
+    The keyring has the master keys for the encryption of objects.
 
     Raises:
         SettingError: The keyring or the S3 endpoint for bodies cannot be used.
@@ -51,29 +46,29 @@ def prepare() -> None:
     if _may_have_pieces():
         erasure_code.self_test()
     abandoned_files.delete_at_start()
+    # Create the lock file of the garbage collection now, so that an idle node writes nothing later.
     unused_bodies.create_lock_file()
 
 
 def begin(way: StartCommand, say: Callable[[str], None]) -> None:
-    """Start the node's work after its ports have opened.
-
-    This sets up new drives or takes over MinIO's drives, starts to join the cluster, and creates
-    the *lanes*, the queues of changes for other nodes and regions. A node without a cluster also
-    creates the buckets of RS3GW_INIT_BUCKETS. A node in a cluster cannot write yet, and creates
-    those buckets later.
+    """Set up the node's drives, and start to join the cluster. The node's ports are already open.
 
     Args:
-        way: The command that has started the node.
+        way: The way in which the node was started, that is, by which command.
         say: Shows one line to the operator.
     """
-    # `SERVE_DRIVES` is the command `rs3gw server` with several drives.
+    # `SERVE_DRIVES` is the command `rs3gw server` with several drives. `RS3GW_MINIO_DRIVES` lists
+    # the drives of a stopped MinIO, whose objects the node is to import.
     if way is StartCommand.SERVE_DRIVES or settings.RS3GW_MINIO_DRIVES:
         _prepare_drives(say)
-    # The cleanup of leftover files needs to know for how long, without a break, this node has seen
-    # all writes wait for a majority of the nodes. The downtime was a break, so the period restarts.
+    # A node in a cluster records "since time T, every write has waited for a majority of the
+    # nodes". Clear that record, because the node cannot vouch for the time in which it was down.
     majority_writes.begin_anew()
     joining.start()
+    # Create the queues (lanes) of the changes that are to be sent to other nodes and regions.
     lanes.ensure_lanes()
+    # Create the buckets of RS3GW_INIT_BUCKETS. A node in a cluster cannot write yet, and creates
+    # them later.
     if not settings.RS3GW_CLUSTER_ENABLED:
         first_buckets.create_missing()
 
@@ -102,8 +97,8 @@ def _check_body_endpoint() -> None:
     try:
         # This call connects to the endpoint.
         s3_bodies.endpoint()
-        # A background task lists each store to learn which bodies it has. Let the task skip the
-        # endpoint if the endpoint is empty.
+        # A background task fills the table of body locations by listing each disk and the endpoint.
+        # If the endpoint is empty, there is nothing to list, so mark its listing as done.
         location_fill.skip_empty_endpoint()
     except BodyStoreRefused as error:
         raise SettingError("RS3GW_BODY_STORE_URL", f"s3://{config.bucket}", error.reason) from None
@@ -112,18 +107,19 @@ def _check_body_endpoint() -> None:
 
 
 def _prepare_drives(say: Callable[[str], None]) -> None:
-    """Take over MinIO's drives if the settings name any, and give a new node a protection goal.
+    """Start the import from MinIO's drives, if there are any, and protect a new node's data.
 
-    This also warns the operator if the node's secret key is stored on the drives.
+    This also warns the operator if the node's `SECRET_KEY` is stored on the drives.
     """
     if settings.RS3GW_MINIO_DRIVES:
         from rs3gw.importing.minio import volume_import
 
-        # The takeover calls `protect` with the number of disks that may fail, if the node is new.
+        # If the node is new, `take_over` calls `protect` with the number of disks that may fail.
         volume_import.take_over(say, protect=partial(_protect_new_node, say))
     else:
-        _protect_new_node(say, disks=None)
-    # This many drives are to have a backup of the index. The node may copy its secret key to them.
+        _protect_new_node(say, tolerated_disk_failures=None)
+    # The node may keep backups of its index (the database of object metadata) on some drives. If
+    # its generated `SECRET_KEY` would be lost with one drive, the backup drives get the key too.
     backup_drive_count = index_copies.wanted_count()
     if backup_drive_count > 0 and index_copies.should_copy_key_to_disks():
         say(
@@ -132,21 +128,22 @@ def _prepare_drives(say: Callable[[str], None]) -> None:
         )
 
 
-def _protect_new_node(say: Callable[[str], None], disks: int | None) -> None:
-    """Give a node without buckets its first protection goal, and back its index up to its drives.
+def _protect_new_node(say: Callable[[str], None], tolerated_disk_failures: int | None) -> None:
+    """Give a new node its first protection goal, and back up the node's index to its drives.
 
     Nothing happens if the node has a goal, buckets or other nodes, or if its drives cannot meet the
     goal.
 
     Args:
-        disks: In a takeover, how many disks may fail; None to choose by the number of drives.
+        tolerated_disk_failures: How many disks may fail, unless the settings say so. None chooses
+            a default by the number of drives.
     """
-    new_goal = first_goal.record_for_new_drives(disks)
+    new_goal = first_goal.record_for_new_drives(tolerated_disk_failures)
     if new_goal:
         from rs3gw.backup.on_disks import copy_upkeep
 
         backup_drive_count = index_copies.wanted_count()
-        # Make the backups of the index now, on that many drives.
+        # Run one round of the index backup now, on at most that many drives.
         copy_upkeep.take_turn(backup_drive_count)
         # For example "2 disks may fail".
         protection_text = region_answers.expected_text()

@@ -67,14 +67,14 @@ def render_page(markdown: str, resolve_link: ResolveLink) -> tuple[SafeString, l
 
 
 def render_sentences(markdown: str, resolve_link: ResolveLink) -> SafeString:
-    """Return the HTML of a text without paragraphs, such as the cell of a table."""
+    """Return the HTML of inline Markdown (no paragraphs), such as the text of a table cell."""
     parser = _parser()
     return _render(parser, parser.parseInline(markdown), resolve_link)
 
 
 @cache
 def _parser() -> MarkdownIt:
-    """Return the parser, which all threads share."""
+    """Return the Markdown parser, which all threads share."""
     # The library is imported here, so that a node loads it only when somebody reads the manual.
     from markdown_it import MarkdownIt
 
@@ -119,7 +119,7 @@ def _plain_text(token: Token) -> str:
 
 
 def _render(parser: MarkdownIt, tokens: Sequence[Token], resolve: ResolveLink) -> SafeString:
-    """Return the HTML of parsed Markdown, after making it harmless and resolving its links.
+    """Return the HTML of parsed Markdown, with raw HTML escaped and links resolved.
 
     The tokens are changed in place.
     """
@@ -138,7 +138,7 @@ def _render(parser: MarkdownIt, tokens: Sequence[Token], resolve: ResolveLink) -
 
 
 def _make_harmless(token: Token) -> None:
-    """Change a token so that it renders neither raw HTML nor an inline style.
+    """Remove raw HTML and inline styles from a token.
 
     Raw HTML becomes text, without its comments. The alignment of a table cell becomes a CSS class.
     """

@@ -1,20 +1,24 @@
 """Verifies and repairs an object version that was copied from the drives of a stopped MinIO.
 
-The *copy* is the version that this region (cluster) stores, and the *original* is the version on
-MinIO's drives. Release 0.5.0 of rs3gw could store a copy with wrong bytes. So the job that checks
-the copied objects calls `check_and_repair`, and `is_verified` is called before MinIO's files are
-deleted. Both functions work in two stages:
+rs3gw can start on MinIO's drives, and import their objects. The *copy* is the version that this
+region (cluster) then stores, and the *original* is the version on MinIO's drives. Release 0.5.0 of
+rs3gw could store a copy with wrong bytes. So the job that checks the imported objects calls
+`check_and_repair`, and `is_verified` is called before MinIO's files are deleted.
+
+Both functions work in two stages:
 
 1. Hash the copy. The copy has kept MinIO's entity tag (ETag), which is usually made from the MD5
    of the bytes or of the parts. If the MD5s give that entity tag, the copy is right.
 2. Otherwise read the original, verify the original against the checksums that MinIO recorded, and
    compare its MD5s with those of the copy.
 
-The parameter `transfer` limits the rate of all these reads, and can interrupt them.
+`check_and_repair` records its finding in two ways:
 
-`check_and_repair` returns a `TakenState` for the takeover's report. It may also change the *mark*
-that is stored with the copy itself, in `entry.headers.imported`. The mark `WRONG_BYTES` keeps the
-copy from being served, and the mark `UNVERIFIED` says that nothing could verify its bytes.
+- It returns a `TakenState`, such as `TakenState.REPAIRED`, for the report to the operator.
+- It may change the copy's *mark*, a key in the dictionary `entry.headers.imported`. A copy has at
+  most one mark: `WRONG_BYTES` (do not serve the copy) or `UNVERIFIED` (nothing could verify it).
+
+The parameter `transfer` limits the rate of the reads from MinIO's drives, and can abort any read.
 """
 
 from collections.abc import Sequence
@@ -74,67 +78,72 @@ class _Original(NamedTuple):
 
 
 def is_verified(copy: StoredCopy, transfer: Transfer) -> bool:
-    """Read a copy, and return whether it is proven right. Nothing is changed.
+    """Read a copy, and return whether its bytes are proven right. Nothing is changed.
 
     False does not prove the copy wrong. It is also the result if the copy cannot be read, or if
     neither the entity tag nor a verified original can confirm its bytes.
     """
-    md5s = _read_md5s(copy.entry, transfer)
-    if md5s is None:
+    copy_md5s = _read_stored_md5s(copy.entry, transfer)
+    if copy_md5s is None:
         return False
-    if gives_etag(md5s, copy.entry.etag):
+    if gives_etag(copy_md5s, copy.entry.etag):
         return True
     original = _first_usable_original(copy, transfer)
     if original is None:
         return False
-    return original.verdict.is_verified and original.md5s == md5s
+    return original.verdict.is_verified and original.md5s == copy_md5s
 
 
 def check_and_repair(copy: StoredCopy, transfer: Transfer) -> TakenState:
     """Verify a stored copy, repair the copy if its bytes are wrong, and return its state.
 
-    The repair fetches the bytes from MinIO's drives again. A wrong copy that cannot be repaired is
-    marked with `WRONG_BYTES`, so that it is no longer served.
+    The repair fetches the bytes from MinIO's drives again.
 
     Returns:
-        `VERIFIED` if the bytes were right, `REPAIRED` if they are right now, `WRONG` if they stay
-        wrong, and `UNVERIFIED` if nothing proves them right or wrong.
+        One of these values of `TakenState`:
+
+        - `VERIFIED`: The copy matches its entity tag, or a verified original.
+        - `REPAIRED`: The copy was replaced with a verified original.
+        - `WRONG`: The copy is wrong, and could not be repaired. It has the mark `WRONG_BYTES`.
+        - `UNVERIFIED`: Nothing proves the copy right or wrong.
 
     Raises:
         Rs3gwError: This region cannot store the correction now, or the transfer was interrupted.
     """
     bucket, entry = copy.bucket, copy.entry
-    md5s = _read_md5s(entry, transfer)
-    # The usual case: the stored bytes give the entity tag.
-    if md5s is not None and gives_etag(md5s, entry.etag):
-        return _update_mark(copy, TakenState.VERIFIED)
-    # Otherwise compare the copy with an original, and fetch the original if they differ.
+    copy_md5s = _read_stored_md5s(entry, transfer)
+    # Stage 1, the usual case: the stored bytes give the entity tag.
+    if copy_md5s is not None and gives_etag(copy_md5s, entry.etag):
+        return _mark_and_return(copy, TakenState.VERIFIED)
+
+    # Stage 2: compare the copy with an original.
     original = _first_usable_original(copy, transfer)
     if original is not None:
         source, version, verdict = original
-        if original.md5s == md5s:
+        if original.md5s == copy_md5s:
             state = TakenState.VERIFIED if verdict.is_verified else TakenState.UNVERIFIED
-            return _update_mark(copy, state)
-        # If the fetch fails (`EventRefused`) or finds no room, the code below decides the state.
+            return _mark_and_return(copy, state)
+        # The copy differs or is unreadable, so repair it. `fetch_again` also updates the mark. If
+        # the fetch fails (`EventRefused`) or finds no room, the code below decides the state.
         with suppress(EventRefused, NoRoomForImport):
             version_corrections.fetch_again(source, version, bucket, entry, transfer)
             return TakenState.REPAIRED if verdict.is_verified else TakenState.UNVERIFIED
-    # The copy was neither confirmed nor repaired. If the copy could not even be read, nothing new
-    # is known, so its mark stays as it is.
-    if md5s is None:
+
+    # The copy was neither confirmed nor repaired. Decide whether it is proven wrong.
+    if copy_md5s is None:
+        # The copy is unreadable, so nothing new is known. Its present mark stays, and decides.
         return TakenState.WRONG if WRONG_BYTES in entry.headers.imported else TakenState.UNVERIFIED
     # If there is an original, its bytes differ from the copy's, and the repair has failed. Without
     # an original, only the entity tag is left, which the copy has failed to match.
     differs_from_original = original is not None
     is_wrong = differs_from_original or _must_match_etag(copy)
-    return _update_mark(copy, TakenState.WRONG if is_wrong else TakenState.UNVERIFIED)
+    return _mark_and_return(copy, TakenState.WRONG if is_wrong else TakenState.UNVERIFIED)
 
 
-def _update_mark(copy: StoredCopy, state: TakenState) -> TakenState:
+def _mark_and_return(copy: StoredCopy, state: TakenState) -> TakenState:
     """Set or clear the mark `WRONG_BYTES` on a copy according to its state; return that state.
 
-    The bytes stay as they are. A copy that is not wrong and has no such mark is left alone, so this
-    function neither adds nor removes its mark `UNVERIFIED`.
+    A copy that is not wrong, and was not marked as wrong, is left alone.
     """
     if state is TakenState.WRONG:
         version_corrections.set_mark(copy.bucket, copy.entry, WRONG_BYTES)
@@ -145,12 +154,13 @@ def _update_mark(copy: StoredCopy, state: TakenState) -> TakenState:
     return state
 
 
-def _read_md5s(entry: Entry, transfer: Transfer) -> list[str] | None:
+def _read_stored_md5s(entry: Entry, transfer: Transfer) -> list[str] | None:
     """Read a stored version, and return the MD5s that should give its entity tag.
 
     The result is None if this region cannot read or decrypt the bytes now.
     """
     try:
+        # The chunks that are read pass through `pace`, which raises if the transfer is aborted.
         return body_reads.stored_md5s(entry, pace=transfer.read_stored)
     except StorageError, SealError:
         return None
@@ -164,18 +174,19 @@ def _first_usable_original(copy: StoredCopy, transfer: Transfer) -> _Original | 
     for bucket_name, version in copy.originals:
         source = DriveSource(bucket_name)
         # `verify_on_drives` raises `EventRefused` for an original that is unreadable or wrong.
+        # The chunks pass through `transfer.read`, which limits their rate.
         with suppress(EventRefused):
             return _Original(source, version, source.verify_on_drives(version, transfer.read))
     return None
 
 
 def can_prove_wrong() -> bool:
-    """Return whether this node's settings allow calling a copy wrong by its entity tag alone."""
+    """Return whether the settings allow taking an entity tag mismatch as proof of a wrong copy."""
     # With this setting, the operator says that MinIO's entity tags are not MD5s.
     if settings.RS3GW_MINIO_RANDOM_ETAGS:
         return False
-    # Release 0.5.0 cannot have miscopied a MinIO with one drive. Such a MinIO has no erasure-coded
-    # shards to mix up, and that release compared the bytes with MinIO's own checksums there.
+    # Release 0.5.0 cannot have miscopied a MinIO with one drive, which has no erasure-coded shards
+    # to mix up. A mismatch there is therefore no sign of a faulty import.
     return len(settings.RS3GW_MINIO_DRIVES) != 1
 
 
