@@ -71,6 +71,7 @@ def _own_hardware() -> NodeHardware | None:
 
     A label has a limited length, and leaves out the disks and drives that do not fit. Using the
     label instead of the full facts lets this node come to the same result as the others.
+    The result is never None in practice, because `own_label` builds a valid label.
     """
     return drive_labels.parse(own_label())
 
@@ -106,7 +107,8 @@ def _hardware_of_twin(
     """Return the known hardware of a node's *twin*; None if the node has no twin.
 
     A twin is a member with the same host address and the same total size of disks. Such nodes are
-    assumed to share their drives.
+    assumed to share their drives. The node cannot match itself: the callers pass either a node that
+    is not in `known`, or `members` without the node.
     """
     if not node.size_bytes:
         # The node reports no size. That must not match another node that reports none either.

@@ -128,8 +128,8 @@ def _resolved_conflicts(result: Facts) -> Outcome:
 def _backup_outcome_builder(sentence_start: str) -> Callable[[Facts], Outcome]:
     """Return a function that builds the outcome of a command that starts a backup on each node.
 
-    The sentence consists of `sentence_start` and the state of the new backup, as in "The" + "new
-    backup is not complete". Each node's problem and notes become warnings.
+    `sentence_start` is the text before the word "backup" or "new backup". For example, "The" may
+    become "The new backup is not complete." Each node's problem and notes become warnings.
     """
 
     def outcome(backups: Facts) -> Outcome:

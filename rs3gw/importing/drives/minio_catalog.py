@@ -1,21 +1,17 @@
 """Stores and queries the catalog: the list of all object versions on a stopped MinIO's drives.
 
-A node that takes over these drives copies the objects in the background. Until then, S3 listings
-get the objects that are not copied yet from the catalog. The catalog is an SQLite file in the data
-directory, which the module `scan` writes by reading the drives. It is only a cache: if it is lost,
-the next start scans the drives again. Its tables are:
+A node can take over such drives and serve their objects while it is still copying them. The
+catalog, an SQLite file in the data directory, tells the node which objects exist:
 
-- `versions`: a row for each version. `tag` is the ETag, `is_delete` is set for a delete marker, and
-  `place` numbers a key's versions from the oldest. A version that cannot be read has an empty
-  `version_id`, and its reason in `obstacle`: the name of an `Obstacle`, such as `COMPRESSED`. So
-  a key has at most one such row. `keys_from` returns that row too, but S3 listings leave it out.
-- `remarks`: keys and files that the operator is told about.
-- `unread_folders`: the folders that an unfinished scan has yet to read, by erasure set.
-- `state`: one `State`, as JSON.
+1. At the node's start, the module `scan` reads the drives and writes the catalog.
+2. The node creates MinIO's buckets and users, starts one import job for each bucket, and notes
+   that in the catalog's `State` (`save_state`).
+3. The jobs copy the objects. They page through the catalog with `keys_from`, and so do S3 listings
+   for the objects that are not copied yet.
+4. The operator may then have MinIO's files removed from the drives.
 
-A catalog that rs3gw 0.5.0 wrote may lack versions, so `scan` reads again the keys that it lists as
-unreadable or as `LEFTOVER`, and replaces the file. The old file is kept as the *earlier* catalog,
-because it shows which versions the imports of that release knew.
+If the catalog is lost, or MinIO has run again, the next start scans the drives again. The functions
+from `sizes` to `with_remark` supply figures and names for the checks and reports of a takeover.
 """
 
 import os
@@ -40,8 +36,17 @@ FILE_NAME = "minio-catalog.sqlite3"
 # The format number of a catalog. A catalog of 0.5.0 has none, which is read as 0. It has the same
 # tables, but may lack versions.
 FORMAT = 1
-# The file of the earlier catalog.
+# A catalog of 0.5.0 is corrected after an upgrade. The uncorrected file is kept under this name, as
+# the *earlier* catalog, for `was_listed_earlier`.
 EARLIER_FILE_NAME = "minio-catalog-0.5.0.sqlite3"
+# The tables:
+# - `versions` has a row for each version. `tag` is the ETag, `is_delete` is set for a delete
+#   marker, and `place` numbers a key's versions from the oldest. If a key has unreadable versions,
+#   one row with the `version_id` "" stands for them all. Its `obstacle` says why, as the name of an
+#   `Obstacle` such as `COMPRESSED`.
+# - `remarks` has the keys and files that the operator is told about. The kinds are listed below.
+# - `unread_folders` is the queue of an unfinished scan. `drive_set` numbers the erasure set.
+# - `state` has one row: the `State`, as JSON.
 SCHEMA = """
 CREATE TABLE versions (
     bucket TEXT, key TEXT, version_id TEXT, modified_ns INTEGER, place INTEGER, is_delete INTEGER,
@@ -51,7 +56,8 @@ CREATE TABLE remarks (kind TEXT, bucket TEXT, key TEXT, PRIMARY KEY (kind, bucke
 CREATE TABLE unread_folders (drive_set INTEGER, bucket TEXT, folder BLOB);
 CREATE TABLE state (json BLOB);
 """  # noqa: E501
-# The three kinds of remarks.
+# The three kinds of remarks. For a file, the columns `bucket` and `key` hold the top folder and the
+# rest of the path. For a whole drive, they hold the drive's path and "".
 LEFTOVER = "leftover"  # A key with a version that is on too few drives to be read.
 OTHER_FILE = "other file"  # A file that is no part of a MinIO object.
 NOT_REMOVED = "not removed"  # A path that the removal of MinIO's files has left on a drive.
@@ -63,22 +69,22 @@ NAMED_MAX = 10
 BLOCK_BYTES = 4096
 # Selects all versions of some consecutive keys. The parameters are the bucket (?1), the lowest key
 # (?2) and the number of keys (?3). The inner query finds the last of these keys.
-_OF_KEYS = (
+_SELECT_PAGE = (
     "SELECT key, tag, size_bytes, version_id, is_delete, modified_ns FROM versions "
     "WHERE bucket = ?1 AND key >= ?2 AND key <= (SELECT MAX(key) FROM "
     "(SELECT DISTINCT key FROM versions WHERE bucket = ?1 AND key >= ?2 ORDER BY key LIMIT ?3)) "
     "ORDER BY key, modified_ns, place"
 )
-_ONE_VERSION = "SELECT 1 FROM versions WHERE bucket = ? AND key = ? AND version_id = ?"
-# Counts the versions, and adds up the bytes of the three classes of `Sizes`: inline objects of up
-# to ?1 bytes, small objects below ?2 bytes with ?3 bytes added to each, and large objects.
-_SIZES = (
+_SELECT_VERSION = "SELECT 1 FROM versions WHERE bucket = ? AND key = ? AND version_id = ?"
+# Selects the four fields of `Sizes`. ?1 is the greatest size of an inline object, ?2 is the least
+# size for erasure coding, and ?3 is `BLOCK_BYTES`.
+_SELECT_SIZES = (
     "SELECT COUNT(*), TOTAL(size_bytes) FILTER (WHERE size_bytes <= ?1), "
     "TOTAL(size_bytes + ?3) FILTER (WHERE size_bytes > ?1 AND size_bytes < ?2), "
     "TOTAL(size_bytes) FILTER (WHERE size_bytes > ?1 AND size_bytes >= ?2) FROM versions"
 )
 # Counts the keys, and adds up the bytes of all their versions.
-_TOTALS = (
+_SELECT_TOTALS = (
     "SELECT COUNT(*), TOTAL(bytes) FROM "
     "(SELECT TOTAL(size_bytes) AS bytes FROM versions GROUP BY bucket, key)"
 )
@@ -104,20 +110,19 @@ class State:
             start of the scan. If a drive shows another time later, MinIO has run again.
         scanned_ms: When the scan began, as Unix time in milliseconds.
         format: The `FORMAT` with which the catalog was written; 0 for a catalog of 0.5.0.
-        buckets: The names of the buckets. After the scan, these are all of MinIO's buckets. When
-            `report` is set, the empty buckets whose names are invalid in rs3gw are left out.
-        outdated_buckets: The buckets to which MinIO has written since the scan that their import
-            uses. Such an import lacks the new versions and could not be restarted, for example
-            because the bucket was deleted in rs3gw.
-        report: The report on the import of the buckets' settings and the users, as JSON; "" until
-            that import is complete.
+        buckets: The names of MinIO's buckets. Once the node has created the buckets, the list
+            leaves out the empty ones whose names are invalid in rs3gw.
+        outdated_buckets: The buckets whose import misses objects. This happens if MinIO runs again
+            and writes to a bucket, and the bucket's import job cannot be restarted with the new
+            scan, for example because the bucket was deleted in rs3gw.
+        report: The report on the creation of the buckets and users in rs3gw, as JSON; "" until that
+            step is complete.
         parity: How many drives MinIO could lose without losing data.
         hiding_drives: The drives that were missing during the scan, if so many were missing that
             the scan may have overlooked objects. Otherwise the list is empty.
-        total_keys, total_bytes: The totals of all buckets. They are kept here because an import job
-            knows its own totals only once it has begun.
-        are_files_removed: Whether the job that deletes MinIO's files after their objects were
-            copied has deleted all files that it may delete.
+        total_keys, total_bytes: The result of `totals`, kept for showing the import's progress.
+        are_files_removed: Whether the removal of MinIO's files is complete. Files that were kept on
+            purpose, or are on a missing drive, do not count.
     """
 
     traces: dict[str, int]
@@ -135,7 +140,7 @@ class State:
 
 @dataclass(frozen=True, slots=True)
 class Named:
-    """A number of keys and the names of the first few, which `str` formats for a message."""
+    """A count of keys or paths with the first few names, which `str` formats for a message."""
 
     count: int
     names: list[str]
@@ -147,7 +152,7 @@ class Named:
 
 
 class Sizes(NamedTuple):
-    """The number of versions in the catalog, and their bytes by the way they will be stored.
+    """The number of versions in the catalog, and their bytes by kind of storage in rs3gw.
 
     Attributes:
         inline_bytes: The bytes of the tiny objects, which rs3gw stores in its database.
@@ -245,9 +250,12 @@ def position_after(cursor: str) -> str:
 
 
 def keys_from(bucket: str, first: str, count: int) -> list[list[ListedVersion]]:
-    """Return the versions of up to `count` keys from `first` on: a list per key, oldest first."""
+    """Return the versions of up to `count` keys from `first` on: a list per key, oldest first.
+
+    The result includes the entry with the `version_id` "" that stands for unreadable versions.
+    """
     with _opened() as database:
-        rows = database.execute(_OF_KEYS, (bucket, first, count)).fetchall()
+        rows = database.execute(_SELECT_PAGE, (bucket, first, count)).fetchall()
     listed = (
         ListedVersion(
             key=key,
@@ -265,16 +273,21 @@ def keys_from(bucket: str, first: str, count: int) -> list[list[ListedVersion]]:
 def was_listed_earlier(bucket: str, version: ListedVersion, scanned_ms: int) -> bool | None:
     """Return whether the catalog that release 0.5.0 made at `scanned_ms` lists a version.
 
-    None means that this is unknown: the earlier catalog is lost or unreadable, or comes from a scan
-    at another time than `scanned_ms`. `absent_versions` asks this about a version that is missing
-    in rs3gw, to tell whether the import has missed the version or a client has deleted it.
+    The answer helps to explain why a version is missing in rs3gw. If that catalog lacks the
+    version, the import of 0.5.0 never saw it. Otherwise a client may have deleted the copy.
+
+    Args:
+        scanned_ms: The time of the scan that the bucket's import used.
+
+    Returns:
+        None if the earlier catalog is lost or unreadable, or comes from another scan.
     """
     try:
         with _opened(file=earlier_path()) as database:
             if read_state(database).scanned_ms != scanned_ms:
                 return None
             primary_key = bucket, version.key, version.version_id
-            return database.execute(_ONE_VERSION, primary_key).fetchone() is not None
+            return database.execute(_SELECT_VERSION, primary_key).fetchone() is not None
     except NoCatalog, ValueError, msgspec.DecodeError:
         return None
 
@@ -283,13 +296,13 @@ def sizes() -> Sizes:
     """Return the number of versions, and the bytes of inline, small and large objects."""
     parameters = (settings.RS3GW_INLINE_BODY_MAX_BYTES, CODED_BYTES_MIN, BLOCK_BYTES)
     with _opened() as database:
-        return Sizes(*map(int, database.execute(_SIZES, parameters).fetchone()))
+        return Sizes(*map(int, database.execute(_SELECT_SIZES, parameters).fetchone()))
 
 
 def totals() -> tuple[int, int]:
     """Return the number of keys, and the bytes of their versions."""
     with _opened() as database:
-        [(keys, size_bytes)] = database.execute(_TOTALS)
+        [(keys, size_bytes)] = database.execute(_SELECT_TOTALS)
         return keys, int(size_bytes)
 
 
@@ -302,16 +315,18 @@ def has_versions_after(bucket: str, time_ms: int) -> bool:
 
 def with_obstacle(obstacle: Obstacle) -> Named:
     """Return the keys that have a version which cannot be read because of `obstacle`."""
-    return _named("SELECT DISTINCT bucket, key FROM versions WHERE obstacle = ?", obstacle.name)
+    return _count_and_name(
+        "SELECT DISTINCT bucket, key FROM versions WHERE obstacle = ?", obstacle.name
+    )
 
 
 def with_remark(kind: str, names_max: int = NAMED_MAX) -> Named:
     """Return the keys or paths that have a remark of this kind, such as `LEFTOVER`."""
-    return _named("SELECT bucket, key FROM remarks WHERE kind = ?", kind, names_max)
+    return _count_and_name("SELECT bucket, key FROM remarks WHERE kind = ?", kind, names_max)
 
 
 def add_remarks(remarks: Iterable[tuple[str, str, str]]) -> None:
-    """Store remarks, each given as its kind, a bucket, and a path there."""
+    """Store remarks, each given as the columns `kind`, `bucket` and `key`."""
     with _opened("rw") as database, database:
         database.executemany(ADD_REMARK, remarks)
 
@@ -322,13 +337,13 @@ def delete_remarks(kind: str) -> None:
         database.execute("DELETE FROM remarks WHERE kind = ?", [kind])
 
 
-def _named(query: str, value: str, names_max: int = NAMED_MAX) -> Named:
+def _count_and_name(query: str, parameter: str, names_max: int = NAMED_MAX) -> Named:
     """Count the rows of a query, and name the first rows as `bucket/key`.
 
-    The query selects a bucket and a key, and has one parameter, `value`. A row with an empty key is
-    named by its bucket alone.
+    The query selects a bucket and a key, and has one placeholder, for `parameter`. A row with an
+    empty key, such as the remark on a whole drive, is named by its `bucket` column alone.
     """
     with _opened() as database:
-        [(count,)] = database.execute(f"SELECT COUNT(*) FROM ({query})", [value])  # noqa: S608
-        rows = database.execute(f"{query} LIMIT {names_max}", [value]) if count else ()
+        [(count,)] = database.execute(f"SELECT COUNT(*) FROM ({query})", [parameter])  # noqa: S608
+        rows = database.execute(f"{query} LIMIT {names_max}", [parameter]) if count else ()
         return Named(count, [f"{bucket}/{key}" if key else bucket for bucket, key in rows])
