@@ -50,8 +50,10 @@ _NOTES_FROM = (
     "SELECT id, source, row_key FROM storage_journalnote WHERE id >= %s ORDER BY id LIMIT %s"
 )
 # For PostgreSQL: replaces the committed notes with negative IDs by notes with the next positions.
-# Several notes of one row become one note. The commit waits for the disk, which also makes all
-# earlier commits durable, and with them the rows that were read.
+# Several notes of one row become one note. MAX(id) is the highest position so far.
+# This runs at the start of the transaction in which `read_after` reads the rows. With
+# `synchronous_commit`, that transaction's commit also flushes all earlier commits to the disk, so
+# the rows that it has read are durable.
 _ASSIGN_POSITIONS = """
 SET LOCAL synchronous_commit = on;
 WITH new AS (DELETE FROM storage_journalnote WHERE id < 0 RETURNING source, row_key)
@@ -135,8 +137,11 @@ def _triggers() -> Iterator[triggers.Trigger]:
 def set_positions(*positions: int) -> None:
     """Delete all notes, and insert a placeholder (a note that names no row) at each position.
 
-    This is for a new journal and for a recovered database. `read_after` can start at a placeholder,
-    and the next change gets a position above the highest placeholder. A position of 0 is skipped.
+    `read_after` can start at a placeholder, and the next change gets a position above the highest
+    placeholder. A position of 0 is skipped.
+
+    A new journal needs one placeholder. A recovered database can get two: one at the end of its
+    journal, and one far ahead, above any position that the lost database has used.
     """
 
     def write() -> None:
@@ -159,7 +164,7 @@ def last_position(highest: int = 2**63 - 1) -> int:
 
 
 def has_backlog(position: int) -> bool:
-    """Return whether more notes wait after this position than fit into one record."""
+    """Return whether more notes wait after `position` than fit into one record."""
     # In PostgreSQL, the notes with negative IDs are waiting too: they have no position yet.
     waiting = JournalNote.objects.filter(pk__gt=position), JournalNote.objects.filter(pk__lt=0)
     return any(notes.order_by("pk")[NOTES_PER_RECORD:].exists() for notes in waiting)
@@ -168,8 +173,8 @@ def has_backlog(position: int) -> bool:
 def trim(position: int) -> None:
     """Delete the notes before `position`, the position that the journal has reached.
 
-    The deleting stops once at most `NOTES_PER_RECORD` such notes are left, so that an idle node
-    does not write to its disk.
+    Up to `NOTES_PER_RECORD` such notes may stay. A nearly idle node thus does not write to its disk
+    at every call, just to delete a few notes.
     """
     older = JournalNote.objects.filter(pk__gt=0, pk__lt=position).order_by("pk")
     while older[NOTES_PER_RECORD:].exists():
@@ -214,7 +219,7 @@ def _read_after(reader: Any, position: int) -> Batch | None:
         last_id = max((note_id for note_id, _, _ in notes), default=position)
         batch = Batch(last_id, _changes(reader, notes), is_all=len(notes) == len(waiting))
     # A commit of SQLite can be read before it is on disk. Sync the write-ahead log, so that the
-    # journal gets only durable rows.
+    # journal gets only durable rows. `wal_sync` comes from rs3gw's own SQLite backend.
     if batch.last > position and reader.vendor == "sqlite":
         reader.wal_sync.sync_all()
     return batch

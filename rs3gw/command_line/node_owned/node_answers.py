@@ -72,7 +72,7 @@ def _ask_upgraded_node(path: str, query: Mapping[str, Any]) -> Any:
             # The "unnamed" client sends the query as it is.
             response = invocation.unnamed_api().send("GET", path, query=query)
         except RemoteError as error:
-            # The error may just be an old node's refusal of `?node=all`, so try again.
+            # The error may just be a 0.5.0 node's refusal of `?node=all`, so try again.
             is_http_error = bool(error.status)
             if nodes_not_upgraded and is_http_error:
                 continue
@@ -176,20 +176,18 @@ def show_each(answers: Sequence[Answer], lines: Lines, for_people: Lines | None 
 
 
 def shows_each() -> bool:
-    """Return whether a command should print all nodes with `show_each`; if not, choose one node.
+    """Decide whether a command prints all nodes with `show_each` (True), or a single node (False).
 
     A person at a terminal sees all nodes by default, if there are several and the answering node
     can forward requests. A script gets all nodes only with `--node all`, because the JSON for all
     nodes has another shape than the JSON for one node.
 
-    If the result is False, the command's further requests go to the node that `--node` names, or
-    else to the node that answers at the command's address.
+    If the result is False, this call has also directed the command's further requests to the single
+    node: the node that `--node` names, or else the node that answers at the command's address.
     """
     has_node_option = bool(node_choice.given_node())
     if invocation.reader() is Reader.PERSON or has_node_option:
-        # `show_all_nodes_or_choose_one` returns True for all nodes, or else chooses the one node. A
-        # script without `--node` skips the call, which would give it all nodes behind a load
-        # balancer.
         return node_choice.show_all_nodes_or_choose_one()
+    # A script without `--node` gets a single node, even behind a load balancer.
     node_choice.choose_answering()
     return False

@@ -33,7 +33,7 @@ _silent: set[str] = process_state.resettable(set())
 
 
 def try_reading(drive: str | Path) -> None:
-    """Make a read that blocks while the drive hangs. Errors are ignored, as they are no hang."""
+    """Make a read that blocks while the drive hangs. An error is an answer, and is ignored."""
     with suppress(OSError):
         os.statvfs(drive)
 
@@ -117,8 +117,8 @@ def start_each[Place: (str, Path)](
 ) -> None:
     """Call `work` for each folder in a child process, and return without waiting.
 
-    `folder_locks` uses this to lock folders on drives that may hang. The caller must reap the child
-    processes.
+    `folder_locks` uses this to lock folders on drives that may hang. No process IDs are returned,
+    so the calling process must reap the children with `os.waitpid(-1, ...)`.
     """
     for folder in folders:
         is_child = os.fork() == 0

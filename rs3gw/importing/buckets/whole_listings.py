@@ -10,8 +10,8 @@ module, in place of those of `storage.listing`. Both functions merge two lists i
   that a client has written. It also has *tombstones*: entries that record a deleted version, and
   are never shown.
 
-The versions of each key are merged once from both lists, so a key that is copied during a listing
-is neither missed nor listed twice.
+A copied version is in both lists, and the merge shows it once. So a version that is copied during
+a listing is neither missed nor listed twice.
 
 A *group* is a common prefix of an S3 listing, such as "photos/".
 """
@@ -142,9 +142,9 @@ class _Walk:
         """
         if not key.startswith(self.prefix):
             return []
-        here = self._entries([key])[key]
+        here = self._entries_here([key])[key]
         in_catalog = self.source.versions_of(key) if self.source else []
-        shown = self._shown(in_catalog, here)
+        shown = self._entries_to_show(in_catalog, here)
         shown_ids = [entry.version_id for entry in shown]
         if version_id in shown_ids:
             return shown[shown_ids.index(version_id) + 1 :]
@@ -168,9 +168,9 @@ class _Walk:
             catalog_by_key = {versions[0].key: versions for versions in at_source}
             next_keys = sorted({*catalog_by_key, *self._keys_here(first, count)})[:count]
             keys = [key for key in next_keys if key.startswith(self.prefix)]
-            here = self._entries(keys)
+            here = self._entries_here(keys)
             for key in keys:
-                yield key, self._shown(catalog_by_key.get(key, []), here[key])
+                yield key, self._entries_to_show(catalog_by_key.get(key, []), here[key])
             if len(keys) < count:
                 # The batch has reached the end of the bucket, or of the prefix.
                 return
@@ -183,14 +183,16 @@ class _Walk:
         versions = ObjectVersion.objects.filter(bucket=self.bucket, **bound).order_by("key")
         return list(versions.values_list("key", flat=True).distinct()[:count])
 
-    def _entries(self, keys: Sequence[str]) -> dict[str, list[Entry]]:
-        """Return the stored entries of these keys, grouped by key; [] for a key without any."""
+    def _entries_here(self, keys: Sequence[str]) -> dict[str, list[Entry]]:
+        """Return the stored entries of the given keys, grouped by key; [] for a key without any."""
         by_key = defaultdict(list)
         for entry in rows.read_entries_of_keys(self.bucket.pk, keys):
             by_key[entry.key].append(entry)
         return by_key
 
-    def _shown(self, in_catalog: Sequence[ListedVersion], here: Sequence[Entry]) -> list[Entry]:
+    def _entries_to_show(
+        self, in_catalog: Sequence[ListedVersion], here: Sequence[Entry]
+    ) -> list[Entry]:
         """Merge one key's versions from the catalog and from here into entries, the newest first.
 
         A version that cannot be read from the drives has no id in the catalog, and is left out.
@@ -214,7 +216,8 @@ class _Walk:
         return [entry for entry in shown if self.is_visible(entry)]
 
     def _as_entry(self, version: Entry | ListedVersion) -> Entry:
-        """Convert a catalog's version to its future entry; return a stored entry unchanged."""
+        """Convert a `ListedVersion` to an unsaved `Entry`; return a stored `Entry` unchanged."""
         if isinstance(version, Entry):
             return version
+        # The entry has the modification date that the version had in MinIO.
         return with_preserved_date(listed_entry(self.bucket, version))
