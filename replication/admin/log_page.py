@@ -103,7 +103,7 @@ def _own_log(request: HttpRequest) -> NodeLog:
     log_rows = recent_events.read_page(LogFilter(**_valid_parameters(request)))
     return NodeLog(
         lines=list(map(_line, log_rows.changes)),
-        # `before` is the position at which the next page begins, or 0 if this is the last page.
+        # `log_rows.before` is where the next page begins, or 0 if this is the last page.
         has_older=bool(log_rows.before),
         origin_nodes=recent_events.recent_origin_nodes(),
     )
@@ -131,7 +131,7 @@ def log_page(request: HttpRequest, nodes: NodeValues[NodeLog]) -> HttpResponse:
 
     The decorator supplies `nodes`. Its field `known` maps the ID of each node that has answered to
     that node's `NodeLog`. The other nodes are in its field `unknown`: the page says why each has
-    not answered, and lacks its lines. If the address names a node, only that node is asked.
+    not answered, and lacks its lines. Under a URL `/admin/node/<id>/...`, only that node is asked.
     """
     parameters = _valid_parameters(request)
     log_filter = LogFilter(**parameters)
@@ -188,5 +188,5 @@ def _dropdown_filter(
 
 
 def _query_string(values: Mapping[str, Any]) -> str:
-    """Return a link to this tab with the given query parameters; `log=1` selects the tab."""
+    """Return a link to the tab "All changes" (`log=1`) with the given query parameters."""
     return f"?{urlencode({'log': 1, **values})}"

@@ -6,16 +6,18 @@ its index (its database of objects) refers to. Each file is a copy or an erasure
 over from deleted objects. But some may be the only copies of objects that the index has lost, so
 `unknown_files` puts them all on a list that protects them from garbage collection.
 
-The background task `run_disk_jobs` calls `take_turn`, which asks the other members (the nodes of
-this cluster, or "region") about the listed files. A file is taken off the list in three cases:
+The background task `run_disk_jobs` calls `take_turn`, which asks the members (the nodes of this
+cluster, or "region") about the listed files. For each file, the first rule that applies decides:
 
-1. An object refers to the file again, so the file no longer needs the list's protection.
-2. A member has seen the file's object being deleted (`deleted_bodies`).
-3. No member knows an object for the file, and the members can prove that they have lost no
-   acknowledged write from the time when the file was written (`majority_writes`).
-
-Cases 2 and 3 apply only to a file that was already on the disk when the node took the disk over.
-Any other file stays on the list until a person releases it.
+1. An object on this node refers to the file again. The file needs no more protection, and is taken
+   off the list.
+2. A member uses the body for an object that has not reached this node yet. The file stays on the
+   list, and is reviewed again later.
+3. The file is garbage, and is taken off the list. The proof is either that a member has seen its
+   object being deleted (`deleted_bodies`), or that the members have lost no acknowledged write
+   from the time when the file was written (`majority_writes`). A file is eligible for this rule
+   only if it was written before the disk's takeover, and after any restore of the region.
+4. Otherwise the file stays on the list, for a person to decide.
 """
 
 from collections.abc import Mapping, Sequence
@@ -33,9 +35,9 @@ from rs3gw.storage.disks import body_locations, disk_list, unknown_files
 from rs3gw.storage.disks.body_references import is_referenced
 from rs3gw.storage.models import UnknownFile
 
-# For how many seconds one call of `take_turn` goes on reviewing pages (batches) of the list.
+# For how many seconds one call of `take_turn` goes on reviewing batches of listed files.
 TURN_SECONDS = 1.0
-# After how many seconds a pass through the list is repeated if some files remain undecided.
+# After how many seconds a pass through the list is repeated if some files must be reviewed again.
 RETRY_SECONDS = 30.0
 # A file that was written up to this many milliseconds after an object's deletion still counts as
 # that object's file, because a piece may be finished just after the deletion. A file that was
@@ -50,7 +52,7 @@ class _Pass:
     Attributes:
         last_name: The name of the last file that was reviewed.
         due_at: When the pass may begin, by `clock.monotonic`.
-        must_repeat: Whether some files could not be decided, so that another pass must follow.
+        must_repeat: Whether some files must be reviewed again in another pass.
         is_done: Whether no further pass is needed.
     """
 
@@ -60,8 +62,8 @@ class _Pass:
     is_done: bool = False
 
 
-# This dict has a single entry, the current pass. Its key is made of the taken-over disks and the
-# reachable members, so that a new pass begins when either changes.
+# The current pass, as the only entry. Its key is the taken-over disks and the reachable members
+# with which the pass began, so that `take_turn` notices when either changes.
 _passes: dict[object, _Pass] = process_state.resettable({})
 
 
@@ -71,7 +73,7 @@ def take_turn() -> None:
     Nothing happens unless this node has lately taken over a disk, and is an active member of a
     region with several nodes. One pass through the list may take many calls. A new pass begins when
     the taken-over disks or the reachable members change, and `RETRY_SECONDS` after a pass that has
-    left files undecided.
+    left files to review again.
     """
     takeover_ms_by_disk = _recent_takeovers()
     if not takeover_ms_by_disk or not _is_active_among_several_nodes():
@@ -82,16 +84,15 @@ def take_turn() -> None:
         _passes.clear()
     current = _passes.setdefault(pass_key, _Pass())
     ends_at = clock.monotonic() + TURN_SECONDS
-    # `waiting` gives the listed files that no person has released, and `FOLDERS` selects those on
-    # this node's disks.
+    # The files that the list still protects (`waiting`), and that are on local disks (`FOLDERS`).
     listed = unknown_files.waiting().filter(store=unknown_files.FOLDERS).order_by("name")
     while not current.is_done and current.due_at <= clock.monotonic() < ends_at:
-        page = list(listed.filter(name__gt=current.last_name)[: unknown_files.BATCH_ROWS])
-        if page:
-            is_decided = _review(page, takeover_ms_by_disk)
-            if not is_decided:
+        batch = list(listed.filter(name__gt=current.last_name)[: unknown_files.BATCH_ROWS])
+        if batch:
+            is_review_final = _review_batch(batch, takeover_ms_by_disk)
+            if not is_review_final:
                 current.must_repeat = True
-            current.last_name = page[-1].name
+            current.last_name = batch[-1].name
         else:
             # The pass has ended. Deletes that were put off because of the list may run now.
             unknown_files.wake_deletes()
@@ -119,42 +120,42 @@ def _is_active_among_several_nodes() -> bool:
     return node_count >= 2 and cluster.has_vote()
 
 
-def _review(page: Sequence[UnknownFile], takeover_ms_by_disk: Mapping[str, int]) -> bool:
-    """Remove a page's files from the list of unknown files, unless a lost object may need them.
+def _review_batch(batch: Sequence[UnknownFile], takeover_ms_by_disk: Mapping[str, int]) -> bool:
+    """Take a batch's files off the list, by the rules in the module's docstring.
 
-    Return False if the page must be reviewed again: a member has not answered, or a member uses a
-    file's body for an object that has not reached this node yet.
+    Returns:
+        Whether the review is final. False means that the batch must be reviewed again, because a
+        member has not answered or rule 2 applies to a file.
     """
-    hashes = sorted({pieces.hash_of(row.name) for row in page})
+    hashes = sorted({pieces.hash_of(row.name) for row in batch})
     peers = body_requests.reachable_peers()
     replies = call_many(peers, DELETED_BODIES, hashes)
-    # `safe_times.covers(time)` is true if no write that was acknowledged at that time can be lost.
-    # `safe_times` is None if a member has not answered.
-    safe_times = majority_writes.ask_witnesses()
-    if replies.errors or safe_times is None:
+    # Ask the members for the period from which they have provably lost no acknowledged write. The
+    # result is None if a member has not answered.
+    lossless_period = majority_writes.ask_witnesses()
+    if replies.errors or lossless_period is None:
         return False
     # One answer for each node, including this node. An answer maps a hash to the time at which the
-    # body's last object was deleted, or to the special value `IN_USE` if an object needs the body.
+    # body's last object was deleted, or to `IN_USE` (0) if an object still needs the body.
     answers = [deleted_bodies.times_of(hashes), *replies.answers.values()]
-    disk_id_by_file = body_locations.disks_of([row.name for row in page])
+    disk_id_by_file = body_locations.disks_of([row.name for row in batch])
     # A region that was restored from a backup has forgotten the objects that were written after
     # that backup. So the members' answers prove nothing about a file from before the restore.
     restored_ms = cluster.snapshot().removals.restored_ms
-    names_to_release, is_decided = [], True
-    for row in page:
+    names_to_unlist, is_review_final = [], True
+    for row in batch:
         sha256, written_ms = pieces.hash_of(row.name), clock.to_ms(row.written_at)
-        deletions_ms = [answer[sha256] for answer in answers if sha256 in answer]
-        # `takeover_ms` is 0 if the file's disk is unknown, or was not taken over lately. The file
-        # then does not count as having come with its disk.
+        answers_for_body = [answer[sha256] for answer in answers if sha256 in answer]
+        # The default 0 makes `came_with_disk` false if the disk is not among the recent takeovers.
         takeover_ms = takeover_ms_by_disk.get(disk_id_by_file.get(row.name, ""), 0)
         came_with_disk = written_ms <= takeover_ms
-        can_be_judged = came_with_disk and written_ms > restored_ms
-        was_deleted = bool(deletions_ms) and written_ms <= max(deletions_ms) + LATE_FILE_MS
-        if is_referenced(sha256):
-            names_to_release.append(row.name)
-        elif IN_USE in deletions_ms:
-            is_decided = False
-        elif can_be_judged and (was_deleted or safe_times.covers(written_ms)):
-            names_to_release.append(row.name)
-    unknown_files.forget(names_to_release)
-    return is_decided
+        is_eligible = came_with_disk and written_ms > restored_ms
+        was_deleted = bool(answers_for_body) and written_ms <= max(answers_for_body) + LATE_FILE_MS
+        if is_referenced(sha256):  # Rule 1
+            names_to_unlist.append(row.name)
+        elif IN_USE in answers_for_body:  # Rule 2
+            is_review_final = False
+        elif is_eligible and (was_deleted or lossless_period.covers(written_ms)):  # Rule 3
+            names_to_unlist.append(row.name)
+    unknown_files.forget(names_to_unlist)
+    return is_review_final

@@ -262,6 +262,7 @@ def parse_records(data: bytes) -> list[Record]:
     if len(index) < 3 or max(index[:2]) > _FORMAT_NUMBER_MAX:
         raise BadFormat("its versions have a newer format")
     count_type_byte = index[2]
+    # A small number has no width, because its type byte is the value.
     width = _NUMBER_WIDTHS.get(count_type_byte, 0)
     version_count = int.from_bytes(index[3 : 3 + width]) if width else count_type_byte
     # Each version takes at least one byte, so a higher count is damage.
@@ -297,6 +298,7 @@ def parse_version(record: Record) -> Version:
     stored = details.stored
     object_or_marker = stored or details.marker
     if object_or_marker is None:
+        # `details.older` is non-empty if MinIO stored the version as a `V1Obj`.
         raise OlderFormat if details.older else BadFormat("a version has an unknown kind")
     if stored and sum(size for _, size in stored.parts) != stored.stored_bytes:
         raise BadFormat("the parts of a version do not add up to its size")
@@ -319,7 +321,7 @@ def _numbers_each_shard_once(stored: StoredObject) -> bool:
 def inline_shards(data: bytes) -> dict[str, bytes]:
     """Return the inline shards in a whole `xl.meta`; {} if there are none or they are damaged.
 
-    Each shard is filed under its version's id, or else under the version's `data_dir` as text.
+    To find a version's shard, look up its version id first, and then its `data_dir` as text.
     """
     try:
         # Skip the format byte that precedes the map.

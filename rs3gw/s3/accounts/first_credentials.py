@@ -3,7 +3,8 @@
 A new region (cluster) needs two *credentials*: a login for the admin, and an S3 access key. When
 several empty nodes start together, exactly one of them should generate and print each credential.
 So `rs3gw.start` collects a `Report` from every node with `ask_region`, and `core.first_creator`
-chooses the creator from these reports.
+chooses the creator from these reports. The nodes find each other through their *seeds*, the
+addresses of other nodes in their settings.
 
 For each credential, a report gives the node's state, which is called a `Holding`:
 
@@ -41,7 +42,7 @@ FIRST_CREDENTIALS = Endpoint(
     "GET",
     "/_cluster/first-credentials",
     request=EMPTY,
-    # The answer is a `Report`, which is sent as a JSON object.
+    # The answer is a `Report`. It is sent as a JSON object (`asdict`), and decoded on arrival.
     answer=JSON_OBJECT.converted(partial(json_codec.decode, Report), asdict),
     timeout_seconds=5.0,
 )
@@ -82,8 +83,8 @@ def record_creation(credential: Credential) -> None:
 def _holding(credential: Credential) -> Holding:
     """Return this node's state for a credential, from its database and its marker files."""
     # Read the marker file before the database. A creator first stores the credential and then
-    # removes the marker. In the opposite order, these reads could miss both and wrongly report
-    # `NONE`.
+    # removes the marker. So a reader that began with the database could miss both, and wrongly
+    # report `NONE`.
     was_awaited = is_awaited(credential)
     # Look in this node's own tables, and in the records that the nodes replicate (`PEOPLE`,
     # `KEYS`).
@@ -98,10 +99,7 @@ def _holding(credential: Credential) -> Holding:
 
 
 def own_report() -> Report:
-    """Return this node's address, its seeds, and its state for both credentials.
-
-    A node's *seeds* are the addresses of other nodes in its settings.
-    """
+    """Return this node's address, its seeds, and its state for both credentials."""
     config = conf.cluster_config()
     return Report(
         node_id=identity.load().node_id,
