@@ -47,7 +47,7 @@ def answer(envelope: RequestEnvelope) -> ResponseEnvelope:
     """
     node_id = identity.load().node_id
     if envelope.node_id != node_id:
-        # The sender completes the sentence: "node-2 is not at its address, where node-3 answers".
+        # The sender puts the name of the node that it wanted to reach before this text.
         refusal = f"is not at its address, where {node_id} answers"
         return ResponseEnvelope(status=HTTPStatus.SERVICE_UNAVAILABLE, refusal=refusal)
     try:
@@ -60,13 +60,14 @@ def answer(envelope: RequestEnvelope) -> ResponseEnvelope:
     # selects Django's default URL configuration.
     set_urlconf(_urlconf_at_node(settings.ROOT_URLCONF, node_id) if is_admin_page else None)
     try:
+        # Both are `_call_view` wrapped in middleware. A "command" is an `rs3gw` shell command.
         respond = _respond_to_command if envelope.login.is_command else _respond_to_person
         response = respond(request)
     finally:
         set_urlconf(former_urlconf)
     # Django sets `used` on the request's messages when a template has displayed them.
-    queued: Any = messages.get_messages(request)
-    undisplayed = [] if queued.used else [Notice.from_message(message) for message in queued]
+    storage: Any = messages.get_messages(request)
+    undisplayed = [] if storage.used else [Notice.from_message(message) for message in storage]
     return ResponseEnvelope(
         status=response.status_code,
         headers=dict(response.items()),
@@ -92,6 +93,7 @@ def _build_request(envelope: RequestEnvelope) -> RelayedRequest:
             "QUERY_STRING": envelope.query,
             "CONTENT_TYPE": headers.get("CONTENT_TYPE", ""),
             "CONTENT_LENGTH": str(len(envelope.body)),
+            # The sender has done the CSRF check. The token is for the forms on the returned page.
             "HTTP_COOKIE": f"{settings.CSRF_COOKIE_NAME}={envelope.csrf_token}",
             "REMOTE_ADDR": envelope.client_address,
             "wsgi.input": io.BytesIO(envelope.body),
@@ -145,18 +147,18 @@ _respond_to_person: _View = AuditMiddleware(current_login.middleware(_call_view_
 
 
 def _may_be_relayed(route: str) -> bool:
-    """Return whether the admin page with this route may be reached through the relay.
+    """Return whether the admin page with the given route may be reached through the relay.
 
     Two kinds of page may be reached: rs3gw's own admin pages (`pages.registered`), and the pages of
     a model whose rows each node stores for itself (`pages.node_owned_routes`). The other pages, of
     Django and allauth, need a session, which a relayed request does not have.
     """
     route = route.removeprefix("admin/")
-    is_ours = any(route == page_route for page_route, _view in pages.registered.values())
+    is_rs3gw_page = any(route == page_route for page_route, _view in pages.registered.values())
     # One of rs3gw's own pages is excluded: the page at `node/...`, which itself relays requests.
     # `_build_request` has removed one `node/NAME/` already, so only an address that names two nodes
     # leads to that page. Such a request would be relayed for ever.
-    if is_ours and not route.startswith("node/"):
+    if is_rs3gw_page and not route.startswith("node/"):
         return True
     # A model is listed as `APP/MODEL/`, which is the prefix of the routes of all its pages.
     return route.startswith(tuple(pages.node_owned_routes))

@@ -11,7 +11,7 @@ its own primary keys. The admin class of such a model derives from `NodeOwnedAdm
    them in JSON (`_first_rows`).
 3. The asking node merges the rows, and shows the requested page of them.
 
-A bulk action is relayed to the nodes that own the ticked rows (`_act`).
+A bulk action is relayed to the nodes that own the ticked rows (`_run_bulk_action`).
 """
 
 import math
@@ -117,12 +117,13 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
         if not self.has_view_permission(request):
             raise PermissionDenied
         if request.method == "POST":
-            return self._act(request, extra_context)
+            return self._run_bulk_action(request, extra_context)
         if PAGES_PARAMETER in request.GET:
             return self._first_rows(request)
         context = {"node_tabs": _node_tabs(request), **(extra_context or {})}
         if _is_for_region(request):
             return self._region_list(request, context)
+        # Otherwise, show Django's usual list, which has only this node's rows.
         for text in self.list_warnings():
             messages.warning(request, text)
         return super().changelist_view(request, context)
@@ -133,7 +134,9 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
         rows = per_page * getattr(request, "first_pages", 1)
         return super().get_paginator(request, queryset, rows, *args)
 
-    def _act(self, request: HttpRequest, context: dict[str, Any] | None) -> HttpResponse:
+    def _run_bulk_action(
+        self, request: HttpRequest, context: dict[str, Any] | None
+    ) -> HttpResponse:
         """Run a bulk action on the ticked rows: locally, or relayed to the nodes that own them."""
         own_id, values = identity.load().node_id, request.POST.getlist(ACTION_CHECKBOX_NAME)
         # The primary keys of the ticked rows, by node ID. A checkbox's value is `NODE/PK`. In a
@@ -162,19 +165,19 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
         # Pass the parameter to `get_paginator`, and hide it from Django, which would see a filter.
         request.first_pages = _page_number(request.GET[PAGES_PARAMETER])  # type: ignore[attr-defined]
         request.GET = _with(request.GET, {PAGES_PARAMETER: []})  # type: ignore[assignment]
-        # `page` is Django's `ChangeList`, which applies the filters and the search.
-        page = self.get_changelist_instance(request)
+        # Django's `ChangeList` applies the filters and the search.
+        changelist = self.get_changelist_instance(request)
         # Django's rendering of rows reads this attribute, which its own list view would set.
-        page.formset = None
-        _, cells_of_rows = list_cells.headers_and_rows(page)
+        changelist.formset = None
+        _, cells_of_rows = list_cells.headers_and_rows(changelist)
         rows = [
             _Row(cells=cells, time=self._time_of(row))
-            for cells, row in zip(cells_of_rows, page.result_list, strict=True)
+            for cells, row in zip(cells_of_rows, changelist.result_list, strict=True)
         ]
         answer = _NodeRows(
             rows=rows,
-            count=page.result_count,
-            is_capped=getattr(page.paginator, "is_capped", False),
+            count=changelist.result_count,
+            is_capped=getattr(changelist.paginator, "is_capped", False),
             warnings=self.list_warnings(),
         )
         return JsonResponse(answer)
@@ -192,18 +195,18 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
         page_number = _page_number(request.GET.get(PAGE_VAR, ""))
         # The merged list is paged and sorted here, so the nodes get neither parameter.
         request.GET = _with(request.GET, {PAGE_VAR: [], ORDER_VAR: []})  # type: ignore[assignment]
-        # This node's own page supplies the filters, the search and the actions. "cl" is Django's
-        # name for the page's `ChangeList`. A response without it, such as a redirect, is passed on.
+        # This node's own list supplies the filters, the search and the actions. "cl" is Django's
+        # name for the `ChangeList`. A response without "cl", such as a redirect, is passed on.
         response = super().changelist_view(request, context)
         if not isinstance(response, TemplateResponse) or "cl" not in (response.context_data or {}):
             return response
         assert response.context_data is not None
-        own_page = response.context_data["cl"]
+        own_changelist = response.context_data["cl"]
         rows_by_node, problems_by_node = _ask_nodes(request, page_count=page_number)
         for node_id, node_rows in rows_by_node.items():
             for text in node_rows["warnings"]:
                 messages.warning(request, f"On {node_id}: {text}")
-        headers, rows = self._merge(own_page, rows_by_node)
+        headers, rows = self._merge(own_changelist, rows_by_node)
         count = sum(node_rows["count"] for node_rows in rows_by_node.values())
         per_page = self.list_per_page
         page_count = math.ceil(count / per_page)
@@ -214,27 +217,28 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
             "rows": rows[(page_number - 1) * per_page : page_number * per_page],
             "count": count,
             "is_capped": any(node_rows["is_capped"] for node_rows in rows_by_node.values()),
-            # The nodes whose rows are missing from the list, each with the reason.
+            # The templates read `nodes.unknown`: the reason for each node that has not answered.
             "nodes": {"unknown": problems_by_node},
             "page_number": page_number,
-            "page_urls": {n: own_page.get_query_string({PAGE_VAR: n}) for n in offered_pages},
+            "page_urls": {n: own_changelist.get_query_string({PAGE_VAR: n}) for n in offered_pages},
             "has_more_pages": count > PAGES_MAX * per_page,
         }
         return response
 
     def _merge(
-        self, own_page: Any, rows_by_node: dict[str, _NodeRows]
+        self, own_changelist: Any, rows_by_node: dict[str, _NodeRows]
     ) -> tuple[list[dict[str, Any]], list[list[str]]]:
         """Return the column headers, and the cells of all nodes' rows with the newest row first.
 
         A column with the node's name is inserted after the first column of data.
 
         Args:
-            own_page: Django's `ChangeList` of this node, which supplies the headers.
+            own_changelist: Django's `ChangeList` of this node, which supplies the headers.
             rows_by_node: The rows of each node that has answered, by node ID.
         """
-        own_headers, _ = list_cells.headers_and_rows(own_page)
-        node_column = 2 if "action_checkbox" in own_page.list_display else 1
+        own_headers, _ = list_cells.headers_and_rows(own_changelist)
+        # Skip the column of checkboxes, if there is one, and the first column of data.
+        node_column = 2 if "action_checkbox" in own_changelist.list_display else 1
         headers = [{"text": header["text"]} for header in own_headers]
         headers.insert(node_column, {"text": self.node_label})
         timed_rows = [
@@ -258,7 +262,8 @@ def _ask_nodes(
     """Ask every node, also this one, for enough rows to fill the first `page_count` pages.
 
     Returns:
-        The usable answers by node ID, and for each other node a sentence that says what went wrong.
+        Two dictionaries by node ID: the rows of the nodes that have answered, and a sentence with
+        the reason for each node that has not.
     """
     query = {**dict(request.GET.lists()), PAGES_PARAMETER: page_count}
     rows_by_node: dict[str, _NodeRows] = {}

@@ -1,15 +1,16 @@
 """Takes over a disk that already has files: this node's own former disk, or a dead node's disk.
 
 A disk is a folder for object files. A disk that has been used has a *marker*: a small file with the
-disk's ID, the name of its node (`node_id`) and the ID of its cluster, which is also called a
-*region*. `disk_changes` calls `take` when an operator adds a folder that has a marker.
+disk's ID, the name of its node, and the ID of its region (a region is one cluster of nodes).
 
-The object files are in a subfolder that is named after the disk's ID. The disk of another node gets
-a new ID, and its subfolder is renamed. If that node comes back, it does not recognise the disk, so
-two nodes never delete files from the same folder.
+When an operator adds a folder that has a marker, `disk_changes` calls `take`, which does this:
 
-The node's database of objects, the *index*, may not know the files on a disk that is taken over.
-They may be the only copies of objects, so `take` protects them from garbage collection.
+1. It checks that this node may have the disk (`_reason_to_refuse`).
+2. If the disk was another node's, it gives the disk a new ID (`_adopt`). The object files are in a
+   subfolder named after the ID, so that subfolder is renamed. If the other node comes back, it does
+   not recognise the disk, and two nodes never delete files from the same folder.
+3. It protects the files from garbage collection. This node's database of objects, the *index*, may
+   not know them, and they may be the only copies of objects.
 """
 
 from dataclasses import replace
@@ -27,8 +28,8 @@ from rs3gw.storage.disks import blind_periods, body_references, disk_list, disk_
 from rs3gw.storage.disks.body_folders import DIRECTORIES, PREFIXES, disk_folder
 from rs3gw.storage.errors import DiskError
 
-# How many files of a disk are compared with the index, if its marker names no cluster. If the
-# index knows none of them, the disk counts as that of another region.
+# How many files of a disk are compared with the index, if its marker names no region. If the
+# index knows none of these files, the disk counts as another region's.
 SAMPLE_FILES = 5000
 
 
@@ -44,42 +45,49 @@ class Owner(Enum):
     UNKNOWN = auto()
 
 
-# A `Slot` is a callback that `rs3gw.wiring` connects to a function of a higher layer, which this
-# package may not import.
+# A `Slot` is a callback. `rs3gw.wiring` connects each to code that this package may not import.
 # `owner_named(name)` returns the state of the node with that name.
 owner_named: Slot[[str], Owner] = Slot()
-# `why_for_recovery(path)` returns a refusal for the operator if the disk has a backup from which
-# the index should be recovered instead; "" if the disk may simply be added.
+# `why_for_recovery(path)` returns "" if the disk may simply be added. It returns a refusal for the
+# operator if the disk has a backup from which the index should be recovered instead.
 why_for_recovery: Slot[[str], str] = Slot()
 
 
 def take(path: str, marker: Marker) -> Disk:
-    """Make a folder with a marker a disk of this node, and return the disk. All its files stay.
+    """Take over the used disk at `path` with all its files, and return this node's new `Disk`.
 
-    The caller adds the disk to the node's list. Its files are then scanned, and those that the
-    index does not know are protected from garbage collection.
+    The caller adds the disk to the node's list of disks. The disk's files are scanned afterwards.
 
     Raises:
         DiskError: This node may not take the disk, or cannot write to it.
     """
     try:
-        if reason := _why_not_taken(path, marker):
+        if reason := _reason_to_refuse(path, marker):
             raise DiskError(f"{path} cannot be used. {reason}")
-        disk = _make_own(path, marker)
+        disk = _adopt(path, marker)
     except OSError as error:
         raise DiskError(f"{path} cannot be used: {disk_probes.why_not_written(error)}") from None
-    # Record that the disk has files of which the index may know nothing, so that they are kept.
+    # A "blind period" is a time in which files were written that the index may not know. Garbage
+    # collection spares such files. For this disk, the period is all the time until now.
     blind_periods.record_used_disk(disk.id)
     # Each disk has a generation number, its "stamp", by which the node notices that the disk is
     # newer or older than the index. The operator has added this disk on purpose, so accept its
     # stamp without an alarm.
     disk_stamps.accept(disk)
-    # `is_indexed` stays False until the disk's files have been scanned.
+    # `is_indexed` stays False until the disk's files have been scanned. `taken_ms` is the
+    # time of the takeover.
     return replace(disk, use=DiskUse.IN_USE, is_indexed=False, taken_ms=clock.now_ms())
 
 
-def _why_not_taken(path: str, marker: Marker) -> str:
-    """Return why this node must not take the disk, as a message for the operator; "" if it may."""
+def _reason_to_refuse(path: str, marker: Marker) -> str:
+    """Return why this node must not take the disk, as a message for the operator; "" if it may.
+
+    The first case that fits the disk's marker decides:
+
+    - The disk's ID is in this node's list already: refused.
+    - The marker has this node's name: allowed, unless the index should be recovered from the disk.
+    - The marker has another name: allowed only if that node is of this region and is dead.
+    """
     own_node_id, owner_name = identity.load().node_id, marker.node_id
     path_by_disk_id = {disk.id: disk.path for disk in disk_list.all_disks() if disk.path}
     if marker.disk_id in path_by_disk_id:
@@ -87,10 +95,11 @@ def _why_not_taken(path: str, marker: Marker) -> str:
         # it. `why_refused` always refuses such a folder, and names the path of the existing disk.
         return why_refused(marker, path_by_disk_id, own_node_id)
     if owner_name == own_node_id:
+        # Only a node that is alone in its region needs the check for a backup. Such a node keeps
+        # the backups of its index on its disks, so this disk may have the only backup of an index
+        # that is newer than the present one.
         if disk_stamps.has_other_members():
             return ""
-        # A node without other nodes keeps backups of its index on its disks. So this former disk
-        # may have the only backup of an index that is newer than the present one.
         return why_for_recovery(path)
     owner = owner_named(owner_name)
     if owner is Owner.UNKNOWN or not is_from_this_region(path, marker):
@@ -104,6 +113,7 @@ def _why_not_taken(path: str, marker: Marker) -> str:
             f"It belongs to the node {owner_name}, which has not failed. Put it back there. "
             f"If {owner_name} has just died, try again when `rs3gw nodes` shows it as failed."
         )
+    # The owner is a dead node of this region.
     return ""
 
 
@@ -111,54 +121,58 @@ def is_from_this_region(path: str, marker: Marker) -> bool:
     """Return whether a disk was written by a node of this region.
 
     The node's name in the marker is no proof, because nodes of two regions may have the same name.
-    The cluster ID in the marker decides. If the marker has none, the disk is from this region if
-    the index knows one of a sample of its files, or if the disk is empty.
+    The region's ID (`cluster_id`) decides. If the marker has none, the disk is from this region if
+    the index knows at least one file in a sample of the disk's files, or if the disk is empty.
 
     Raises:
         OSError: The disk cannot be read.
     """
     if marker.cluster_id:
         return marker.cluster_id == disk_probes.cluster_id()
-    # Releases up to 0.4.0 wrote markers without a cluster ID.
+    # Releases up to 0.4.0 wrote markers without `cluster_id`.
     folder = disk_folder(Disk(id=marker.disk_id, path=path))
-    unknown_count = 0
-    # Files are named by the hash of their object's bytes, and sorted into subfolders by the hash's
-    # first two digits (`PREFIXES`). Whole copies and pieces of objects have separate `DIRECTORIES`.
-    # One hash that the index knows is proof enough.
+    unknown_file_count = 0
+    # An object file lies in `DIRECTORY/PREFIX/`. Its name has the SHA-256 hash of the object's
+    # bytes, and PREFIX is the hash's first two hex digits.
     for prefix, directory in product(PREFIXES, DIRECTORIES):
         names = list(filter(pieces.is_file_name, folder.list_names(f"{directory}/{prefix}")))
         if not names:
             continue
+        # These are the hashes with this prefix to which the index refers. One match is enough.
         hashes_in_index = body_references.with_prefix(prefix)
         if any(pieces.hash_of(name) in hashes_in_index for name in names):
             return True
-        unknown_count += len(names)
-        if unknown_count >= SAMPLE_FILES:
+        unknown_file_count += len(names)
+        if unknown_file_count >= SAMPLE_FILES:
             break
-    is_empty = unknown_count == 0
+    is_empty = unknown_file_count == 0
     return is_empty
 
 
-def _make_own(path: str, marker: Marker) -> Disk:
-    """Return the disk for a marked folder. Another node's disk gets a new ID and a new marker."""
+def _adopt(path: str, marker: Marker) -> Disk:
+    """Return the `Disk` for a used folder, after giving it a new ID if it was another node's.
+
+    Changing the ID takes two steps: store a marker with the new and the former ID, and then rename
+    the subfolder.
+    """
     own_node_id = identity.load().node_id
     is_own = marker.node_id == own_node_id
     disk = Disk(id=marker.disk_id, path=path) if is_own else disk_probes.new_disk(path)
     # A faulty disk may hang, so each file operation runs in the disk's own thread, with a timeout.
     run_with_timeout = disk_folder(disk).run
-    # Changing the ID takes two steps: store the new marker, and then rename the subfolder. An
-    # earlier attempt may have crashed between them, so finish its rename first.
-    run_with_timeout(partial(_rename_folder, path, marker))
+    # A previous takeover, by this node or another, may have crashed between the two steps. Finish
+    # its rename first. Normally, this call does nothing.
+    run_with_timeout(partial(_rename_subfolder_if_pending, path, marker))
     if not is_own:
         new_marker = Marker(
             own_node_id, disk.id, disk_probes.cluster_id(), former_id=marker.disk_id
         )
         run_with_timeout(partial(disk_probes.store_marker, path, new_marker))
-        run_with_timeout(partial(_rename_folder, path, new_marker))
+        run_with_timeout(partial(_rename_subfolder_if_pending, path, new_marker))
     return disk
 
 
-def _rename_folder(path: str, marker: Marker) -> None:
+def _rename_subfolder_if_pending(path: str, marker: Marker) -> None:
     """Rename the subfolder of a disk from its former ID to the ID in its marker, if needed."""
     # `former_id` is "" if the disk has never changed its ID. Both IDs were read from the disk and
     # become parts of paths, so they must not contain "/" or "..".

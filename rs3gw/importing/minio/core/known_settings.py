@@ -1,15 +1,19 @@
 """Lists every setting, variable, file and field of MinIO that the import knows.
 
 An import from MinIO must give nobody more rights than MinIO did. So the import looks up each name
-that it meets in the tables here. The name is carried over, is harmless, or decides about access in
-a way that rs3gw does not support. A name that no table lists is unknown. The import assumes that an
-unknown name restricts access, and imports the access keys that it may concern as disabled.
+that it meets in a table here, and gets a `Treatment`:
+
+    look_up(SETTINGS, "scanner_speed")    # HARMLESS: the import can leave the setting out.
+    look_up(SETTINGS, "firewall_rules")   # UNKNOWN: no pattern matches.
+
+An unknown name might restrict access, so the access keys that it may concern are imported as
+disabled. `look_up_variable` judges an environment variable, and `unknown_fields` a JSON record.
 
 The names come from two sources: the archives that MinIO exports for its buckets and for IAM (users,
 groups, policies and access keys), or the folder `.minio.sys` on its drives. An import that reads
 the drives of a stopped MinIO directly is called a "takeover".
 
-The tables cover MinIO's releases of 2023-08-23 and 2025-01-20, and the additions of its fork Silo.
+The tables cover MinIO's releases of 2023-08-23 and 2025-01-20, and Silo, which is a fork of MinIO.
 """
 
 import re
@@ -24,8 +28,10 @@ class Treatment(Enum):
     CARRIED_OVER = auto()
     # The setting is left out, which gives nobody more rights and changes no object.
     HARMLESS = auto()
-    # The setting can lock clients out. The module `access_rules` decides which clients.
+    # The setting can change who has access or which data MinIO serves, in a way that rs3gw does
+    # not support. The module `access_rules` has a check for each such setting.
     DECIDES_ACCESS = auto()
+    # No table lists the name.
     UNKNOWN = auto()
 
 
@@ -35,7 +41,8 @@ class Treatment(Enum):
 Table = Mapping[Treatment, str]
 
 # The settings of `config.json`, as `section_key`. MinIO also reads each from the variable
-# `MINIO_SECTION_KEY`. A pattern that ends in `.+` covers a whole section.
+# `MINIO_SECTION_KEY`. A pattern that ends in `.+` covers a whole section. For features such
+# as LDAP or etcd, only the keys that switch the feature on decide access; the others are harmless.
 SETTINGS: Table = {
     Treatment.DECIDES_ACCESS: """
         api_root_access  policy_(plugin|opa)_url  iam_opa_url
@@ -81,13 +88,19 @@ VARIABLES: Table = {
     """,
 }
 
+# The next four patterns help `look_up_variable` with variables that are not in the tables. They see
+# the name without `MINIO_`. A pattern called `..._WORD` matches one word between underscores.
+#
 # Kubernetes sets variables such as `MINIO_SERVICE_HOST` and `MINIO_PORT_9000_TCP` for each service
 # whose name begins with `minio`. They are no settings of MinIO.
-_OF_KUBERNETES = re.compile(r"(.+_)?(SERVICE_(HOST|PORT(_.+)?)|PORT(_\d+_(TCP|UDP|SCTP)(_.+)?)?)")
+_KUBERNETES_VARIABLE = re.compile(
+    r"(.+_)?(SERVICE_(HOST|PORT(_.+)?)|PORT(_\d+_(TCP|UDP|SCTP)(_.+)?)?)"
+)
+
 # In a Docker Compose file, MinIO often gets variables that are meant for applications and set-up
 # scripts, such as `MINIO_ENDPOINT_URL`. A variable whose name consists only of these words is taken
 # for one of those, and is harmless.
-_WORDS_OF_CLIENTS = re.compile(
+_CLIENT_WORD = re.compile(
     r"BUCKETS?|HOST(NAME)?|PORTS?|UR[LI]|END|POINT|ENDPOINT|ADDR(ESS)?|SERVER|DOMAIN|REGION|LOCATION"
     r"|SSL|TLS|SECURE|INSECURE|HTTPS?|PROTOCOL|SCHEME|ALIAS|NAME|PREFIX|FOLDER|CLIENT|EXPIR[A-Z]+"
     r"|USER(NAME)?|PASS(WORD)?|PWD|(ACCESS|SECRET)?KEY|SECRET|ID|ROOT|ADMIN|APP|MC"
@@ -95,16 +108,19 @@ _WORDS_OF_CLIENTS = re.compile(
     r"|USE|API|S3|BASE|PUBLIC|PRIVATE|INTERNAL|EXTERNAL|DEFAULT|STORAGE|MEDIA|STATIC|UPLOADS?"
     r"|CONTAINER|CONSOLE|STYLE|FORCE|PRESIGNED|SIGNED|NUMBER|[0-9]+"
 )
+
 # An application may call its buckets anything, as in `MINIO_AVATARS_BUCKET`.
-_NAMES_A_BUCKET = re.compile(r"[A-Z0-9_]+_BUCKET(_NAME)?|BUCKET_NAME_[A-Z0-9_]+")
+_BUCKET_NAME_VARIABLE = re.compile(r"[A-Z0-9_]+_BUCKET(_NAME)?|BUCKET_NAME_[A-Z0-9_]+")
+
 # These words suggest access control. A variable that no table lists stays unknown if its name has
 # any of these words, even if the name looks like a bucket's, as in `MINIO_DENY_BUCKET`.
-_WORDS_OF_ACCESS = re.compile(
+_ACCESS_CONTROL_WORD = re.compile(
     r"IDENTITY|IAM|STS|POLICY|POLICIES|PLUGIN|AUTH[A-Z]*|ACL|ALLOW[A-Z]*|DENY[A-Z]*|DENIED"
     r"|BLOCK[A-Z]*|RESTRICT[A-Z]*|REQUIRE[A-Z]*|DISABLE[A-Z]*|(READ)?ONLY|(WHITE|BLACK)LIST|WORM"
 )
+
 # An unknown name with one of these parts may change the names or the bytes of objects.
-_CHANGES_OBJECTS = re.compile(
+_HINT_OF_CHANGED_OBJECTS = re.compile(
     r"compress|crypt|cipher|dedup|encod|transform|rewrite|normali[sz]|case_?(in)?sensitiv"
     r"|case_?fold|gateway",
     re.IGNORECASE,
@@ -151,11 +167,14 @@ EXPORT_FILES: Table = {
     Treatment.HARMLESS: "sts(user|group)_mappings",
 }
 
-# The fields of MinIO's IAM records, on its drives and in an export.
+# The remaining tables list the fields of MinIO's IAM records, on its drives and in an export.
+# Silo adds fields by which the import tells what was revoked: `deleted`, `revokedBefore`,
+# `memberGrants` and `siloParentRevocation`.
 USER_FIELDS: Table = {
     Treatment.CARRIED_OVER: "accessKey  secretKey  status  expiration  deleted  revokedBefore",
     Treatment.HARMLESS: "version  updatedAt  name  description  comment",
 }
+# A service account is a further access key that belongs to a user, its "parent".
 SERVICE_ACCOUNT_FIELDS: Table = {
     Treatment.CARRIED_OVER: """
         accessKey  secretKey  status  expiration  deleted  parent  parentUser  groups
@@ -213,27 +232,39 @@ def look_up(table: Table, name: str) -> Treatment:
 
 
 def look_up_variable(variable: str) -> Treatment:
-    """Return the treatment of an environment variable whose name begins with `MINIO_`."""
+    """Return the treatment of an environment variable whose name begins with `MINIO_`.
+
+    The first rule that fits decides:
+
+    1. A variable that Kubernetes sets is harmless.
+    2. A variable in `VARIABLES` or `SETTINGS` has the treatment that is listed there.
+    3. A name that suggests access control or a change to objects is unknown.
+    4. A name that seems meant for a client application is harmless.
+    5. Any other name is unknown.
+    """
     name = variable.removeprefix("MINIO_")
-    if _OF_KUBERNETES.fullmatch(name):
+    if _KUBERNETES_VARIABLE.fullmatch(name):
         return Treatment.HARMLESS
     for treatment in (look_up(VARIABLES, name), look_up(SETTINGS, name.lower())):
         if treatment is not Treatment.UNKNOWN:
             return treatment
-    # No table lists the variable, so judge it by the words in its name. "ACCESS_KEY" counts as the
-    # harmless word "KEY", while "ACCESS" alone is not in `_WORDS_OF_CLIENTS`.
+    # "ACCESS" is no client word, because it may mean access control. But "ACCESS_KEY" only names a
+    # credential, so it is shortened to the client word "KEY".
     words = name.replace("ACCESS_KEY", "KEY").split("_")
-    suggests_access_control = any(map(_WORDS_OF_ACCESS.fullmatch, words))
+    suggests_access_control = any(map(_ACCESS_CONTROL_WORD.fullmatch, words))
     if suggests_access_control or may_change_objects(name):
         return Treatment.UNKNOWN
-    is_meant_for_clients = all(map(_WORDS_OF_CLIENTS.fullmatch, words))
-    if is_meant_for_clients or _NAMES_A_BUCKET.fullmatch(name):
+    is_meant_for_clients = all(map(_CLIENT_WORD.fullmatch, words))
+    if is_meant_for_clients or _BUCKET_NAME_VARIABLE.fullmatch(name):
         return Treatment.HARMLESS
     return Treatment.UNKNOWN
 
 
 def is_read_by_takeover(variable: str) -> bool:
-    """Return whether a variable of MinIO can change what a takeover of its drives does."""
+    """Return whether an environment variable of MinIO matters to a takeover of MinIO's drives.
+
+    Unknown variables matter too, because they make the takeover disable access keys.
+    """
     # The variables in `NAMES_OF_SILO` are harmless, but they show that the drives are Silo's.
     return variable in NAMES_OF_SILO or look_up_variable(variable) is not Treatment.HARMLESS
 
@@ -252,6 +283,6 @@ def may_change_objects(unknown_name: str) -> bool:
     """Return whether an unknown setting's name suggests a change to objects' names or bytes.
 
     Examples are names that mention compression or encryption. A takeover refuses drives with a
-    setting of this kind, because turning access keys off would not prevent wrong objects.
+    setting of this kind, because disabling access keys would not prevent wrong objects.
     """
-    return _CHANGES_OBJECTS.search(unknown_name) is not None
+    return _HINT_OF_CHANGED_OBJECTS.search(unknown_name) is not None
