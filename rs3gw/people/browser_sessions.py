@@ -11,7 +11,8 @@ if possible. Otherwise it is *local*, and only the node that created it accepts 
 
 Django and the login library keep the user's primary key in the session's data, but that key differs
 from node to node. So `session_contents.without_person` removes such references before the data are
-sealed, and `with_person` fills them in for the user of the login record. "Person" means that user.
+sealed, and `with_person` fills them in for the user of the login record.
+
 A login is *complete* once it no longer waits for a second factor.
 """
 
@@ -73,7 +74,7 @@ class _Cookie:
 
 @dataclass(frozen=True, slots=True)
 class _Login:
-    """A login that this node has verified: the person, and the record of the login."""
+    """A login that this node has verified: the user, and the record of the login."""
 
     user: User
     record: LoginRecord
@@ -121,7 +122,7 @@ class SessionStore(SessionBase):
         return AnonymousUser()
 
     def _loaded_login(self) -> _Login | None:
-        """Load the session if necessary, and return its verified login, if it has one."""
+        """Load the session if necessary, and return its verified login, or None."""
         # Django calls `load` at the first access to the data.
         self.keys()
         return self._login
@@ -149,13 +150,13 @@ class SessionStore(SessionBase):
                 self._unknown_record_name = cookie.record_name
             return {}
         self._cookie, self._login = cookie, _Login(user, record)
-        data = _overflow_of(record, cookie.secret) if cookie.data is None else cookie.data
+        data = _read_overflow(record, cookie.secret) if cookie.data is None else cookie.data
         return session_contents.with_person(data, user, is_complete=record["is_complete"])
 
     def save(self, must_create: bool = False) -> None:  # noqa: FBT001, FBT002
         """Encode the session's data into a new cookie text, and keep the login record in step.
 
-        If the data name another person than before, or the second factor has just been completed,
+        If the data name another user than before, or the second factor has just been completed,
         the old login record is ended and a new one is created.
         """
         data = dict(self.items())
@@ -215,6 +216,7 @@ class SessionStore(SessionBase):
 
     def log_out(self) -> None:
         """End the browser's login, even if its record has not been replicated to this node yet."""
+        # `flush` also loads the session, which sets `_unknown_record_name`.
         self.flush()
         if self._unknown_record_name:
             login_records.end(self._unknown_record_name)
@@ -251,7 +253,7 @@ def _open(text: str) -> _Cookie:
         return _Cookie()
 
 
-def _overflow_of(record: LoginRecord, secret: str) -> dict[str, Any]:
+def _read_overflow(record: LoginRecord, secret: str) -> dict[str, Any]:
     """Decrypt the session data that were too large for the cookie and are in the login record."""
     if not record["overflow"]:
         # The update of the record that added the data has not reached this node yet.

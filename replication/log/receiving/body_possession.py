@@ -1,23 +1,25 @@
 """Checks that another region really has the bytes of the objects that it replicates to this region.
 
-A region is a cluster, and its nodes are called members. A *body* is the bytes of an object, and is
-stored once under its SHA-256 hash. An object that names a hash therefore gives access to whatever
-bytes are stored here under that hash. A region that knew only a hash could replicate such an object
-and so read somebody else's data. To prevent that, an object is accepted only if the sending region
-has *shown* that it has the body. A body counts as shown in these cases:
+A region is a cluster of nodes. It stores each *body* (the bytes of an object) once, under its
+SHA-256 hash, and a replicated object names its body by that hash. Without a check, a region that
+knew only a hash could replicate an object with that hash, and so read somebody else's data. So an
+object is accepted only after the sending region has *shown* that it has the body.
 
-- The region has sent all the bytes.
-- The region has sent a *proof*: an HMAC of the bytes, which cannot be derived from their hash.
-- The body belongs to an object version that the region may read anyway (a *shared* version).
-- The body is empty.
+A transfer has these steps, of which this module is the receiving side:
 
-A body is shown before the object that refers to it arrives. In between, a *mark* records that the
-body was shown: an empty file on the member that got the bytes or the proof (see `shown_bodies`).
-The other members can ask for the mark. It expires after a while unless it is renewed.
+1. The sender offers the hashes of its bodies. This node asks for the bodies that the region lacks,
+   and `with_bodies_to_show` also asks for the stored bodies that the sender has not shown.
+2. The sender shows each body. It sends either the bytes, which other modules receive, or a *proof*,
+   which `handle_proofs` verifies. A proof is an HMAC of the bytes, keyed with the sender's name.
+   The node that gets the bytes or the proof writes a *mark*: an empty file that means "this region
+   has shown this body". The module `shown_bodies` keeps the marks, which expire unless renewed.
+3. The sender sends the objects, and `not_shown` looks for the marks of their bodies. A mark may be
+   on another node of this region, which answers with `handle_shown_query`.
+4. Once the objects are stored, `remove_used_marks` cleans up.
 
-The functions below handle the steps of one transfer: the region offers hashes
-(`with_bodies_to_show`), and sends bytes or proofs (`handle_proofs`). Its objects are then checked
-(`not_shown`) and stored (`remove_used_marks`). `@serve` marks the handler of a node-to-node call.
+Two kinds of body count as shown without a mark: the empty body, and a *shared* body. A body is
+shared if the sender may read it anyway, because it belongs to an object version here that the
+sender has written, or that is replicated unchanged to the sender.
 """
 
 import hmac
@@ -50,33 +52,32 @@ from rs3gw.storage.disks.body_locations import Body
 def with_bodies_to_show(
     region: str, sizes: Mapping[str, int], answer: WantedBodies
 ) -> WantedBodies:
-    """Add to an offer's answer the bodies that are stored here, but that are not yet shown.
+    """Extend the answer to an offer, so that it also asks for stored bodies that are not shown.
 
-    Before it sends bodies, a region offers their hashes, and this node answers which ones it wants.
-    A body that is stored here already, but that the region has not shown, is added to the wanted
-    bodies and listed as `provable`: a proof will do in place of its bytes. A region that runs 0.5.0
-    knows no proofs, and sends the bytes of these bodies.
+    These bodies are added to the answer's list `wanted`. They are also listed in `provable`, which
+    tells the sender that a proof will do in place of the bytes. A sender that runs rs3gw 0.5.0
+    knows no proofs, and sends the bytes.
 
-    Each stored body that the region has already shown gets a mark.
+    As a side effect, each stored body that already counts as shown gets a mark on this node.
 
     Args:
         region: The name of the sending region.
         sizes: The size in bytes of each offered body, by its hash.
-        answer: The answer so far, whose `wanted` lists the bodies that are not stored here.
+        answer: The answer so far, whose `wanted` lists the hashes of the bodies that are missing.
     """
     stored_here = sizes.keys() - answer["wanted"]
     stored_bodies = [(sha256, sizes[sha256]) for sha256 in stored_here]
-    # Wait only briefly for the members' marks, so that a member that hangs does not hold up the
-    # other region. At worst, a body is proven twice.
-    provable = not_shown(region, stored_bodies, seconds_max=OVERDUE_SECONDS)
-    for sha256 in stored_here - provable:
-        # The body may count as shown only because of a shared version. That version could be
-        # deleted before the new object arrives, so the body gets a mark now.
+    # `OVERDUE_SECONDS` is a short wait for the other nodes' marks, so that a node that hangs does
+    # not hold up the sender. At worst, a body is proven twice.
+    unshown = not_shown(region, stored_bodies, seconds_max=OVERDUE_SECONDS)
+    for sha256 in stored_here - unshown:
+        # The body may count as shown only because it is shared. The version that makes it shared
+        # could be deleted before the new object arrives, so the body gets a mark now.
         shown_bodies.add(region, sha256)
-    if not provable:
+    if not unshown:
         return answer
-    to_show = {sha256: sizes[sha256] for sha256 in sorted(provable)}
-    # This adds the bodies to `wanted`, and chooses the member that is to receive each of them.
+    to_show = {sha256: sizes[sha256] for sha256 in sorted(unshown)}
+    # This adds the bodies to `wanted`, and chooses the node that is to receive each of them.
     extended = body_receivers.add_stored_bodies(to_show, answer, region)
     return {**extended, "provable": list(to_show)}
 
@@ -84,14 +85,13 @@ def with_bodies_to_show(
 def not_shown(region: str, bodies: Collection[Body], seconds_max: float | None = None) -> set[str]:
     """Return the hashes of the given bodies that `region` has not shown.
 
-    The check looks at this node's marks, then at shared versions, and then at the members' marks.
-    It does not ask whether a body is stored here. The callers check that themselves, and treat a
-    body that is not shown like a missing one: they ask the region to send the body.
+    The check looks at this node's marks, then at the shared bodies, and then at the other nodes'
+    marks. It renews the marks that it finds. It does not check whether a body is stored here.
 
     Args:
         bodies: Pairs of hash and size.
-        seconds_max: The longest wait for a member; None for the call's usual timeout. The marks of
-            a member that does not answer in time do not count.
+        seconds_max: The longest wait for a node; None for the call's usual timeout. The marks of
+            a node that does not answer in time do not count.
     """
     # `renew` extends the life of a mark, and returns whether the mark exists.
     unmarked = [
@@ -101,20 +101,21 @@ def not_shown(region: str, bodies: Collection[Body], seconds_max: float | None =
     ]
     if not unmarked:
         return set()
+    # `shared` has pairs of hash and size, because a body must match a stored version in both.
     shared = region_hooks.bodies_shared_with(region, unmarked)
     unshared = {sha256 for sha256, size_bytes in unmarked if (sha256, size_bytes) not in shared}
-    return unshared - _marked_at_members(region, unshared, seconds_max)
+    return unshared - _marked_on_other_nodes(region, unshared, seconds_max)
 
 
-def _marked_at_members(region: str, hashes: set[str], seconds_max: float | None) -> set[str]:
+def _marked_on_other_nodes(region: str, hashes: set[str], seconds_max: float | None) -> set[str]:
     """Ask the other nodes of this region, and return the hashes that have a mark on any node."""
-    # The routable nodes are those that are up. A node that runs 0.5.0 keeps no marks.
-    members = [
+    # The routable nodes are those that are up. A node that runs rs3gw 0.5.0 keeps no marks.
+    other_nodes = [
         node
         for node in cluster_selectors.routable()
         if not node.is_self and node.level >= Level.V0_6_0
     ]
-    if not hashes or not members:
+    if not hashes or not other_nodes:
         return set()
 
     def marked_hashes(answers: Mapping[str, list[str]]) -> set[str]:
@@ -123,10 +124,10 @@ def _marked_at_members(region: str, hashes: set[str], seconds_max: float | None)
     # Return this thread's database connection to the pool before waiting for the network.
     database.release_connections()
     replies = call_many(
-        members,
+        other_nodes,
         SHOWN_BODIES,
         ShownQuery(region=region, hashes=sorted(hashes)),
-        # Stop waiting as soon as every hash has a mark at some member.
+        # Stop waiting as soon as every hash has a mark on some node.
         until=lambda answers: hashes <= marked_hashes(answers),
         timeout_seconds=seconds_max,
     )
@@ -136,9 +137,9 @@ def _marked_at_members(region: str, hashes: set[str], seconds_max: float | None)
 def remove_used_marks(region: str, delivered: Iterable[ReplicationEvent]) -> None:
     """Remove the marks that are no longer needed, now that a region's objects are stored here.
 
-    A version that was written in `region` is now a shared version, so its bodies count as shown
-    without marks. A version that `region` has only forwarded from a third region is not shared, so
-    its marks stay. Only this node's marks are removed; those of other members expire.
+    The bodies of a version that was written in `region` are now shared, and need no marks. If
+    `region` has only forwarded a version from a third region, that does not make its bodies shared,
+    so their marks stay. Only this node's marks are removed; the marks on other nodes expire.
 
     Args:
         delivered: The events (records of changes) that `region` has delivered.
@@ -151,6 +152,7 @@ def remove_used_marks(region: str, delivered: Iterable[ReplicationEvent]) -> Non
                     shown_bodies.remove(region, sha256)
 
 
+# `@serve` makes a function the handler of a remote call. The sending region makes this call.
 @serve(PROVE_BODIES)
 def handle_proofs(caller: Caller, proofs: list[BodyProof]) -> list[str]:
     """Verify a region's proofs against the bodies here, and return the hashes that match.

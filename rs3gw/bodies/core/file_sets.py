@@ -1,17 +1,18 @@
-"""Chooses which node gets which copy or piece of a body, and compares such plans with what exists.
+"""Plans which nodes store the files of a body, and compares such plans with the files that exist.
 
-A *body* is the stored bytes of an object. Its *files* are either whole copies, or pieces of an
-erasure code of which any `k` restore the body. New writes and the background repair both plan with
-these pure functions, so the repair finds nothing to correct after a healthy write.
+A *body* is the bytes of an object. It is stored either as whole copies, or as the pieces of an
+erasure code, of which any `k` restore the body. Each copy or piece is one file. `Piece(k, number)`
+names both kinds of file, because a whole copy is a piece with k = 1.
 
-The functions work on one body at a time, with these types:
+New writes (`write_plans`) and the background repair (`wanted_files`) share these pure functions, so
+the repair finds nothing to correct after a healthy write. For one body, a caller does this:
 
-- `Piece(k, number)` names a file, even a whole copy, for which k is 1. A node's first whole copy is
-  `WHOLE`, which is `Piece(1, 0)`. Further copies on the same node have higher numbers.
-- `Files` is a plan: the files that each node should have.
-- `Holdings` is the present state: a `Holding` for each node. A `Holding` has a tuple of files for
-  each disk that has any. So `((a,), (b, c))` means that `a` is on one disk, and `b` and `c` share
-  another disk.
+1. It makes a plan, of type `Files`, with `copies_on` or `pieces_on`. For example,
+   `{"A": [p0, p2], "B": [p1]}` says that node A should have two pieces, and node B one.
+2. If a node cannot keep its pieces, `StandIns` changes the plan to use other nodes.
+3. `missing_from` and `are_held` compare the plan with `held`, the files that exist. `held` has a
+   `Holding` for each node, which groups the node's files by disk. For example,
+   `{"A": ((p0,), (p1, p2))}` says that node A has p0 on one disk, and p1 and p2 on another.
 """
 
 from collections import Counter, defaultdict
@@ -76,14 +77,14 @@ def copies_on(
         disks_of: Returns how many disks of a node can take a copy.
         held: The files that exist already. The plan prefers these copies to new copies.
     """
+    # `WHOLE` is `Piece(1, 0)`, a node's first copy. Its further copies have higher numbers.
     if copies <= len(nodes):
         return {node: [WHOLE] for node in nodes}
-    # The order in which the nodes take further copies: round after round, each node that still has
-    # an unused disk. If A has three disks and B has two, the order is A, B, A.
-    turns = [node for turn in range(1, copies) for node in nodes if turn < disks_of(node)]
-    # The number of further copies of each node.
-    further = Counter(turns[: copies - len(nodes)])
-    return {node: whole_copies(held.get(node, ()), further[node]) for node in nodes}
+    # In each round, every node has `planned` copies so far, and takes another if it has more disks
+    # than that. If A has three disks and B has two, the turns are A, B, A.
+    turns = [node for planned in range(1, copies) for node in nodes if planned < disks_of(node)]
+    further_by_node = Counter(turns[: copies - len(nodes)])
+    return {node: whole_copies(held.get(node, ()), further_by_node[node]) for node in nodes}
 
 
 def whole_copies(holding: Holding, further: int) -> list[Piece]:
@@ -93,49 +94,55 @@ def whole_copies(holding: Holding, further: int) -> list[Piece]:
     """
     # Take one whole copy from each disk that does not have the first copy. Pieces sort by `k`
     # first, so a disk's smallest file is a whole copy if the disk has any.
-    existing = [min(disk) for disk in holding if min(disk).k == 1 and WHOLE not in disk]
-    unused = (Piece(1, number) for number in count(1) if Piece(1, number) not in existing)
-    candidates = [*existing, *islice(unused, further)]
-    return sorted([WHOLE, *candidates[:further]])
+    existing = [min(files) for files in holding if min(files).k == 1 and WHOLE not in files]
+    new_copies = (Piece(1, number) for number in count(1) if Piece(1, number) not in existing)
+    existing_then_new = [*existing, *islice(new_copies, further)]
+    return sorted([WHOLE, *existing_then_new[:further]])
 
 
 def pieces_on(slots: Sequence[str], k: int, held: Holdings) -> Files:
-    """Plan which pieces of an erasure code each node gets: one piece for each of its slots.
+    """Plan which pieces of an erasure code each node gets.
 
-    Normally slot number n gets piece number n. But a write may have to hand out the pieces before
-    it knows the body's hash, on which the slots depend. So any assignment of the numbers is valid,
-    and a node keeps the pieces that it already has.
+    The caller has looked up the body's hash in the region's placement map, which gives `slots`: one
+    node name for each piece. Normally piece n goes to `slots[n]`. With ["A", "B", "A"], node A gets
+    the pieces 0 and 2, and node B gets piece 1.
+
+    But a write may have to send out pieces before it knows the hash, so a node may have other
+    pieces than these. The node then keeps what it has, because only the count of its pieces
+    matters. If B in the example has piece 0 already, A gets the pieces 1 and 2.
 
     Args:
-        slots: A node's name for each piece of the code. For example, with ["A", "B", "A"], node A
-            gets two pieces and node B gets one. The name "" marks a slot without a node, and
-            appears in the result like any other name.
+        slots: The name "" means that the map has no node for a piece. The result then lists that
+            piece under "".
         held: The files that exist already.
     """
-    present = {node: pieces_in(held.get(node, ())) for node in set(slots)}
-    free = [Piece(k, number) for number in range(len(slots))]
-    chosen: dict[int, Piece] = {}
-    # The slots choose in four passes, each with a weaker condition: the piece with the slot's
-    # number if the node has it, any piece that the node has, the slot's number, and any piece.
-    preferences: Sequence[Callable[[int, Piece], bool]] = (
-        lambda slot, piece: piece.number == slot and piece in present[slots[slot]],
-        lambda slot, piece: piece in present[slots[slot]],
-        lambda slot, piece: piece.number == slot,
-        lambda _slot, _piece: True,
+    pieces_by_node = {node: pieces_in(held.get(node, ())) for node in set(slots)}
+    unassigned = [Piece(k, number) for number in range(len(slots))]
+    piece_by_index: dict[int, Piece] = {}
+    # Each index of `slots` gets one piece. There is one pass for each rule, the best rule first.
+    rules: Sequence[Callable[[int, Piece], bool]] = (
+        # 1. The slot's normal piece, if the slot's node has it already.
+        lambda index, piece: piece.number == index and piece in pieces_by_node[slots[index]],
+        # 2. Any piece that the slot's node has already.
+        lambda index, piece: piece in pieces_by_node[slots[index]],
+        # 3. The slot's normal piece.
+        lambda index, piece: piece.number == index,
+        # 4. Any piece that is left.
+        lambda _index, _piece: True,
     )
-    # The first two passes can find nothing if no node has a file yet.
-    passes = preferences if held else preferences[2:]
-    for suits in passes:
-        open_slots = [slot for slot in range(len(slots)) if slot not in chosen]
-        for slot in open_slots:
-            piece = next((piece for piece in free if suits(slot, piece)), None)
+    # Rules 1 and 2 cannot match if no node has a file yet.
+    rules_to_try = rules if held else rules[2:]
+    for rule in rules_to_try:
+        open_indexes = [index for index in range(len(slots)) if index not in piece_by_index]
+        for index in open_indexes:
+            piece = next((piece for piece in unassigned if rule(index, piece)), None)
             if piece is not None:
-                chosen[slot] = piece
-                free.remove(piece)
+                piece_by_index[index] = piece
+                unassigned.remove(piece)
     # Group the pieces by node, in the order of their numbers.
     files = defaultdict(list)
-    for slot, piece in sorted(chosen.items(), key=lambda pair: pair[1]):
-        files[slots[slot]].append(piece)
+    for index, piece in sorted(piece_by_index.items(), key=lambda pair: pair[1]):
+        files[slots[index]].append(piece)
     return dict(files)
 
 
@@ -148,21 +155,25 @@ def domains_to_lose(files: Files, domain_of: Callable[[str], str] = str) -> int:
     """
     files_by_domain = Counter(domain_of(node) for node, pieces in files.items() for _ in pieces)
     k = min((piece.k for pieces in files.values() for piece in pieces), default=1)
-    # In the worst case the domains fail from the largest to the smallest. Count the failures before
-    # which at least `k` files are left. With k = 2 and domains of 2, 1 and 1 files, 4 files are
-    # left before the first failure, 2 before the second, and 1 before the third: the result is 2.
-    # The running totals from the smallest domain up are these same numbers, in reverse order.
-    files_left_before_failure = accumulate(sorted(files_by_domain.values()))
-    return sum(files_left >= k for files_left in files_left_before_failure)
+    # The worst case loses the largest domains first, so the smallest ones survive. With domains of
+    # 1, 1 and 2 files, the totals are 1, 2 and 4 files for one, two and three surviving domains.
+    surviving_file_totals = accumulate(sorted(files_by_domain.values()))
+    # Each total of at least `k` is a readable state, which takes one more failure to leave. With
+    # k = 2, the example needs two failures: from 4 files to 2, and from 2 files to 1.
+    return sum(total >= k for total in surviving_file_totals)
 
 
 @dataclass(frozen=True, slots=True)
 class StandIns:
     """Reassigns pieces from a node that cannot keep them to other nodes, which *stand in* for it.
 
-    Callers use `present` first, to keep the stand-ins that have their pieces already, and then
-    `planned`, to find new stand-ins. A piece is reassigned only if the body then still survives the
-    required number of failed nodes and zones, or at least as many as before.
+    For example, a plan gives piece p2 to node C, which is full. A caller takes two steps:
+
+    1. `present` reuses existing stand-ins: if node D has p2 already, p2 is now planned on D.
+    2. `planned` chooses new stand-ins: if p2 is still planned on C, it goes to a node with room.
+
+    Both steps only return a new plan. A piece is reassigned only if the body then still survives
+    the required number of failed nodes and zones, or at least as many as before.
 
     Attributes:
         candidates: The nodes that may stand in, the best first.
@@ -194,7 +205,7 @@ class StandIns:
                     for other in self.candidates
                     if has_apart(held.get(other, ()), [*files.get(other, ()), piece])
                 )
-                files = self._moved(files, piece, node, holders) or files
+                files = self._reassign_piece(files, piece, node, holders) or files
         return files
 
     def planned(self, files: Files, held: Holdings, fitting: Callable[[str], int]) -> Files | None:
@@ -204,25 +215,27 @@ class StandIns:
         a write falls back to whole copies or is refused for lack of room.
 
         Args:
-            fitting: Returns how many of this body's pieces a node can keep, including those that
-                the node has already.
+            fitting: Returns a node's capacity: how many of this body's pieces the node can keep,
+                including the pieces that it has already.
         """
         for node, missing in missing_from(files, held).items():
-            # The node gives away as many pieces as its plan exceeds `fitting`, but never a piece
-            # that it has already. The missing pieces with the highest numbers go.
-            too_many = min(len(missing), len(files[node]) - fitting(node))
-            if too_many <= 0:
+            # The node gives away the pieces that exceed its capacity, but only missing pieces, and
+            # of these the ones with the highest numbers.
+            excess_count = min(len(missing), len(files[node]) - fitting(node))
+            if excess_count <= 0:
                 continue
-            for piece in missing[-too_many:]:
+            for piece in missing[-excess_count:]:
                 with_room = [
                     other for other in self.candidates if len(files.get(other, ())) < fitting(other)
                 ]
-                if (moved := self._moved(files, piece, node, with_room)) is None:
+                if (new_plan := self._reassign_piece(files, piece, node, with_room)) is None:
                     return None
-                files = moved
+                files = new_plan
         return files
 
-    def _moved(self, files: Files, piece: Piece, node: str, others: Iterable[str]) -> Files | None:
+    def _reassign_piece(
+        self, files: Files, piece: Piece, node: str, others: Iterable[str]
+    ) -> Files | None:
         """Return the plan with a piece moved from `node` to the first safe choice among `others`.
 
         Return None if every choice would weaken the body's protection.

@@ -1,8 +1,8 @@
 """Decides whether a new node may be created in the given folders, and explains why not.
 
-A new node must never be created over existing data, be it an earlier node's or another object
+A new node must never be created over existing data, be it a former node's or another object
 store's. A starting node calls these functions, and so does `rs3gw setup` before it changes
-anything. Each function returns a *refusal*: a message for the operator that ends with advice.
+anything. The functions return a *refusal*: a message for the operator that ends with advice.
 
 A node has two kinds of folder. Its *data directory* has its *index*, the database with the metadata
 of all objects. Its *drives*, also called disks, are the folders for the objects' bytes. Without the
@@ -15,6 +15,8 @@ This module does no I/O. The caller has examined each folder, and describes it i
   no node has marked the folder as its own.
 - `trace`: In a folder that no node has marked, a file that belongs to an object store (rs3gw, MinIO
   or another); None if there is no such file.
+- `has_backup`: Whether the folder has a backup of an index.
+- `cluster_id`: The cluster of the node that has marked the folder as its drive; otherwise "".
 """
 
 import shlex
@@ -35,14 +37,14 @@ def why_not_here(
     takes_over: bool,
     cluster_id: str = "",
 ) -> str:
-    """Return why no new node may be created in these folders, and what to do; "" if one may be.
+    """Return why no new node may be created in these folders, or "" if nothing prevents that.
 
-    Three things prevent a new node: an unmounted folder, an earlier node's data, and a trace of an
+    Three things prevent a new node: an unmounted folder, a former node's data, and a trace of an
     object store. A folder that hangs or cannot be read is left to the caller (see `why_unknown`).
 
     Args:
         is_member: Whether the node joins an existing cluster. It then gets its index from the other
-            nodes, and so may use folders that have an earlier rs3gw node's files.
+            nodes, and so may use folders that have a former rs3gw node's files.
         takes_over: Whether the node takes over MinIO's drives. An unmounted drive is then no
             obstacle, because MinIO's objects can be read from the other drives.
         cluster_id: The ID of the cluster in the new node's settings; "" if there is none. Even
@@ -102,7 +104,7 @@ def why_no_room(data_dir: Folder) -> str:
 
 
 def _why_not_over_former_node(data_dir: Folder, drives: Sequence[Folder], cluster_id: str) -> str:
-    """Return the refusal for folders that have an earlier node's backup or files; otherwise ""."""
+    """Return the refusal for folders that have a former node's backup or files; otherwise ""."""
     with_backup = [drive for drive in drives if drive.has_backup]
     if with_backup:
         paths = shlex.quote(",".join(drive.path for drive in drives))
@@ -132,6 +134,7 @@ def _describe_trace(folder: Folder, trace: Trace) -> str:
     suggested_dir = shlex.quote(f"{folder.path}-rs3gw")
     elsewhere = f"RS3GW_DATA_DIR={suggested_dir} rs3gw serve"
     if trace.store == OUR_STORE:
+        # `identity.json` is the file that marks a folder as a node's data directory.
         return (
             f"{found} The node's identity.json is not in that folder, so this start cannot use the "
             "data. If the node is in another folder, name that one in RS3GW_DATA_DIR. If files "
