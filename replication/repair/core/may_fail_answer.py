@@ -40,7 +40,7 @@ class MayFail:
         detail: Sentences on a protection below the wanted one, and on nodes that fail together.
         writes: Sentences on what each write mode survives.
         unknown: Sentences on what the answer could not take into account.
-        tone: The colour in which the answer is shown.
+        tone: The colour in which the answer is shown: "ok", "info", "warn" or "bad".
         disks: How many disks may fail without the loss of a stored object; None if not known yet.
         nodes: How many nodes may fail without the loss of a stored object; None if not known yet.
         nodes_without_losing_writes: Like `nodes`, but also covers writes that were just confirmed.
@@ -218,7 +218,8 @@ def _unknowns(facts: FailureFacts) -> Iterator[str]:
 def _spare_nodes(promise: Promise, durability: Durability) -> int:
     """Return how many more nodes may stop while writes go on; negative if writes have stopped.
 
-    The promise's number is counted from all nodes, so the nodes that are down use up part of it.
+    `promise` belongs to one write mode, and assumes that all nodes are up. `durability` only says
+    how many nodes are down, which use up part of the promised number.
     """
     return promise.nodes_without_refusing_writes - durability.members_down
 
@@ -277,7 +278,7 @@ def _promise_text(promise: Promise, durability: Durability, margin: Margin | Non
 
 
 def _zone_text(*, may_fail: bool | None) -> str:
-    """Return the words that add whether a whole zone of nodes may fail too."""
+    """Return the end of a clause that says whether any one zone, no matter which, may fail too."""
     return " or a whole zone" if may_fail else " (but not every zone)"
 
 

@@ -72,7 +72,7 @@ class Segment:
         return self._size_bytes >= SEGMENT_BYTES
 
     def append(self, records: bytes) -> None:
-        """Append encoded records, and return when they are durable; raise `OSError` otherwise.
+        """Append encrypted records, and return when they are durable; raise `OSError` otherwise.
 
         The file is not kept open between appends, so that its disk can be unmounted.
         """
@@ -157,7 +157,7 @@ def read_disk(path: str, key_ids: Iterable[str] = ("*",)) -> OnDisk:
     """
     on_disk = OnDisk()
     # `run_on_disk` calls a function that accesses the disk, and raises `OSError` if the disk hangs.
-    # Its `size_bytes` says how much the function may read.
+    # Its `size_bytes` says how much the function may read: a larger read gets more time.
     run_on_disk = disk_folder(disk_probes.new_disk(path)).run
     for key_id in key_ids:
         # The default ID "*" makes this glob pattern match the folders of all keys.
@@ -166,17 +166,19 @@ def read_disk(path: str, key_ids: Iterable[str] = ("*",)) -> OnDisk:
             if file.suffix == PASSED_OVER_SUFFIX:
                 on_disk.may_lack_end = True
             elif file.suffix == SUFFIX:
-                records, is_damaged = run_on_disk(partial(_scan, file), size_bytes=SEGMENT_BYTES)
+                records, is_damaged = run_on_disk(
+                    partial(_scan_segment, file), size_bytes=SEGMENT_BYTES
+                )
                 on_disk.records += records
                 if is_damaged:
                     on_disk.damaged.append(str(file))
-                # Only an unreadable file is damaged without records. It may have had the newest.
+                # This is an unreadable segment, which may have held the newest records.
                 if is_damaged and not records:
                     on_disk.may_lack_end = True
     return on_disk
 
 
-def _scan(file: Path) -> tuple[list[Record], bool]:
+def _scan_segment(file: Path) -> tuple[list[Record], bool]:
     """Return a segment's intact records, and whether the file is damaged or unreadable."""
     try:
         return journal_format.scan(str(file), file.read_bytes())

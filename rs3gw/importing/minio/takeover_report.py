@@ -30,8 +30,8 @@ class Decision(StrEnum):
     """An admin's decision about the versions in the state `unexplained`.
 
     These versions are on MinIO's drives but not here: either the import of release 0.5.0 has missed
-    them, or clients have deleted them. `FETCH` copies the versions, and `DROP` counts them as
-    deleted.
+    them, or clients have deleted them. That release kept no `TakenVersion` records that could tell.
+    `FETCH` copies the versions, and `DROP` counts them as deleted.
     """
 
     FETCH = "fetch"
@@ -94,15 +94,17 @@ def current(offset: int = 0) -> TakeoverReport:
     # `takeover` is None if this node has no takeover to report.
     takeover = takeover_status.current()
     left_by_removal = removal_plan.files_left()
-    records = {state: taken_versions.in_state(state) for state in TakenState}
+    queryset_by_state = {state: taken_versions.in_state(state) for state in TakenState}
     counts = [
         VersionCount(state=state.value, meaning=str(state.label), count=rows.count())
-        for state, rows in records.items()
+        for state, rows in queryset_by_state.items()
     ]
 
     def page(state: TakenState) -> list[VersionState]:
-        rows = records[state].order_by("bucket", "key", "pk")[offset : offset + LISTED_MAX]
-        return list(map(_as_listed, rows))
+        rows = queryset_by_state[state].order_by("bucket", "key", "pk")[
+            offset : offset + LISTED_MAX
+        ]
+        return list(map(_version_state_of, rows))
 
     unsettled_states = [state for state in TakenState if state not in SETTLED_STATES]
     # `NO_FILES` is the sentence that this node has no files of MinIO. Headlines have no full stop.
@@ -119,7 +121,7 @@ def current(offset: int = 0) -> TakeoverReport:
     )
 
 
-def _as_listed(record: TakenVersion) -> VersionState:
+def _version_state_of(record: TakenVersion) -> VersionState:
     return VersionState(
         state=record.state, bucket=record.bucket, key=record.key, version_id=record.version_id
     )

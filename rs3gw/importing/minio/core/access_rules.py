@@ -50,7 +50,7 @@ class AccessRules:
 def find_restrictions(config: ServerConfig | None, contents: Contents) -> list[Restriction]:
     """Return the restrictions in MinIO's configuration, IAM records and bucket settings.
 
-    A restriction `is_certain` if MinIO is known to have refused the keys, and not only may have.
+    A restriction's `is_certain` is true if MinIO surely refused the keys, and false if it may have.
     Certain restrictions come first, because `restricted_keys` reports only a key's first match.
 
     Args:
@@ -134,6 +134,7 @@ def _unknown_variables(config: ServerConfig) -> Iterator[str]:
 
 def _unknown_bucket_files(files: Iterable[str]) -> Iterator[str]:
     """Yield the names of a bucket's settings files that rs3gw does not know."""
+    # `BUCKET_FIELDS` lists the known bucket settings, also by the names of their files.
     for name in sorted(files):
         if known_settings.look_up(known_settings.BUCKET_FIELDS, name) is Treatment.UNKNOWN:
             yield name
