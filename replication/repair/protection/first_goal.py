@@ -1,19 +1,16 @@
 """Sets a region's first protection goal automatically, and warns of disks without protection.
 
 The *goal* says how many disks and nodes of a region (a cluster) may fail without a loss of objects.
-It is stored once for the whole region, and normally a person sets it. This module sets the goal
-without a person, and only while the region has none. There are two ways:
+Normally a person sets it. While the region has no goal, this module can set one in two ways:
 
-- `record_if_possible` stores the goal that the settings `RS3GW_INIT_PROTECTION_*` ask for. The
-  background task `update_map` calls it repeatedly. It does nothing while another node might know of
-  a goal, or if the new goal might delete copies of objects.
-- `record_for_new_drives` runs when a new single node starts. It stores the goal from the settings,
-  or else a default that suits the number of drives.
+- `record_for_new_drives` runs when a node starts. A new single node has nothing to lose, so it gets
+  a goal at once: the one that the settings `RS3GW_INIT_PROTECTION_*` ask for, or else a default.
+- `record_if_possible` serves all other nodes, and the background task `update_map` calls it
+  repeatedly. It sets the goal from the settings as soon as that is safe: no other node may know of
+  a goal, and the new goal must not delete copies of objects. `why_it_waits` names what is missing.
 
 A *disk* is a storage folder of a node, and a *drive* is the hardware beneath it, so several disks
-may share one drive. Objects are stored as whole copies, or as the *pieces* of an erasure code; a
-goal with `copies_only` rules out pieces. The *index* is the database of the objects, which a new
-node copies from the other nodes.
+may share one drive.
 """
 
 import logging
@@ -44,23 +41,23 @@ logger = logging.getLogger(__name__)
 CATCH_UP_SECONDS_MAX = 5.0
 # How many different warnings `_warn_once` logs in one process.
 WARNINGS_MAX = 20
-# A new node's default goal lets half as many disks fail as the node has drives, but no more than
-# this many, as with MinIO.
+# The most disk failures that a new node's default goal tolerates, as with MinIO.
 DEFAULT_DISKS_MAX = 4
 # The warnings that this process has logged already.
-_warnings: set[str] = process_state.resettable(set())
+_logged_warnings: set[str] = process_state.resettable(set())
 # The pairs (number of disks, number of drives) for which `_warn_of_unprotected_disks` has warned.
 _warned_counts: set[tuple[int, int]] = process_state.resettable(set())
 
 
 def awaited() -> Goal | None:
-    """Return the goal that this node's settings ask for, if it is still waiting to be set.
+    """Return the goal that this node's settings ask for, if the region has no goal yet.
 
     The result is None if the settings ask for no goal, or if the region already has a goal.
     """
     disks, nodes = settings.RS3GW_INIT_PROTECTION_DISKS, settings.RS3GW_INIT_PROTECTION_NODES
     if not (disks or nodes) or protection_goal.current():
         return None
+    # With `copies_only`, objects are stored as whole copies, never as erasure-coded pieces.
     copies_only = settings.RS3GW_INIT_PROTECTION_COPIES_ONLY
     # If only a number of nodes is set, the same number of disks may fail. If `nodes` is None
     # (unset), the replication factor decides how many nodes may fail.
@@ -69,11 +66,12 @@ def awaited() -> Goal | None:
 
 def why_it_waits(goal: Goal) -> str:
     """Return why the goal from the settings cannot be set yet, as a sentence; "" if it can."""
-    if _awaits_other_nodes():
+    if _is_still_joining():
         return "This node has not joined the other nodes yet."
     if absent_nodes := [node.node_id for node in cluster.absent_peers()]:
         return f"Start {', '.join(absent_nodes)}, which may know of another protection."
-    # `incomplete` names the nodes whose lists of stored files this node has not fully read yet.
+    # The check for pieces below needs to know the stored files of all nodes. `incomplete` names
+    # the nodes whose lists of files this node has not fully read yet.
     uncounted_nodes = copy_counts.coverage().incomplete
     if uncounted_nodes:
         return "The files on the disks are not counted yet."
@@ -82,7 +80,8 @@ def why_it_waits(goal: Goal) -> str:
     preview = goal_changes.preview(goal)
     has_objects = preview.before.used_bytes > 0
     lowers_protection_of_objects = preview.is_lowering and has_objects
-    # Pieces exist without a goal if the index comes from a backup made before a goal was set.
+    # Erasure-coded pieces exist without a goal if the database was restored from a backup that
+    # was made before a goal was set.
     if goal_status.has_pieces_without_goal() or lowers_protection_of_objects:
         return "It may delete copies or pieces, so a person must set it."
     # The obstacle says why the region would refuse this goal; it is "" if there is none.
@@ -107,12 +106,13 @@ def record_if_possible() -> bool:
     if reason := why_it_waits(goal):
         _warn_once(f"the protection of RS3GW_INIT_PROTECTION_* is not set yet. {reason}")
         return False
-    silent_nodes = missing_events.catch_up_with_members(CATCH_UP_SECONDS_MAX, clock.sleep)
-    if silent_nodes:
+    nodes_without_answer = missing_events.catch_up_with_members(CATCH_UP_SECONDS_MAX, clock.sleep)
+    if nodes_without_answer:
         return True
-    # Ask again, because the changes that were just fetched may have brought a goal. If a
-    # goal exists that this node still does not know, the goal from the settings gives way to it.
+    # Check again, because the changes that were just fetched may have brought a goal.
     if awaited():
+        # This marks the goal as coming from the settings, so that an existing goal wins if it
+        # reaches this node only later.
         protection_goal.store_from_settings(goal)
         may_fail = region_answers.expected_text()  # Such as "2 disks may fail".
         logger.info("the settings have set the protection. Once objects have it, %s", may_fail)
@@ -122,15 +122,16 @@ def record_if_possible() -> bool:
 def record_for_new_drives(disks: int | None = None) -> Goal | None:
     """Set the goal of a new single node at once, and return the goal; None if none was set.
 
-    Nothing is set if the node already has a goal, buckets or other nodes, or if its drives cannot
-    meet the goal. Nor is a goal set that would let no disk fail. The checks of `why_it_waits`
-    are not needed, because such a node has no objects to lose, and no other node to ask.
+    The first of these that applies decides how many disks may fail:
 
-    Args:
-        disks: How many disks may fail if the settings do not say. By default, half of the drives,
-            up to `DEFAULT_DISKS_MAX`.
+    1. The settings `RS3GW_INIT_PROTECTION_*`.
+    2. The argument `disks`, unless it is None.
+    3. Half the number of drives, up to `DEFAULT_DISKS_MAX`. For example, 6 drives give 3.
+
+    No goal is set if that number is 0, or if the drives cannot meet the goal. Nor is a goal set if
+    the node is not new and single: if it already has a goal, buckets or other nodes.
     """
-    has_other_nodes = _awaits_other_nodes() or cluster.registered_peers()
+    has_other_nodes = _is_still_joining() or cluster.registered_peers()
     if protection_goal.current() or has_other_nodes or Bucket.objects.exists():
         return None
     goal = awaited()
@@ -140,8 +141,10 @@ def record_for_new_drives(disks: int | None = None) -> Goal | None:
         working_disks = [disk for disk in disk_list.all_disks() if disk.is_working]
         drive_count = len(by_drive(working_disks))
         copies_only = settings.RS3GW_INIT_PROTECTION_COPIES_ONLY
-        default_disks = min(drive_count // 2, DEFAULT_DISKS_MAX)
-        goal = Goal(disks=default_disks if disks is None else disks, copies_only=copies_only)
+        default_disk_failures = min(drive_count // 2, DEFAULT_DISKS_MAX)
+        goal = Goal(
+            disks=default_disk_failures if disks is None else disks, copies_only=copies_only
+        )
     if goal is None or not goal.disks or goal_changes.preview(goal).obstacle:
         return None
     protection_goal.store_from_settings(goal)
@@ -154,8 +157,8 @@ def own_disk_count() -> int:
     return sum(bool(disk.path) for disk in disk_list.all_disks())
 
 
-def _awaits_other_nodes() -> bool:
-    """Return whether this node has yet to join its region, or is still copying the index."""
+def _is_still_joining() -> bool:
+    """Return whether this node has yet to join its region, or to copy the region's database."""
     # Seeds are the addresses through which a node joins: from its settings, or from its last run.
     has_seeds = conf.is_enabled() and bool(
         conf.cluster_config().other_seeds() or last_members.addresses()
@@ -170,7 +173,7 @@ def _warn_of_unprotected_disks() -> None:
     number of disks or drives changes.
     """
     disk_count = own_disk_count()
-    if disk_count < 2 or protection_goal.current() or _awaits_other_nodes():
+    if disk_count < 2 or protection_goal.current() or _is_still_joining():
         return
     # The factor is the number of nodes that keep each object, where 0 means all nodes.
     if cluster.registered_peers() and settings.RS3GW_REPLICATION_FACTOR != 1:
@@ -191,6 +194,6 @@ def _warn_of_unprotected_disks() -> None:
 def _warn_once(text: str) -> None:
     """Log a warning, unless this process has logged the same text or too many others."""
     # The limit is needed because a warning that mentions sizes has a new text after each write.
-    if text not in _warnings and len(_warnings) < WARNINGS_MAX:
-        _warnings.add(text)
+    if text not in _logged_warnings and len(_logged_warnings) < WARNINGS_MAX:
+        _logged_warnings.add(text)
         logger.warning("%s", text)

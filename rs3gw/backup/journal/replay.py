@@ -1,17 +1,19 @@
 """Applies the journal to a restored backup, so that a recovery also gets the latest changes.
 
-A node that has too few other nodes in its cluster backs its database up to some of the disks that
+A node with too few peers to protect its database backs the database up to some of the disks that
 store its objects. On the same disks it keeps a *journal*, an encrypted log of the rows that have
-changed since. When the database is lost, `disk_recovery` restores a backup. It uses `FoundJournal`
-to find out how far the journal on the remaining disks continues each backup without a gap, and to
-load the journal's rows on top of the restored backup.
+changed since. When the database is lost, `disk_recovery` uses a `FoundJournal` in two steps:
 
-Each change of a row has a *position*, a number that only grows. A *record* of the journal has the
-rows that changed in a range of positions, its `span`, which ends with `span.last`. The module
-`segments` reads the records from the journal's files.
+1. `continuation` finds how far the journal on the remaining disks continues a backup without a gap.
+2. `replay` loads that part of the journal on top of the restored backup.
+
+Each change of a row has a *position*, a sequence number. A *record* of the journal has the rows
+that changed in a range of positions, its `span`. For example, a backup ends at position 100, and
+the disks have records for 101-120, 121-150 and 171-180. The first two records are replayed. The
+third lies beyond a gap, so the operator is warned that the changes after 150 are lost.
 
 Small objects are stored in the database itself, in the table `SMALL_BODIES`, so the journal has
-their bytes too.
+their bytes too. Those bytes are replayed only if they match their hash.
 """
 
 import json
@@ -46,9 +48,9 @@ class Continuation:
     Attributes:
         records: The records to replay, the oldest first.
         end: The position that backup and records reach together; 0 if the backup has no position.
-        doubt: A warning that says why changes after `end` may have been acknowledged to clients,
-            and are now lost; "" if these disks show no such changes. After a warning, the
-            recovered node deletes nothing until an operator confirms the recovery.
+        doubt: A warning for the operator that changes after `end` may be lost, with the reason; ""
+            if the journal is complete. After a warning, the recovered node deletes nothing until an
+            operator confirms the recovery.
     """
 
     records: Sequence[Record] = ()
@@ -96,34 +98,37 @@ class FoundJournal:
         after, until = link.after, link.until
         if not after:
             return Continuation(doubt="The release that made this backup kept no journal.")
-        readable = (record for record in self._records if self._can_decrypt(record))
+        decryptable = (record for record in self._records if self._can_decrypt(record))
         # A chain is a series of records, each of which begins where the one before it ends. There
         # may be several chains from `after`, because the records of all disks are pooled here.
-        chains = Chains(after, readable)
-        # A large change may fill several records. `end` is the end of the last complete change that
-        # a chain reaches, or `after` if there is no such change.
+        chains = Chains(after, decryptable)
+        # A replay may stop only where the database was consistent. That is not so after a record
+        # that was too small for all waiting changes, and left the rest to the next record. `end` is
+        # the last consistent position that a chain reaches, or else `after`.
         end = chains.end()
         if end < until:
             # The backup has some rows as new as `until`. A replay that ends earlier would mix older
             # rows with those, so nothing is replayed.
-            return Continuation(end=after, doubt=self._describe_gap(after))
-        # Changes after `end` are lost if there is a newer backup, or a later record that lies
-        # beyond a gap or cannot be decrypted. A later record that a chain does reach does not
-        # count: it only begins a large change whose last record is not there.
+            return Continuation(end=after, doubt=self._gap_warning(after))
+        # Two things show that changes after `end` are lost: a newer backup, or a later record that
+        # lies beyond a gap or cannot be decrypted. Other later records do not count, because they
+        # only begin a series of records that never reached a consistent position.
         has_newer_backup = max(self._backed_up.values()) > end
-        has_later_changes = has_newer_backup or any(
+        has_lost_changes = has_newer_backup or any(
             not chains.reaches(record.span.last) or not self._can_decrypt(record)
             for record in self._records
             if record.span.last > end
         )
-        doubt = self._describe_gap(end) if has_later_changes else self._doubt_about_end(end)
+        doubt = (
+            self._gap_warning(end) if has_lost_changes else self._warning_unless_end_is_proven(end)
+        )
         return Continuation(records=chains.records_up_to(end), end=end, doubt=doubt)
 
     def _can_decrypt(self, record: Record) -> bool:
         return segments.key_id_of(record) in self._keys
 
-    def _doubt_about_end(self, end: int) -> str:
-        """Return "" if a disk proves that the journal really ends at `end`; else a warning.
+    def _warning_unless_end_is_proven(self, end: int) -> str:
+        """Return a warning, or "" if a disk proves that the journal really ends at `end`.
 
         The absence of later records is no proof by itself. If a write to a disk fails or is too
         slow, the node continues the journal on other disks, which may since have been lost. The
@@ -139,7 +144,7 @@ class FoundJournal:
                 return ""
         return "The node may have gone on while these disks were full or did not answer."
 
-    def _describe_gap(self, end: int) -> str:
+    def _gap_warning(self, end: int) -> str:
         """Return the warning that records after the position `end` are missing or damaged."""
         later_times_ms = [
             record.span.written_ms for record in self._records if record.span.last > end
@@ -172,54 +177,58 @@ class FoundJournal:
         """
         # Collect the primary keys of all changed rows, and delete those rows.
         pending = defaultdict[str, set[Any]](set)
-        for table, changes in self._newest_first(records):
+        for table, changes in self._changes_newest_first(records):
             pending[table].update(changes.keys)
         for table, keys in pending.items():
             loader.delete_rows(table, keys)
         # Insert the final states. A backup keeps the contents of small objects apart from its
         # tables, and so lists no columns for `SMALL_BODIES`. Those are taken from the model.
         columns = {SMALL_BODIES: tables.columns_of(loader.model(SMALL_BODIES)), **columns}
-        readers = {table: _RowReader(loader.model(table), columns[table]) for table in pending}
-        newest = self._last_states(records, pending, readers)
-        for batch in stream_batches.by_count(newest, BATCH_ROWS):
+        converters = {
+            table: _RowConverter(loader.model(table), columns[table]) for table in pending
+        }
+        final_rows = self._final_rows(records, pending, converters)
+        for batch in stream_batches.by_count(final_rows, BATCH_ROWS):
             by_table = defaultdict[str, list[list[Any]]](list)
             for table, row in batch:
                 by_table[table].append(row)
             for table, rows in by_table.items():
                 loader.insert_rows(table, columns[table], rows)
 
-    def _last_states(
+    def _final_rows(
         self,
         records: Sequence[Record],
         pending: Mapping[str, set[Any]],
-        readers: Mapping[str, _RowReader],
+        converters: Mapping[str, _RowConverter],
     ) -> Iterator[tuple[str, list[Any]]]:
         """Yield the table and the newest values of each changed row, except for deleted rows.
-
-        Nothing is yielded for the content of a small object that is damaged in every record. After
-        the replay, the recovery loads the backup's small objects, which may supply that content.
-        Otherwise the object keeps its metadata but lacks its bytes. The replay gives no warning of
-        that, and `Continuation.doubt` does not cover it.
 
         Args:
             pending: For each table, the primary keys of the rows whose newest state is still to be
                 found. This method removes each key once it has seen that state.
         """
-        for table, changes in self._newest_first(records):
-            pending_keys, reader = pending[table], readers[table]
+        for table, changes in self._changes_newest_first(records):
+            pending_keys, converter = pending[table], converters[table]
             # Skip the content of a small object if it does not match its hash. An earlier record
-            # may have that content as it was before the database damaged it.
+            # may have it intact, or the backup, whose small objects are loaded after the replay.
+            # If neither does, the object lacks its bytes, and the replay gives no warning.
             damaged_keys = _damaged_hashes(changes.rows) if table == SMALL_BODIES else set()
             for row in changes.rows:
-                primary_key = row[reader.key_at]
+                primary_key = row[converter.key_at]
                 if primary_key in pending_keys and primary_key not in damaged_keys:
-                    yield table, reader.values(row)
-            # This changes the set in `pending`, so older records cannot bring these rows back.
-            # `changes.keys` includes the keys of deleted rows.
+                    yield table, converter.values(row)
+            # Update the set in `pending` in place, so that older records cannot override these
+            # rows, or bring deleted rows back.
             pending_keys -= set(changes.keys) - damaged_keys
 
-    def _newest_first(self, records: Sequence[Record]) -> Iterator[tuple[str, TableChanges]]:
-        """Read and decrypt the records, the newest first, and yield each table's changes."""
+    def _changes_newest_first(
+        self, records: Sequence[Record]
+    ) -> Iterator[tuple[str, TableChanges]]:
+        """Read and decrypt the records, the newest first, and yield each table's changes.
+
+        In a `TableChanges`, `keys` has the primary keys of all inserted, updated and deleted rows.
+        `rows` has the values of the rows that still exist.
+        """
         for record in reversed(records):
             try:
                 stored = segments.read_record(record)
@@ -242,16 +251,13 @@ def _damaged_hashes(body_rows: Sequence[Sequence[Any]]) -> set[str]:
     return damaged
 
 
-class _RowReader:
-    """Converts a row from the raw values of SQLite's or PostgreSQL's driver to Python's types.
-
-    Attributes:
-        key_at: The index of the primary key within a row.
-    """
+class _RowConverter:
+    """Converts a row from the raw values of SQLite's or PostgreSQL's driver to Python's types."""
 
     def __init__(self, model: tables.Model, columns: Sequence[str]) -> None:
         by_name = {field.attname: field for field in model._meta.concrete_fields}
         fields = [by_name[name] for name in columns]
+        # The index of the primary key within a row.
         self.key_at = fields.index(model._meta.pk)
         self._conversions: list[tuple[int, Callable[[Any], Any]]] = []
         for index, field in enumerate(fields):

@@ -32,9 +32,9 @@ from rs3gw.storage.models import Bucket, BucketState, ObjectVersion
 Records = dict[tuple[str, str], TakenVersion]
 # How many records one transaction writes, so that clients' writes need not wait long for it.
 ROWS_PER_COMMIT = 200
-# An import leaves notes on each copy, in the dictionary `headers["imported"]` of its row: always
-# "etag", and also `WRONG_BYTES` if the copy is wrong. A version that a client writes has no such
-# notes. So these fields show `in_state` that a wrong or unverified copy is still stored.
+# For these two states, the key in an object's `headers["imported"]` by which `in_state` sees that
+# the imported copy is still stored. Every imported copy has "etag" there, and a wrong copy also has
+# `WRONG_BYTES`. A version that a client has written has neither.
 _IMPORT_NOTE_BY_STATE = {TakenState.WRONG: WRONG_BYTES, TakenState.UNVERIFIED: "etag"}
 
 
@@ -78,7 +78,8 @@ def new_record(bucket: str, version: ListedVersion, state: TakenState) -> TakenV
 def save(records: Sequence[TakenVersion]) -> None:
     """Insert records, replacing any existing record of the same version."""
     for start in range(0, len(records), ROWS_PER_COMMIT):
-        # `is_removed` says whether MinIO's files of the version have been deleted.
+        # `is_removed` says whether MinIO's files of the version have been deleted. It is
+        # False in a record from `new_record`.
         store = partial(
             TakenVersion.objects.bulk_create,
             records[start : start + ROWS_PER_COMMIT],

@@ -12,17 +12,21 @@ part N in the file `part.N`, each shard after its checksum of 32 bytes:
 A small object has the same bytes "inline", in its metadata file `xl.meta`. An encrypted part is a
 sequence of packets, which MinIO encrypted before it cut the blocks.
 
-Damage to an unencrypted object is found in three ways:
+`shard_decoding.decode` rebuilds each block, and skips missing and damaged shards. It notices damage
+by comparing the `k` shards with one *spare* shard. If there is no spare, only a *strict* read
+notices damage, by computing the shards' checksums, which is slow.
 
-- A spare shard, one more than the `k` needed, must agree with the others.
-- Each shard must match its checksum. That is slow to compute, so it is done only to find the intact
-  shards when the spare disagrees, or in a *strict* read when there is no spare.
-- To *verify* an object is to compare all its bytes with the entity tag or checksum that MinIO saved
-  when the object was written. The resulting `Verdict` has the computed digests, and says whether
-  MinIO had saved anything to compare with.
+To *verify* an object is a separate check: all its bytes are compared with the entity tag or
+checksum that MinIO saved for the whole object. The entry points differ in when they verify:
 
-Reads skip missing and damaged shards. They raise a `ValueError` if fewer than `k` shards of a block
-are left (`TooFewShards`), or if the bytes are wrong (`Mismatch`).
+- `read` yields a range, and does not verify the object.
+- `read_and_verify` yields the whole object, and verifies it on the way.
+- `verify` only verifies the object.
+- `verify_blocks` and then `read_again` serve a client that must get only verified bytes, even of a
+  range. The first verifies the whole object, and the second yields the range.
+
+Reads raise a `ValueError` if fewer than `k` shards of a block are left (`TooFewShards`), or if the
+bytes are wrong (`Mismatch`).
 """
 
 import math
@@ -88,8 +92,10 @@ class VersionReader:
         opened: The version's metadata, and its encryption key if it has one. `opened.stored` is the
             layout on the drives: the number and stored size of each part, the size of a block, and
             `k` (`data_shards`).
-        found: Where the version is. Its lists `drives`, `folders` and `files` have each drive, the
-            object's folder on that drive, and the content of the `xl.meta` in that folder.
+        found: Where the version is. The lists `drives`, `folders` and `files` have one item per
+            drive: the drive, the object's folder on it, and the content of that folder's `xl.meta`.
+            `held.records` maps a drive's index in these lists to the version's undecoded entry in
+            that drive's `xl.meta`.
     """
 
     opened: OpenedObject
@@ -97,7 +103,7 @@ class VersionReader:
 
     @property
     def is_verifiable(self) -> bool:
-        """Whether `verify` would notice wrong bytes. If not, only the shards' checksums can."""
+        """Whether `verify` would notice wrong bytes in this object."""
         # The setting says that MinIO's entity tags are not MD5s, and so prove nothing.
         has_random_etags = settings.RS3GW_MINIO_RANDOM_ETAGS
         return verification.is_verifiable(self.opened, has_random_etags=has_random_etags)
@@ -115,13 +121,14 @@ class VersionReader:
         for (part, stored_bytes), plain_bytes in zip(
             self.opened.stored.parts, self.opened.part_sizes, strict=True
         ):
-            # The section of the range that lies in this part, counted from the part's beginning.
-            first = max(0, start - part_offset)
-            end = min(plain_bytes, start + length - part_offset)
-            if first < end and is_encrypted:
-                yield from self._decrypt(part, stored_bytes, first, end)
-            elif first < end:
-                yield from self._read_stored(part, stored_bytes, first, end, is_strict=is_strict)
+            start_in_part = max(0, start - part_offset)
+            end_in_part = min(plain_bytes, start + length - part_offset)
+            if start_in_part < end_in_part and is_encrypted:
+                yield from self._decrypt(part, stored_bytes, start_in_part, end_in_part)
+            elif start_in_part < end_in_part:
+                yield from self._read_stored(
+                    part, stored_bytes, start_in_part, end_in_part, is_strict=is_strict
+                )
             part_offset += plain_bytes
 
     def read_and_verify(self) -> Generator[bytes, None, Verdict]:
@@ -137,15 +144,15 @@ class VersionReader:
             Mismatch: The bytes are not those that were written.
         """
         comparison = Comparison(self.opened, has_random_etags=settings.RS3GW_MINIO_RANDOM_ETAGS)
-        start, held_back = 0, b""
-        for size in self.opened.part_sizes:
+        part_offset, held_back = 0, b""
+        for part_bytes in self.opened.part_sizes:
             comparison.begin_part()
-            for block in self.read(start, size, is_strict=not self.is_verifiable):
+            for block in self.read(part_offset, part_bytes, is_strict=not self.is_verifiable):
                 comparison.update(block)
                 if held_back:
                     yield held_back
                 held_back = block
-            start += size
+            part_offset += part_bytes
         verdict = comparison.finish()
         yield held_back
         return verdict
@@ -167,7 +174,10 @@ class VersionReader:
         return verdicts[0]
 
     def verify_blocks(self) -> Sequence[int]:
-        """Verify a whole unencrypted object; return the CRC32 of each block for `read_again`."""
+        """Verify a whole unencrypted object; return the CRC32 of each block for `read_again`.
+
+        The object must not be empty. `read_and_verify` then yields exactly one item per block.
+        """
         return array("I", map(zlib.crc32, self.read_and_verify()))
 
     def read_again(self, start: int, length: int, block_sums: Sequence[int]) -> Iterator[bytes]:
@@ -183,17 +193,17 @@ class VersionReader:
         block_bytes, end = self.opened.stored.block_bytes, start + length
         # The offset of the present block in the object.
         block_offset = 0
-        # The size of each block of the object. The last block of each part may be shorter.
-        sizes = (
+        # The last block of each part may be shorter.
+        block_sizes = (
             min(block_bytes, part_bytes - offset)
             for part_bytes in self.opened.part_sizes
             for offset in range(0, part_bytes, block_bytes)
         )
-        for size, block_sum in zip(sizes, block_sums, strict=True):
+        for size, verified_crc in zip(block_sizes, block_sums, strict=True):
             overlaps_range = start < block_offset + size and block_offset < end
             if overlaps_range:
                 block = b"".join(self.read(block_offset, size, is_strict=False))
-                if zlib.crc32(block) != block_sum:
+                if zlib.crc32(block) != verified_crc:
                     raise Mismatch("its bytes have changed since they were verified")
                 yield block[max(0, start - block_offset) : end - block_offset]
             block_offset += size
@@ -218,19 +228,21 @@ class VersionReader:
     ) -> Iterator[bytes]:
         """Yield the stored bytes from `start` to `end` of a part, rebuilding each block."""
         k, block_bytes = self.opened.stored.data_shards, self.opened.stored.block_bytes
-        file_bytes_per_block = DIGEST_BYTES + math.ceil(block_bytes / k)
+        checksum_and_shard_bytes = DIGEST_BYTES + math.ceil(block_bytes / k)
         for block_offset in range(start - start % block_bytes, end, block_bytes):
             shard_bytes = math.ceil(min(block_bytes, stored_bytes - block_offset) / k)
-            shards = self._shards(
-                part, block_offset // block_bytes * file_bytes_per_block, shard_bytes
+            # Block number n has its checksum and shard at n * `checksum_and_shard_bytes` in a file.
+            shards = self._read_shards(
+                part, block_offset // block_bytes * checksum_and_shard_bytes, shard_bytes
             )
             block = shard_decoding.decode(shards, k, is_strict=is_strict)
+            # Cut off what lies outside the range, and the padding that fills the last data shard.
             yield block[max(0, start - block_offset) : min(block_bytes, end - block_offset)]
 
-    def _shards(self, part: int, start: int, shard_bytes: int) -> Iterator[Shard]:
-        """Read one block's shard at the file offset `start` from each drive in turn, lazily."""
+    def _read_shards(self, part: int, file_offset: int, shard_bytes: int) -> Iterator[Shard]:
+        """Read one block's shard at `file_offset` from each drive in turn, lazily."""
         for shard_drive in self._shard_drives:
-            data = shard_drive.read(part, start, DIGEST_BYTES + shard_bytes)
+            data = shard_drive.read(part, file_offset, DIGEST_BYTES + shard_bytes)
             # Skip a short read. Also skip a file that a crash has filled with zeros, because such
             # shards agree with each other, and would pass as a valid block of zeros.
             if len(data) == DIGEST_BYTES + shard_bytes and not data.startswith(_ZEROED_CHECKSUM):
@@ -242,29 +254,29 @@ class VersionReader:
 
         The data shards thus come first, and need no decoding.
         """
-        layout, drives_by_shard = self.opened.stored, {}
+        wanted_layout, drives_by_shard = self.opened.stored, {}
         # The name of the version's data folder: the subfolder that has its files `part.N`.
-        data_dir = xl_meta.id_text(layout.data_dir)
-        # The version's undecoded entry in each drive's `xl.meta`. The key, `place`, is the drive's
-        # index in the lists of `found`.
-        entries_by_place = self.found.held.records
-        for place, entry in entries_by_place.items():
+        data_dir = xl_meta.id_text(wanted_layout.data_dir)
+        entries_by_drive = self.found.held.records
+        for drive_index, entry in entries_by_drive.items():
             # A drive whose entry cannot be decoded is skipped, as if the drive were missing.
             with suppress(xl_meta.BadFormat):
                 drive_layout = xl_meta.parse_version(entry).stored
                 # A drive whose entry names another data folder has the shards of another write.
-                if not drive_layout or drive_layout.data_dir != layout.data_dir:
+                if not drive_layout or drive_layout.data_dir != wanted_layout.data_dir:
                     continue
                 # `shard_numbers` says which shard each drive has, counted from 1. A drive beyond
                 # the end of that list has no shard.
-                if place < len(drive_layout.shard_numbers):
+                if drive_index < len(drive_layout.shard_numbers):
                     # Inline shards are filed under the version's ID, or else under its data folder.
-                    shards = xl_meta.inline_shards(self.found.files[place])
-                    inline = shards.get(self.opened.version.version_id, shards.get(data_dir))
-                    folder = f"{self.found.folders[place]}/{data_dir}"
-                    number = drive_layout.shard_numbers[place] - 1
+                    inline_by_id = xl_meta.inline_shards(self.found.files[drive_index])
+                    inline = inline_by_id.get(
+                        self.opened.version.version_id, inline_by_id.get(data_dir)
+                    )
+                    folder = f"{self.found.folders[drive_index]}/{data_dir}"
+                    number = drive_layout.shard_numbers[drive_index] - 1
                     drives_by_shard[number] = _ShardDrive(
-                        number, self.found.drives[place], folder, inline
+                        number, self.found.drives[drive_index], folder, inline
                     )
         return [drives_by_shard[number] for number in sorted(drives_by_shard)]
 
