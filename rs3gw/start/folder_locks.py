@@ -1,7 +1,7 @@
 """Locks a node's data directory and drives, so that no second node can start on them.
 
-A *drive* is a folder in which the node stores objects. Each of these folders has a lock file, which
-is locked with `flock`. The file contains a description of the process that holds the lock, so that
+A *drive* is a folder in which the node stores objects. The data directory and each drive have a
+lock file, which is locked with `flock`. The file describes the process that holds the lock, so that
 a second start can name that process. A start calls `take`, and a running node calls `change` when
 its drives change. The kernel frees the locks when the node's main process ends, however it ends.
 
@@ -92,7 +92,7 @@ _locks_of_node = shared_state.in_supervisor(__name__, _locks)
 
 
 def take(data_dir: str, drives: Sequence[str], purpose: str, seconds_max: float) -> bool:
-    """Lock the folders of a node; return False if another process has locked one of them.
+    """Lock the folders of a node; return False if another process has locked any such folder.
 
     In that case all locks of this process are freed. A folder that cannot be locked for another
     reason, such as a file system without locks, stays unlocked, and the result is still True.
@@ -113,7 +113,8 @@ def take(data_dir: str, drives: Sequence[str], purpose: str, seconds_max: float)
         lock = partial(_lock_and_report, senders)
         outcomes = [lock(data_dir)] if data_dir in senders else []
         if Outcome.IN_USE not in outcomes:
-            # `ask_each` calls `lock` for each drive in a child process.
+            # `ask_each` calls `lock` for each drive in a child process. A drive that hangs gives no
+            # outcome.
             new_drives = [path for path in senders if path != data_dir]
             outcomes += silent_drives.ask_each(new_drives, lock, seconds_max)
     if Outcome.IN_USE in outcomes:
@@ -134,7 +135,7 @@ os.register_at_fork(after_in_child=release_all)
 
 
 def change(*, released: Sequence[str], kept: Sequence[str]) -> None:
-    """Update the locks of a running node, from any of its processes.
+    """Update the locks of a running node. Any process of the node may call this function.
 
     Args:
         released: The folders to unlock.
@@ -165,7 +166,7 @@ def holder_of(folder: Path) -> str:
 
 @contextmanager
 def _new_sockets(paths: Sequence[str]) -> Iterator[dict[str, socket.socket]]:
-    """Make a socket pair for each folder that has none, and yield the sending ends by path.
+    """Make a socket pair for each folder without a socket, and yield the sending ends by path.
 
     The sending ends are closed afterwards. The receiving ends stay in `_locks.sockets`.
     """
@@ -183,7 +184,7 @@ def _new_sockets(paths: Sequence[str]) -> Iterator[dict[str, socket.socket]]:
 
 
 def _lock_and_report(senders: Mapping[str, socket.socket], path: str) -> Outcome:
-    """Lock one folder, and log a warning if it is in use or its file system has no locks."""
+    """Lock one folder, and log a warning if the folder is in use or does not support locks."""
     outcome = _lock(Path(path), senders[path])
     if outcome is Outcome.NO_LOCKS:
         logger.warning(

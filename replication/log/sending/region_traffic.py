@@ -5,12 +5,13 @@ node sends its own changes, so only that node knows how fast it sends and how mu
 overview of bandwidth limits and the progress display of the rules need the totals. They call
 `read`, which asks all nodes at that moment; nothing is collected in the background.
 
-A change that has not arrived yet is in one of two places on its node:
+Each node answers with `_local_traffic`, which finds the node's unsent changes in two places:
 
-- In a *lane*, which is the node's queue of changes for one destination.
-- In a `Delivery` row, once the change has left that queue. The row waits for a retry, or is
-  *parked* until an operator decides. A row may belong to a *stream*, a side queue of the lane in
-  which large objects wait while they are sent in parts.
+1. A change starts in a *lane*, the node's queue of changes for one destination. `rule_backlog`
+   counts the changes in the lanes.
+2. A change that would hold up its lane, because it is large or has failed for example, is set aside
+   as a `Delivery` row. In the state `RETRY`, the row will be sent later and counts as backlog. In
+   the state `PARKED`, it waits for an operator and is counted separately.
 """
 
 from collections import Counter, defaultdict
@@ -33,18 +34,19 @@ from rs3gw.common.releases import Level, fallback_for
 
 
 class TrafficQuery(TypedDict):
-    """A request for a node's rates, and for the backlog of the bucket `backlog_of` (`*`: all)."""
+    """A request for one node's figures."""
 
+    # A bucket's name, or `ALL_BUCKETS`. Without this key, the node reports only its rates.
     backlog_of: NotRequired[str]
 
 
 class NodeTraffic(TypedDict):
-    """One node's figures, as in `RegionTraffic`. A backlog is a pair of changes and bytes."""
+    """One node's answer to a `TrafficQuery`. `RegionTraffic` explains the figures."""
 
-    rates: dict[str, float]
-    backlog: dict[str, tuple[int, int]]
-    parked: dict[str, int]
-    runs: dict[str, tuple[float, int]]
+    rates: dict[str, float]  # limit name -> bytes per second
+    backlog: dict[str, tuple[int, int]]  # rule name -> (changes, bytes)
+    parked: dict[str, int]  # rule name -> changes
+    runs: dict[str, tuple[float, int]]  # rule name -> (start time, bytes sent)
 
 
 #: Answers this node's `rates` to other regions by limit or rule, and with `backlog_of` a bucket or
@@ -67,8 +69,8 @@ class RegionTraffic:
     Attributes:
         rates: Bytes per second, for each kind of traffic that a bandwidth limit can apply to. The
             keys are the limits' names, such as `rule/photos`, whether a limit is set or not.
-        backlog: The changes and bytes that wait in a queue or for a retry, by the name of their
-            rule. Parked changes are not included.
+        backlog: The changes and bytes that have yet to be sent, by the name of their rule.
+            Parked changes are not included.
         parked: The number of changes that need an operator, by the name of their rule. Here and in
             `backlog`, the `Delivery` rows for which no rule is found are under the name "".
         runs: For each rule, the latest run of each node. A run is a period of sending without a
@@ -89,18 +91,17 @@ def read(*, backlog_of: str = "") -> RegionTraffic:
 
     Args:
         backlog_of: The bucket whose backlog is wanted, or `ALL_BUCKETS`. With "", only the rates
-            are collected. A bucket's name narrows only the changes that are still in a queue;
-            retries, parked changes and runs are always those of all buckets.
+            are collected. A bucket's name only saves the work of counting other buckets' changes in
+            the lanes, so the result may still have figures for the rules of other buckets.
     """
     query = TrafficQuery(backlog_of=backlog_of) if backlog_of else TrafficQuery()
-    # The peers are all other nodes, including those that are down (not `is_routable`). Only the
-    # peers that are likely to answer are asked. A peer that is not asked, or whose request fails,
-    # adds nothing to the sums and is reported in `unknown`.
+    # The peers are all other nodes of the region. To avoid waiting for timeouts, skip the peers
+    # that are down (not `is_routable`), and those to which requests are failing (`usable_members`).
     peers = cluster_selectors.registered_peers()
-    peers_up = (node for node in peers if node.is_routable and not _is_too_old(node))
-    peers_without_recent_failures = link_breakers.usable_members(peers_up)
+    peers_up = (node for node in peers if node.is_routable and not _lacks_traffic_endpoint(node))
+    peers_to_ask = link_breakers.usable_members(peers_up)
     # `answers` is keyed by node ID, and lacks the nodes whose request has failed.
-    answers = call_many(peers_without_recent_failures, TRAFFIC, query).answers
+    answers = call_many(peers_to_ask, TRAFFIC, query).answers
     rates: dict[str, float] = defaultdict(float)
     backlog: dict[str, RuleBacklog] = defaultdict(RuleBacklog)
     parked: Counter[str] = Counter()
@@ -113,14 +114,14 @@ def read(*, backlog_of: str = "") -> RegionTraffic:
             backlog[rule_name] += RuleBacklog(changes, size_bytes)
         for rule_name, run in answer["runs"].items():
             runs[rule_name].append(run)
-    reasons = [_why_unknown(node) for node in peers if node.node_id not in answers]
+    reasons = [_why_figures_are_missing(node) for node in peers if node.node_id not in answers]
     return RegionTraffic(
         rates=dict(rates), backlog=dict(backlog), parked=parked, runs=dict(runs), unknown=reasons
     )
 
 
 @fallback_for(Level.V0_5_0)
-def _is_too_old(node: NodeInfo) -> bool:
+def _lacks_traffic_endpoint(node: NodeInfo) -> bool:
     """Return whether a node runs a release that lacks the endpoint `TRAFFIC`.
 
     The endpoint is new in 0.6.0. The decorator only marks this as code for nodes that run 0.5.0.
@@ -128,9 +129,9 @@ def _is_too_old(node: NodeInfo) -> bool:
     return node.level < Level.V0_6_0
 
 
-def _why_unknown(node: NodeInfo) -> str:
+def _why_figures_are_missing(node: NodeInfo) -> str:
     """Return the sentence that explains why a node's figures are missing."""
-    reason = "has to be upgraded" if _is_too_old(node) else "does not answer"
+    reason = "has to be upgraded" if _lacks_traffic_endpoint(node) else "does not answer"
     return f"What {node.node_id} sends and has to send is unknown: that node {reason}."
 
 
@@ -142,32 +143,35 @@ def handle_member_request(_: Caller, query: TrafficQuery) -> NodeTraffic:
 
 def _local_traffic(query: TrafficQuery) -> NodeTraffic:
     """Return this node's own rates, and its other figures if the query has `backlog_of`."""
-    bucket = query.get("backlog_of")
-    backlog = {} if bucket is None else _local_backlog("" if bucket == ALL_BUCKETS else bucket)
+    scope = query.get("backlog_of")
+    backlog = {} if scope is None else _local_backlog("" if scope == ALL_BUCKETS else scope)
     return {
         "rates": recent_rates.rates(),
         "backlog": {rule: (unsent.changes, unsent.size_bytes) for rule, unsent in backlog.items()},
-        "parked": {} if bucket is None else _local_parked(),
-        "runs": {} if bucket is None else unfinished_sending.runs_by_rule(),
+        "parked": {} if scope is None else _local_parked(),
+        "runs": {} if scope is None else unfinished_sending.runs_by_rule(),
     }
 
 
-def _local_backlog(bucket: str) -> dict[str, RuleBacklog]:
-    """Return this node's unsent changes and bytes by rule, including those that await a retry.
+def _local_backlog(bucket_filter: str) -> dict[str, RuleBacklog]:
+    """Return this node's unsent changes and bytes by rule, from its lanes and `Delivery` rows.
 
-    Bytes that a stream has already sent of an unfinished object are subtracted. An empty `bucket`
-    means all buckets. The retries of all buckets are counted, whatever `bucket` is.
+    Args:
+        bucket_filter: Count only this bucket's changes in the lanes; "" for no filter.
     """
-    still_queued = rule_backlog.backlog_by_rule(bucket)
-    backlog = defaultdict(RuleBacklog, still_queued)
+    backlog_in_lanes = rule_backlog.backlog_by_rule(bucket_filter)
+    backlog = defaultdict(RuleBacklog, backlog_in_lanes)
     retries = Delivery.objects.filter(
         state=DeliveryState.RETRY, lane__destination_kind=DestinationKind.REGION
     )
+    # A row's `stream` names the background transfer that sends the row, such as a transfer of one
+    # rule's large objects. It is "" if the lane retries the row itself.
     # The empty `order_by` keeps any ordering column out of the GROUP BY.
     groups = retries.values_list("lane", "lane__destination", "event__bucket", "stream").order_by()
     totals = groups.annotate(Count("pk"), Sum("event__body_size_bytes"))
     for lane_id, region, event_bucket, stream, changes, size_bytes in totals:
         rule_name = _rule_name(region, event_bucket, stream)
+        # Large objects are sent in parts. Subtract the parts that the stream has already sent.
         sent_bytes = unfinished_sending.part_bytes(lane_id, stream)
         left_bytes = (size_bytes or 0) - sent_bytes
         backlog[rule_name] += RuleBacklog(changes, max(0, left_bytes))
@@ -189,7 +193,7 @@ def _local_parked() -> dict[str, int]:
 def _rule_name(region: str, bucket: str, stream: str) -> str:
     """Return the name of the rule to which a delivery belongs, or "" if there is no such rule.
 
-    A stream's name ends with the name of its rule. If `stream` names no rule, the delivery is
+    A stream's name has the form `KIND/RULE`, which gives the rule. A delivery without a stream is
     counted for the first rule that copies `bucket` to `region`.
     """
     rules = rule_index.rules_to_region(region).by_bucket.get(bucket, ())

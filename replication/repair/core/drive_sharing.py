@@ -24,18 +24,18 @@ Nodes = frozenset[str]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sharing:
-    """What the nodes of a region have in common. Each group has at least two nodes.
+    """The hardware that the nodes of a region share. Each group has at least two nodes.
 
     Attributes:
-        drive_groups: Nodes that store objects on a common drive, directly or through a third node
-            that shares a drive with each of them.
-        index_groups: Nodes whose data directories are on a common drive, directly or likewise
-            through a third node.
+        drive_groups: Nodes that store objects on a common drive or file system. Overlapping groups
+            are merged: if A shares a drive with B, and B another with C, all three form one group.
+        index_groups: Nodes whose data directories are on a common drive or file system, merged in
+            the same way.
         machine_groups: Nodes that run on the same machine.
         file_systems: `file_systems[node_id][name]` is the set of all nodes that store objects on
             that file system of the node, including the node itself.
-        shared_disk_count: How many disks the nodes in `drive_groups` have together. Disks with a
-            common part count as one.
+        shared_disk_count: The total number of disks of all nodes in `drive_groups`. Disks on a
+            common drive or file system count as one.
         assumed: Nodes of release 0.5.0, whose hardware is a guess because they do not announce it.
     """
 

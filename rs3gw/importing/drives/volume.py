@@ -90,8 +90,9 @@ class Volume:
 
     Attributes:
         sets: The erasure sets. Each key is stored in one of them.
-        pools: The number of pools of which at least one drive was found. A pool without any such
-            drive has no entry in `sets`, so `is_whole` and `may_hide_objects` do not notice it.
+        pools: The number of pools of which at least one drive was found. `sets` has no trace of a
+            pool that is missing entirely, so `volume_survey` compares this number with MinIO's own
+            list of pools.
         absent: Maps each folder that was named as a drive, but cannot be used, to the reason. Such
             a drive is *missing* ("") in its set, and so is a drive that was not named at all.
         healing: The replaced drives that MinIO had not finished filling. A version that a healing
@@ -112,7 +113,7 @@ class Volume:
 
     @property
     def is_whole(self) -> bool:
-        """Whether all drives are there, and none is healing."""
+        """Whether all drives are present, and no drive is healing."""
         return not self.healing and all(all(drives) for drives in self.sets)
 
     @property
@@ -158,7 +159,7 @@ class Volume:
             reads = [partial(_read_file, folder) for folder in folders]
             files = drive_reads.read_all(list(zip(drives, reads, strict=True)))
             # Each copy is one drive's list of the key's records, or None if that is unreadable.
-            copies = list(map(_parse, files))
+            copies = list(map(_parse_copy, files))
             agreement = agreed_versions.agree(copies, self.healing_places(drives))
             # `agreement.versions` can be read. `agreement.doubtful` has the versions that may
             # exist, but are on too few drives to be read.
@@ -260,8 +261,8 @@ def _master_key() -> MasterKey | None:
 def read_records(folder: str) -> list[xl_meta.Record]:
     """Return the records in the `xl.meta` of a key's folder on one drive.
 
-    The scan of the drives uses this function, which reads little more than the list of versions.
-    `Volume.versions` reads the whole file instead, including the data of small objects.
+    This reads little more than the list of versions, because the module `scan` calls it for every
+    key. `Volume.versions` reads the whole file instead, including the data of small objects.
 
     Raises:
         OSError: The file is missing or cannot be read.
@@ -294,8 +295,8 @@ def _read_file(folder: str) -> bytes | None:
         return None
 
 
-def _parse(file: bytes | None) -> Copy:
-    """Return the records in a result of `_read_file`.
+def _parse_copy(file: bytes | None) -> Copy:
+    """Return the records in the content of an `xl.meta`, as `_read_file` returns that content.
 
     The result is [] if the drive lacks the key, and None if the file is unreadable or damaged.
     """
