@@ -1,18 +1,24 @@
 """Sends the requests by which this node stores the bytes of objects on the other nodes.
 
-A *body* is the stored bytes of an object, and a *member* is a node of this region (the cluster). A
-body's files are whole copies, or pieces of an erasure code. This module is the client of three
-endpoints in `file_endpoints`, which `own_files` serves on each member:
+A *body* is the stored bytes of an object. A node stores a body as files: whole copies, or pieces of
+an erasure code. The other nodes of this region (the cluster) are called *members*. The callers
+choose the members, and this module is the client for three kinds of request to them.
 
-- Write (`start_write`, `write_together`): a body is sent in *segments* of about 2 MiB, which the
-  member collects in temporary files. The `Result` of each segment lists those temporary files in
-  `files`. After the last segment, the `Result` lists the finished files in `holding` instead. The
-  `Result` of a failed write has neither.
-- Discard (`discard`): the member deletes the temporary files of a write that was given up.
-- Keep (`keep`, `keep_here_and_at`): the member reports which files of a body it has, and restarts
-  their grace period, so that garbage collection spares them until a new object refers to them.
+Write: `start_write` sends one *segment* of a body, about 2 MiB, from a pool thread. A body of three
+segments thus takes three calls for each member, and each call leads to a `Result`:
 
-A `Holding` is the files that one node has of a body, and a `Report` is its form on the wire.
+- After segments 1 and 2, `Result.files` lists the member's temporary files. The caller passes
+  these files back with the later segments.
+- After segment 3, `Result.holding` lists the member's finished files.
+- After a failure, both are empty. `Result.full_disks` or `Result.unreachable` may give the reason.
+
+Background replication forms its own batches, and sends them with the blocking `write_together`.
+
+Discard: `discard` makes a member delete the temporary files of a write that was given up.
+
+Keep: `keep` and `keep_here_and_at` ask which files of a body already exist. The request also
+restarts the files' grace period, so that garbage collection spares them until a new object refers
+to them.
 """
 
 import logging
@@ -48,21 +54,20 @@ from rs3gw.storage.disks.segment_writes import TemporaryFile
 from rs3gw.storage.errors import StorageError
 
 logger = logging.getLogger(__name__)
-# For how many seconds a *patient* write (see `start_write`) keeps resending a segment to an
-# unreachable member.
+# For how many seconds a write with `is_patient` keeps resending a segment to an unreachable member.
 RESEND_SECONDS_MAX = 60.0
 # The pause between two such attempts.
 RESEND_PAUSE_SECONDS = 1.0
 # The longest round trip, in seconds, of a member that counts as near. A member with a longer round
 # trip is probably at another site.
 NEAR_SECONDS_MAX = 0.015
-# The files that the nodes have: by the body's hash, and then by the node's name. Each body that was
-# asked about has an entry. A node is left out if it has no file of the body or did not answer.
+# The result of `keep`: `found[sha256][node_id]` is a `Holding`, the files that the node has of the
+# body. Each requested hash has an entry. A node is left out if it has no file or did not answer.
 Found = dict[str, dict[str, Holding]]
 
 
 @dataclass(frozen=True, slots=True)
-class _Write:
+class _PendingWrite:
     """A segment on its way to a member, and the future that gets the member's answer."""
 
     request: SegmentWrite
@@ -72,7 +77,7 @@ class _Write:
 
 # By the member's name, the writes that wait to share the next request to that member.
 # `resettable` returns the dict unchanged, and registers it to be cleared with the process's state.
-_queues: dict[str, MemberQueue[_Write]] = process_state.resettable({})
+_queues: dict[str, MemberQueue[_PendingWrite]] = process_state.resettable({})
 # A child process has none of the threads that send its parent's batches.
 os.register_at_fork(after_in_child=_queues.clear)
 
@@ -82,26 +87,28 @@ def start_write(node_id: str, request: SegmentWrite, *, is_patient: bool) -> Fut
 
     The future never raises. After a failure, its result has neither `files` nor a `holding`.
 
-    Small bodies, which have only one segment, are batched into one request if they are ready for
-    the same member at the same time. Background writes, such as repairs, are never batched. Nor are
-    writes to a member that is not near, because a batch waits for the previous request, which would
-    cost a long round trip.
+    Small bodies, which have only one segment, share a request if they are ready for the same member
+    at the same time. Such a batch waits for the previous request, which would take too long with a
+    distant member, so only writes to near members are batched. Background writes, such as repairs,
+    are never batched.
+
+    Batched or not, a pool thread calls `_send_catching_errors` and then `_complete_or_retry`.
 
     Args:
         is_patient: Resend the segment while the member is unreachable, so that the body's earlier
             segments need not be sent again. A body's first segment is never resent.
     """
-    write = _Write(request, is_patient)
+    write = _PendingWrite(request, is_patient)
     # The first segment has no temporary `files` yet, and only the last segment has an `ending`.
     is_whole_body = request.files is None and request.segment.ending is not None
     if is_whole_body and not request.is_background and is_near(node_id):
-        _start_with_others(node_id, write)
+        _start_batched(node_id, write)
     else:
-        _start_alone(node_id, write)
+        _start_unbatched(node_id, write)
     return write.future
 
 
-def _start_with_others(node_id: str, write: _Write) -> None:
+def _start_batched(node_id: str, write: _PendingWrite) -> None:
     """Add a write to the batch that will go to a member in one request.
 
     The write that begins a batch also starts the thread that sends it. Further writes can join
@@ -109,6 +116,7 @@ def _start_with_others(node_id: str, write: _Write) -> None:
     """
     # `setdefault` gives racing threads the same queue. `get` only saves making one for each write.
     member_queue = _queues.get(node_id) or _queues.setdefault(node_id, MemberQueue())
+    # `add` returns a batch only if this write is the first in it.
     new_batch = member_queue.add(write, write.request.sent_bytes)
     if new_batch is None:
         # The write has joined a batch that an earlier caller's thread will send.
@@ -117,12 +125,12 @@ def _start_with_others(node_id: str, write: _Write) -> None:
     def send_batch() -> None:
         # `sending` waits for the batch's turn, and then lets no further write join it.
         with member_queue.sending(new_batch) as writes:
-            results = _results_of(node_id, writes)
-        _hand_over(node_id, writes, results)
+            results = _send_catching_errors(node_id, writes)
+        _complete_or_retry(node_id, writes, results)
 
-    # Each `threads_key` has its own pool of threads, which refuses a task if too many are queued.
-    threads_key = (node_id, WRITE_FILES.path, "write")
-    is_accepted = peer_threads.threads.submit(threads_key, send_batch)
+    # Each key selects a separate thread pool, which refuses a task if too many are queued.
+    pool_key = (node_id, WRITE_FILES.path, "write")
+    is_accepted = peer_threads.threads.submit(pool_key, send_batch)
     if not is_accepted:
         # Nothing will send the batch, so fail all writes that have joined it by now.
         unsent_writes = member_queue.close(new_batch)
@@ -130,25 +138,27 @@ def _start_with_others(node_id: str, write: _Write) -> None:
             unsent.future.set_result(Result())
 
 
-def _start_alone(node_id: str, write: _Write) -> None:
+def _start_unbatched(node_id: str, write: _PendingWrite) -> None:
     """Send a write in a request of its own; the write fails if the thread pool refuses it."""
 
     def send() -> None:
-        _hand_over(node_id, [write], _results_of(node_id, [write]))
+        _complete_or_retry(node_id, [write], _send_catching_errors(node_id, [write]))
 
     kind = "repair" if write.request.is_background else "write"
-    threads_key = (node_id, WRITE_FILES.path, kind)
-    is_accepted = peer_threads.threads.submit(threads_key, send)
+    pool_key = (node_id, WRITE_FILES.path, kind)
+    is_accepted = peer_threads.threads.submit(pool_key, send)
     if not is_accepted:
         write.future.set_result(Result())
 
 
-def _hand_over(node_id: str, writes: Sequence[_Write], results: Sequence[Result]) -> None:
+def _complete_or_retry(
+    node_id: str, writes: Sequence[_PendingWrite], results: Sequence[Result]
+) -> None:
     """Complete each write's future with its result, but retry a write that failed in a batch.
 
-    The retry is a request of its own. It may succeed, because the batch may have failed on another
-    body, or on a slow disk that the member did not wait for. There is no retry if disks were full
-    or the member was unreachable.
+    The retry is a request of its own. It may succeed, because another body may have made the batch
+    fail. A member also reports a write as failed if it takes much longer than the rest of its
+    batch. There is no retry if disks were full or the member was unreachable.
     """
     was_sent_alone = len(writes) == 1
     for write, result in zip(writes, results, strict=True):
@@ -158,10 +168,10 @@ def _hand_over(node_id: str, writes: Sequence[_Write], results: Sequence[Result]
         if was_sent_alone or is_stored or would_fail_again:
             write.future.set_result(result)
         else:
-            _start_alone(node_id, write)
+            _start_unbatched(node_id, write)
 
 
-def _results_of(node_id: str, writes: Sequence[_Write]) -> list[Result]:
+def _send_catching_errors(node_id: str, writes: Sequence[_PendingWrite]) -> list[Result]:
     """Send one request, and return a result for each of its segments; never raises."""
     requests = [write.request for write in writes]
     unreachable = None
@@ -169,9 +179,9 @@ def _results_of(node_id: str, writes: Sequence[_Write]) -> list[Result]:
         # Resending is worthwhile only if the member has temporary files from earlier segments.
         # Such a segment is never batched, so it is enough to look at the first write.
         first_write = writes[0]
-        continues_body = bool(first_write.request.files)
-        if first_write.is_patient and continues_body:
-            return _write_patiently(_client(node_id), requests)
+        has_earlier_segments = bool(first_write.request.files)
+        if first_write.is_patient and has_earlier_segments:
+            return _send_with_retries(_client(node_id), requests)
         return write_together(node_id, requests)
     except (PeerError, StorageError) as error:
         logger.debug("%s has not taken its files: %s", node_id, error)
@@ -181,42 +191,46 @@ def _results_of(node_id: str, writes: Sequence[_Write]) -> list[Result]:
     return [Result(unreachable=unreachable) for _ in writes]
 
 
-def _write_patiently(
+def _send_with_retries(
     client: transport.PeerClient, requests: Sequence[SegmentWrite]
 ) -> list[Result]:
     """Send a request, and retry for up to `RESEND_SECONDS_MAX` if the member is unreachable."""
     deadline = clock.monotonic() + RESEND_SECONDS_MAX
     while clock.monotonic() < deadline and not stopping.is_stopping():
         with suppress(PeerUnreachable):
-            return _write(client, requests)
+            return _send(client, requests)
         clock.sleep(RESEND_PAUSE_SECONDS)
     # The last attempt lets `PeerUnreachable` through to the caller.
-    return _write(client, requests)
+    return _send(client, requests)
 
 
 def write_together(node_id: str, requests: Sequence[SegmentWrite]) -> list[Result]:
-    """Send one or more segments in a single request, from this thread; raises `PeerError`."""
-    return _write(_client(node_id), requests)
+    """Send segments to a member in one request, wait, and return a result for each segment.
+
+    Raises:
+        PeerError: The request has failed. Unlike `start_write`, this function does not retry.
+    """
+    return _send(_client(node_id), requests)
 
 
-def _write(client: transport.PeerClient, requests: Sequence[SegmentWrite]) -> list[Result]:
+def _send(client: transport.PeerClient, requests: Sequence[SegmentWrite]) -> list[Result]:
     """Send segments in one request, and return the member's result for each segment."""
     answers = call(client, WRITE_FILES, requests)
     if len(answers) != len(requests):
         raise BrokenAnswer
-    return list(map(_result_of, answers))
+    return list(map(_parse_result, answers))
 
 
-def _result_of(answer: WriteAnswer) -> Result:
+def _parse_result(answer: WriteAnswer) -> Result:
     """Convert a member's answer from its wire format to a `Result`."""
     files = {Piece.parse(piece): TemporaryFile(*file) for piece, file in answer["files"].items()}
     return Result(
-        files=files, full_disks=answer["full_disks"], holding=_holding_in(answer["holding"])
+        files=files, full_disks=answer["full_disks"], holding=_parse_holding(answer["holding"])
     )
 
 
-def _holding_in(report: Report) -> Holding:
-    """Return the files that are listed in a member's report on a body."""
+def _parse_holding(report: Report) -> Holding:
+    """Convert a `Report`, the wire format of a member's files of a body, to a `Holding`."""
     _size_bytes, holding = holdings.from_report(report)
     return holding
 
@@ -239,9 +253,9 @@ def _client(node_id: str) -> transport.PeerClient:
     if node is None:
         raise PeerUnreachable(f"{node_id} is no longer a member.")
     database.release_connections()
-    # A request normally waits until this node's commits are flushed to disk, so that it tells the
-    # member nothing that a power loss could undo. A request about files tells nothing of the
-    # database, hence `waits_for_sync=False`. `level` is the release that the member runs.
+    # By default, a client waits until this node's database commits are on disk before it sends.
+    # Requests about files reveal no database state, so `waits_for_sync=False` skips that wait.
+    # `level` is the release that the member runs.
     return transport.PeerClient(
         node.address, node_id=node_id, level=node.level, waits_for_sync=False
     )
@@ -283,30 +297,32 @@ def keep(
 
     def is_enough(answers: Mapping[str, Mapping[str, Report]]) -> bool:
         """Return whether this node's files and the members' answers so far satisfy the caller."""
-        return until(_by_body(hashes, own_holdings, answers))
+        return until(_merge_holdings(hashes, own_holdings, answers))
 
     database.release_connections()
     if is_enough(answers={}):
         # This node's own files are enough, so no member is asked.
-        return _by_body(hashes, own_holdings, answers={})
+        return _merge_holdings(hashes, own_holdings, answers={})
     request = list(hashes)
     calls = start_calls(KEEP_FILES, [(node, request) for node in members])
     replies = calls.wait(until=is_enough, seconds_max=seconds_max)
-    return _by_body(hashes, own_holdings, replies.answers)
+    return _merge_holdings(hashes, own_holdings, replies.answers)
 
 
 def keep_here_and_at(node_id: str, hashes: Sequence[str]) -> Found:
     """Protect and return the files of some bodies, like `keep`, on this node and one member.
+
+    Unlike `keep`, this function does not treat a member that is down as having no files.
 
     Raises:
         PeerError: The member does not answer.
     """
     own_holdings = own_files.keep(hashes)
     answer = call(_client(node_id), KEEP_FILES, list(hashes))
-    return _by_body(hashes, own_holdings, {node_id: answer})
+    return _merge_holdings(hashes, own_holdings, {node_id: answer})
 
 
-def _by_body(
+def _merge_holdings(
     hashes: Sequence[str],
     own_holdings: Mapping[str, Holding],
     answers: Mapping[str, Mapping[str, Report]],
@@ -314,7 +330,7 @@ def _by_body(
     """Merge this node's files and the members' answers into one mapping by the body's hash."""
     by_node = {identity.load().node_id: own_holdings}
     for node_id, answer in answers.items():
-        by_node[node_id] = {sha256: _holding_in(report) for sha256, report in answer.items()}
+        by_node[node_id] = {sha256: _parse_holding(report) for sha256, report in answer.items()}
     return {
         sha256: {
             node_id: holding_by_hash[sha256]

@@ -100,8 +100,8 @@ def _has_all(text: str, patterns: Sequence[re.Pattern[str]]) -> bool:
     return all(pattern.search(text) for pattern in patterns)
 
 
-def _mentions(text: str, patterns: Sequence[re.Pattern[str]]) -> int:
-    """Return how often the rarest of the words occurs in a text."""
+def _count_mentions(text: str, patterns: Sequence[re.Pattern[str]]) -> int:
+    """Return how often the rarest of the typed words occurs in a text."""
     return min(len(pattern.findall(text)) for pattern in patterns)
 
 
@@ -119,26 +119,29 @@ def _best_section(page: _Page, patterns: Sequence[re.Pattern[str]]) -> Section |
     """
     if _title_matches(page, patterns):
         return page.sections[0]
-    matching = [
+    sections_with_all_words = [
         section
         for section in page.sections
         if _has_all(f"{section.heading} {section.text}", patterns)
     ]
-    has_matching_heading = any(_has_all(section.heading, patterns) for section in matching)
+    has_matching_heading = any(
+        _has_all(section.heading, patterns) for section in sections_with_all_words
+    )
     if not has_matching_heading and _has_all(page.summary, patterns):
         return page.sections[0]
+    # True sorts above False, so a match in the heading (2) beats a match in the text (4).
     return max(
-        matching,
+        sections_with_all_words,
         key=lambda section: (
             _has_all(section.heading, patterns),
-            _mentions(section.text, patterns),
+            _count_mentions(section.text, patterns),
         ),
         default=None,
     )
 
 
 def _title_matches(page: _Page, patterns: Sequence[re.Pattern[str]]) -> bool:
-    """Return whether the title of a page, or the name of its file, has all the words."""
+    """Return whether the title of a page, or the name of its file, has all the typed words."""
     file_name = PurePosixPath(page.path).name.removesuffix(".md")
     return _has_all(f"{page.sections[0].heading} {file_name}", patterns)
 
@@ -157,7 +160,7 @@ def _sort_key(
         return 0, page.position
     if _has_all(section.heading, patterns) or _has_all(page.summary, patterns):
         return 1, page.position
-    return 2, -_mentions(section.text, patterns), page.position
+    return 2, -_count_mentions(section.text, patterns), page.position
 
 
 def _hit(page: _Page, section: Section, patterns: Sequence[re.Pattern[str]]) -> Hit:

@@ -1,19 +1,23 @@
 """Previews the removal of MinIO's files after a takeover, and says what prevents the removal.
 
-In a *takeover*, a node copies the objects from the drives of a stopped MinIO into its own cluster
-("here"). Afterwards the operator can start a job, `file_removal`, that deletes MinIO's files. The
+In a *takeover*, a node scans the drives of a stopped MinIO, and copies the objects into its own
+cluster. Afterwards the operator can start a job, `file_removal`, that deletes MinIO's files. The
 takeover's page and REST API show the preview (`current`), and the job asks `why_not_now` before
 each step. This module deletes nothing.
 
-The takeover has a `TakenVersion` record for each object version. A version is *settled* if MinIO's
-files of it are no longer needed: its copy here was verified or repaired, or a client has deleted or
-overwritten it. The removal deletes the files of a key (an object's name) only if all versions of
-the key are settled. The unsettled states are `WRONG` and `UNVERIFIED`, in which a copy is here, and
-`MISSING` and `UNEXPLAINED`, in which none is.
+Each object version on MinIO's drives has a `TakenVersion` record, whose state says whether MinIO's
+files of the version are still needed:
 
-The *catalog* (`minio_catalog`) is the list of what a scan has found on the drives.
-`minio_catalog.state()` has its general facts, such as the buckets, and is None without a usable
-catalog.
+    State               The version in this cluster                   MinIO's files
+    VERIFIED, REPAIRED  has a good copy                               may go
+    REPLACED            was deleted or overwritten by a client        may go
+    WRONG               has a copy with wrong bytes                   stay
+    UNVERIFIED          has a copy that cannot be verified            stay
+    MISSING             could not be copied                           stay
+    UNEXPLAINED         is absent; a client may have deleted it       stay
+
+The states in which the files stay are called *unsettled*. MinIO describes all versions of an object
+key in one file, so one unsettled version keeps the files of the whole key.
 """
 
 from dataclasses import dataclass
@@ -43,9 +47,9 @@ _NO_RIGHT = (
     "the node runs, such as with `docker exec --user 0`."
 )
 _UNSETTLED_STATES = [state for state in TakenState if state not in SETTLED_STATES]
-# The catalog also lists things that cannot be imported, each with a "remark" that says why. These
-# are the texts for users, by the kind of remark.
-_REMARKS = {
+# `minio_catalog` stores what the scan has found on the drives. It marks each thing that cannot be
+# imported with a "remark". These are the preview's headings for such things, by the kind of remark.
+_HEADING_BY_REMARK = {
     # MinIO has deleted these versions, or has never completed them.
     minio_catalog.LEFTOVER: "Versions that are on too few drives to be read",
     minio_catalog.OTHER_FILE: "Files that are no objects of MinIO",
@@ -57,13 +61,13 @@ class RemovalPlan:
     """What a removal of MinIO's files would do now.
 
     Attributes:
-        versions: The number of versions whose files it would remove.
+        versions: The number of versions whose files would be removed.
         size_bytes: The total size of those versions.
-        replaced_versions: How many of those versions were deleted or overwritten here by clients
-            before they could be verified.
+        replaced_versions: How many of those versions were deleted or overwritten in this cluster
+            by clients before they could be verified.
         protection: How many drives may fail once MinIO's files are gone, in a sentence.
-        stays: What it would leave, in sentences.
-        obstacle: Why it cannot start; "" if it can.
+        stays: What the removal would leave, in sentences.
+        obstacle: Why the removal cannot start; "" if it can.
     """
 
     versions: int
@@ -76,23 +80,23 @@ class RemovalPlan:
 
 def current() -> RemovalPlan:
     """Return what a removal would delete and keep now, according to the versions' records."""
-    records = TakenVersion.objects.filter(is_removed=False)
-    # One file describes all versions of a key, so leave out each key with an unsettled version.
-    # A wrong or unverified version that a client has since deleted or overwritten blocks nothing,
-    # because `in_state` omits its record.
+    removable = TakenVersion.objects.filter(is_removed=False)
+    # Leave out each key with an unsettled version. `in_state` returns the records in a state, apart
+    # from those that a client has made obsolete:
+    # - WRONG or UNVERIFIED, and the version was since deleted or overwritten. Its files may go.
+    # - MISSING or UNEXPLAINED, and the bucket was since deleted. Its files must stay nevertheless,
+    #   so `states_without_copy` excludes these records below.
     for state in _UNSETTLED_STATES:
         unsettled_of_same_key = taken_versions.in_state(state).filter(
             bucket=OuterRef("bucket"), key=OuterRef("key")
         )
-        records = records.exclude(Exists(unsettled_of_same_key))
-    # The files of a version that was never copied always stay. The loop misses such a version if a
-    # client has deleted its bucket, because `in_state` then omits the record.
-    never_copied_states = (TakenState.MISSING, TakenState.UNEXPLAINED)
+        removable = removable.exclude(Exists(unsettled_of_same_key))
+    states_without_copy = (TakenState.MISSING, TakenState.UNEXPLAINED)
     # The removal visits only the buckets that have an import job.
     imported_buckets = [job.bucket for job in takeover_status.jobs()]
     totals = (
-        records.filter(bucket__in=imported_buckets)
-        .exclude(state__in=never_copied_states)
+        removable.filter(bucket__in=imported_buckets)
+        .exclude(state__in=states_without_copy)
         .aggregate(
             versions=Count("pk"),
             size_bytes=Sum("size_bytes", default=0),
@@ -107,21 +111,23 @@ def current() -> RemovalPlan:
 
 def why_not_now() -> str:
     """Return the reason why MinIO's files may not be removed now; "" if there is none."""
+    # This is None if there is no takeover to report on.
     takeover = takeover_status.current()
+    # The general results of the scan, such as MinIO's buckets; None without a usable scan.
     catalog = minio_catalog.state()
-    # `takeover` may be a few seconds old, so read MinIO's "traces" afresh. These are the times at
-    # which MinIO last used each drive, and `catalog.traces` has the times that the scan saw. There
-    # are no traces if no drive that answers has MinIO's files.
-    present_traces = traces.read(open_drives.answering())
-    if takeover is None or not present_traces:
+    # `traces.read` returns when MinIO last used each drive, and omits drives without MinIO's files.
+    # `catalog.traces` has the same times as the scan saw them, so a change means that MinIO has run
+    # since. The times are read afresh because `takeover` may be a few seconds old.
+    last_use_by_drive = traces.read(open_drives.answering())
+    if takeover is None or not last_use_by_drive:
         return NO_FILES
-    if catalog is not None and traces.have_changed(catalog.traces, present_traces):
+    if catalog is not None and traces.have_changed(catalog.traces, last_use_by_drive):
         return "MinIO has run on these drives. Stop it, and restart the node."
     if catalog is None or not takeover.may_remove:
         # The takeover's status says what is still to be done, such as an import that has not ended.
         return f"{takeover.headline}. {takeover.advice}"
-    # A degraded object has fewer copies or pieces here than it should. Their number is None until
-    # they are counted, which is an obstacle too.
+    # A degraded object has fewer copies or erasure-coded pieces in this cluster than it should.
+    # `degraded_objects` is None until such objects are counted, which is an obstacle too.
     if protection_status.current().degraded_objects != 0:
         return "Some objects lack their protection. The page Protection says what is missing."
     return ""
@@ -135,7 +141,8 @@ def may_delete() -> bool:
         (drive, partial(file_deletion.may_delete, drive, buckets))
         for drive in open_drives.answering()
     ]
-    # `read_all` runs each check. A drive that hangs gives None, which is no refusal.
+    # `read_all` runs the checks, and returns True or False for each drive, or None if the drive
+    # hangs. Only False counts as a refusal.
     return False not in drive_reads.read_all(checks)
 
 
@@ -155,15 +162,16 @@ def _what_stays() -> list[str]:
     """Return one sentence for each kind of file that a removal would leave on the drives."""
     if minio_catalog.state() is None:
         return []
-    # Each value is a `Named`: a count with the first few names, which formats itself as text.
-    # A state's label continues the sentence, as in "could not be copied".
-    left_by_heading = {
+    # Each sentence is a heading and the first few names, such as "Keys with versions that could not
+    # be copied: photos/a.jpg, ..., and 12 more."
+    # The dict's values are `minio_catalog.Named`, which has a `count` and formats itself like that.
+    names_by_heading = {
         f"Keys with versions that {state.label}": taken_versions.named(state)
         for state in _UNSETTLED_STATES
     }
-    for remark_kind, heading in _REMARKS.items():
-        left_by_heading[heading] = minio_catalog.with_remark(remark_kind)
-    stays = [f"{heading}: {left}." for heading, left in left_by_heading.items() if left.count]
+    for remark_kind, heading in _HEADING_BY_REMARK.items():
+        names_by_heading[heading] = minio_catalog.with_remark(remark_kind)
+    stays = [f"{heading}: {names}." for heading, names in names_by_heading.items() if names.count]
     if absent_drives := open_drives.volume().absent:
         stays.append(f"Everything on the drives that cannot be read: {', '.join(absent_drives)}.")
     return [*stays, f"MinIO's users, settings and incomplete uploads, in {SYSTEM_FOLDER}."]
