@@ -71,7 +71,7 @@ def look(path: Path, own_folders: Collection[Path] = ()) -> Folder:
     of some object store.
 
     Args:
-        own_folders: The node's other folders, whose files are not taken for another store's.
+        own_folders: The node's folders. Any that lie inside `path` are left out of the search.
     """
     try:
         folder = _read(path)
@@ -146,9 +146,10 @@ def _read(path: Path) -> Folder:
 
 
 def _require_writable(folder: Path) -> None:
-    """Raise `OSError` if the folder is read-only, or its file system has halted after an error."""
+    """Raise `OSError` if the folder is read-only, or an error has halted its file system."""
     disk_check.require_writable(folder)
-    # A halted file system shows only when a file is opened for writing, so the marker is opened.
+    # After an error, ext4 and XFS may refuse writes without setting the read-only flag. Opening the
+    # marker for writing reveals that.
     disk_check.require_not_halted(folder / MARKER_NAME)
 
 

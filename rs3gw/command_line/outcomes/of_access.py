@@ -206,6 +206,8 @@ OUTCOMES: Outcomes = {
     "encryption-keys enable": Outcome(
         "The key {name} of {account} is enabled.", _SHOW_ENCRYPTION_KEY
     ),
+    # `versions` is the count of the key's versions, and so the number of the newest. The job wraps
+    # (encrypts) the key's previous versions again; it does not rewrite objects.
     "encryption-keys rotate": Outcome(
         "New objects use version {versions} of the key {name}, and a job wraps the older ones.",
         "follow the job with `rs3gw jobs`.",

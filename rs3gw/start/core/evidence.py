@@ -1,19 +1,23 @@
 """Defines the facts that a starting node collects about its storage, before it changes anything.
 
-`rs3gw.start.gathering` fills in an `Evidence`, the class at the end of this file that contains the
-others. From that alone, `verdict.decide` chooses whether to create, upgrade, recover or serve the
-node, or to refuse the start. A fact that could not be determined has a value of its own, such as
-`Reach.SILENT`. It is never recorded as "nothing there", because a new node could then be created
-over existing data.
+A node must not start on the wrong data, for example on an empty database while its drives are full
+of objects. So `rs3gw.start.gathering` first fills in an `Evidence`, the last class of this file,
+which contains the others. From that alone, `verdict.decide` chooses whether to create, upgrade,
+recover or serve the node, or to refuse the start.
 
-The facts concern these things:
+A node's storage has these parts:
 
-- The *data directory* has the node's name in `identity.json`, and usually the node's database.
-- A *drive*, or disk, is a further directory for the contents of objects. A node claims a drive by
-  writing its name into a file there, the *disk marker*.
-- A *folder* is either of the two.
-- The *index* is the metadata of all objects in the database. A node without *peers* (other members
-  of its cluster) can keep a backup of the index on its drives, and recover the index from there.
+- Its *data directory* has the node's name in `identity.json`, and usually the database.
+- Its *drives*, or disks, are further directories for the contents of objects. The node claims a
+  drive by writing its name into a file there, the *disk marker*.
+- Its database has the *index*, the metadata of all objects. A node without *peers* (other members
+  of its cluster) can back up the index to its drives, and recover the index from there.
+
+For example, on a normal restart `data_dir.node` and each drive's `disk_of` are the same name, and
+`database.contents` is `OWN`. If the database has been deleted, `database.contents` is `EMPTY`.
+
+A fact that could not be determined has a value of its own, such as `Reach.SILENT`. It is never
+recorded as "nothing there", because a new node could then be created over existing data.
 """
 
 from dataclasses import dataclass
@@ -71,7 +75,7 @@ class Reach(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Trace:
-    """A file which shows that an object store has used a folder.
+    """A file which shows that an object store has data in a folder.
 
     Attributes:
         store: The name of the store's program, such as "MinIO" or "rs3gw".
@@ -86,13 +90,16 @@ class Trace:
 class Folder:
     """What was found in the data directory or on one drive.
 
+    Each such folder has a *stamp*, a file with a generation number that the database records too.
+    The two numbers differ if somebody puts back an old copy of the folder or of the database.
+
     Attributes:
         reach: Whether the folder could be examined.
         problem: The operating system's error text, if the folder cannot be read.
         node: The node's name in the folder's `identity.json`; "" if that file is damaged, and None
             if the folder is no node's data directory.
-        index_made_at: When the folder became a data directory, which is the modification time of
-            `identity.json` in Unix seconds; 0 without that file.
+        index_made_at: The modification time of `identity.json` in Unix seconds; 0 without that
+            file. If several drives have served as the data directory, the latest is chosen.
         disk_of: The node's name in the disk marker; "" if the marker names no node, and None
             without a marker.
         cluster_id: The cluster's ID in the disk marker; "" for a node without a cluster.
@@ -105,12 +112,11 @@ class Folder:
         can_map: Whether the file system can map files into memory, which SQLite needs.
         free_bytes: The free space of the file system. The default is enough for a new node.
         device: The device number of the file system; 0 for the root file system.
-        is_expected: Whether the node's list of disks says that a known disk belongs at this path.
-        age: Whether the folder is older or newer than the database expects, as after somebody has
-            put back an old copy of one of them; None if that is not known. The age is read from the
-            folder's *stamp*, a file with a generation number that the database records too.
-        was_alone: Whether the node that wrote the stamp had no peers at that time. If so, no other
-            node has the changes by which a newer drive is ahead of the database.
+        is_expected: Whether the node has set up a drive at this path before. An empty folder then
+            suggests that the drive is not mounted.
+        age: Whether the stamp is older or newer than the database expects; None if not known.
+        was_alone: Whether the node had no peers when it wrote the stamp. If the database is then
+            out of date, no peer can supply the missing changes.
     """
 
     path: str
@@ -145,16 +151,19 @@ class Folder:
 
 
 class Contents(StrEnum):
-    """Whose rows a database has. Each value completes the sentence "The database ..."."""
+    """Whose rows a database has. Each value completes the sentence "The database ...".
+
+    The database and the data directory both store the ID under which the node writes. A data
+    directory gets a new ID in a restore, for example. The database is `OWN` if it has the present
+    ID, `FORMER` if it has a previous ID of this data directory, and `FOREIGN` with any other ID.
+    """
 
     OWN = "belongs to this data directory"
     EMPTY = "is empty"
     DAMAGED = "is damaged"
     FOREIGN = "belongs to another data directory"
-    # A database is recognised by the ID under which its node writes. `OWN` has the data directory's
-    # present ID, `FORMER` one of its earlier IDs, and `FOREIGN` any other.
     FORMER = "is one that this data directory has used before"
-    # Also the value for a database that was not opened. `Database.problem` is then "".
+    # Either using the database failed, and `Database.problem` says why, or it was not opened.
     UNKNOWN = "cannot be used"
 
 
@@ -173,10 +182,11 @@ class Database:
     Attributes:
         is_named: Whether the setting RS3GW_DATABASE_URL names the database; otherwise the database
             is in the data directory.
-        problem: A message with advice, if the database cannot be used or its tables are too new.
-        newer_index: A text such as "from 2026-01-02 03:04:05 UTC" if the drives have a newer index
-            than the database; otherwise "".
-        expects_backups: Whether the data directory says that the drives have a copy of the index.
+        problem: A message with advice, if using the database failed or its tables are too new.
+        newer_index: The date of a backup on the drives that is newer than the database, in the form
+            "from 2026-01-02 03:04:05 UTC"; "" if there is no such backup.
+        expects_backups: Whether the data directory records that the index was backed up to the
+            drives. This reveals a backup even while those drives are not mounted.
     """
 
     contents: Contents = Contents.OWN
@@ -205,7 +215,7 @@ class History:
     """What the data directory and the settings say about the node's past.
 
     A node that was restored from a backup, or copied from another node, is marked as *unconfirmed*.
-    It then deletes and sends nothing until an operator confirms it.
+    It neither deletes nor sends data until an operator confirms that it replaces the original.
 
     Attributes:
         has_run: Whether a start of this node has ever been completed.
@@ -213,10 +223,10 @@ class History:
         original_at: The former address of this node, if a node of the same name still answers
             there, which means that this node is a clone; otherwise "".
         is_marked: Whether the node is marked as unconfirmed already.
-        stays_unconfirmed: Whether the node can never be confirmed, because it only rehearses a
-            restore or has RS3GW_STAY_UNCONFIRMED.
+        stays_unconfirmed: Whether the node can never be confirmed, because it was restored only to
+            test a backup, or has the setting RS3GW_STAY_UNCONFIRMED.
         was_restored: Whether the node was restored without being marked as unconfirmed, and has not
-            run since. Only builds before commit 1901a5e7 restored a node in that way.
+            run since. Only builds before 0.2.0 (commit 1901a5e7) left out the mark.
         was_interrupted: Whether a recovery of the index from the drives began but did not finish.
     """
 
@@ -244,11 +254,10 @@ class Settings:
         takes_over: Whether the node is to take over the drives of a MinIO server.
         unsafe_folder: A message about a folder of this node that lies where MinIO would show it as
             a bucket, and could erase it.
-        unread_file: The path of a settings file that exists but was not read, and so may name the
-            data of an existing node. It is the file in the working directory or that of the system
-            service.
-        other_volume: The path of a folder that MinIO's environment variables or its container image
-            use for data, but that this node would not use.
+        unread_file: The path of a settings file, in the working directory or of the system service,
+            that this start has not read. The operator may have meant the node of that file.
+        other_volume: The path of a MinIO volume in which this node keeps no data. It suggests that
+            a container was switched from MinIO to rs3gw, and now writes outside its volume.
         recovery_command: The shell command that recovers this node from its drives.
     """
 
@@ -269,6 +278,9 @@ class Evidence:
 
     If `data_dir.is_unknown`, then `peers`, `history` and `settings` were not read, and only have
     their defaults. The same holds for `history` if there is a `settings.name_problem`.
+
+    Attributes:
+        way: The command by which the node is being started.
     """
 
     way: StartCommand
@@ -286,7 +298,7 @@ class Evidence:
 
     @property
     def own_folders(self) -> tuple[Folder, ...]:
-        """The data directory, and the drives except those that are marked as another node's."""
+        """The folders that the node may use: all except the drives marked as another node's."""
         if self.is_new:
             # A new node has no name yet to compare the markers with, so all drives count.
             return (self.data_dir, *self.drives)
@@ -299,8 +311,10 @@ class Evidence:
     def compared_drives(self) -> tuple[Folder, ...]:
         """The drives that are searched for a backup of the index that is newer than the database.
 
-        If any drive is marked as this node's, these are the drives so marked and the drives without
-        a marker, which leaves out the drives of other nodes. Otherwise they are all drives.
+        - If some drive's marker names this node, the search covers the drives with such a marker
+          and the drives without any marker.
+        - Otherwise it covers all drives, whatever their markers say. An example is a node that has
+          lost its data directory, and with it its name.
         """
         own_name = self.data_dir.name
         has_own_drive = own_name is not None and any(
