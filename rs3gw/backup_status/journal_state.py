@@ -118,7 +118,7 @@ class JournalState:
         self.set_holders({})
 
     def advance(self, position: int, size_bytes: int) -> None:
-        """Count a newly written record of this size, whose last change has `position`."""
+        """Count a newly written record of `size_bytes`, whose last change has `position`."""
         self._numbers[_POSITION] = position
         self._numbers[_WRITTEN_BYTES] += size_bytes
 
@@ -136,7 +136,11 @@ class JournalState:
             return {}
 
     def set_holders(self, holders: dict[str, Holder]) -> None:
-        """Replace all holders with these, which are given by the ID of their disk."""
+        """Replace all stored holders with `holders`, whose keys are the IDs of the disks.
+
+        Raises:
+            ValueError: The holders' JSON text does not fit into the file.
+        """
         text = json.dumps(msgspec.to_builtins(holders)).encode()
         self._memory[NUMBERS_BYTES : NUMBERS_BYTES + len(text)] = text
         self._numbers[_HOLDERS_BYTES] = len(text)
@@ -159,8 +163,9 @@ def shared() -> JournalState:
     if state is None:
         state = JournalState(directory / FILE_NAME)
         if state.phase != Phase.UNKNOWN and not data_location.may_be_in_use():
-            # No process is serving this data directory, so the state is from an earlier run. It
-            # cannot be trusted: the power may have failed, or the database may have been replaced.
+            # No process, not even this one, has marked the data directory as served, so the state
+            # is from an earlier run. It cannot be trusted: the power may have failed, or the
+            # database may have been replaced.
             with state.locked():
                 state.reset(Phase.UNKNOWN)
         # If another thread has opened the file meanwhile, use that thread's object.

@@ -2,20 +2,18 @@
 
 This *room* is less than the disks' free space, for three reasons:
 
-- Each object is stored as several copies or erasure-coded pieces, on different disks and nodes.
 - Each file system keeps a *reserve* of free space that objects may not take.
 - Several nodes may report the same file system. It is divided evenly among them, to count once.
+- Each object is stored as several copies or erasure-coded pieces, on different disks and nodes.
 
-This module does no I/O. `rs3gw.usage.room_left` collects the `RoomFacts`, and `answer` turns them
-into the `RoomLeft` that the admin, the REST API and the command line show.
+For example, three nodes each have a disk of their own with 110 GiB free, of which 10 GiB are the
+reserve. The disks have 330 GiB free, but with three copies of each object the room is 100 GiB.
 
-The calculation depends on whether the region has a *protection goal*, which says how many disks and
-nodes may fail without a loss. Without a goal, whole copies are placed on nodes, so only each node's
-sum matters. With a goal, a `PiecePlan` places copies and pieces on single disks. The plan's
-`machines` are the nodes, each with the sizes of its disks.
+This module does no I/O. `rs3gw.usage.room_left` collects the `RoomFacts`, and calls one of these:
 
-A *drive* is a physical device. All file systems on one drive fail together, and count as one
-*disk*. A node's `name` and its `node_id` are the same thing.
+- `writable_bytes` calculates the room.
+- `answer` adds the disks' figures and the text, for the admin, the REST API and the command line.
+- `capacity_bytes` calculates the room that empty disks would have.
 """
 
 from collections import defaultdict
@@ -38,7 +36,8 @@ class FileSystemSpace(TypedDict):
     """The space of one file system of a node.
 
     Attributes:
-        disk: A number that is equal for file systems that share a drive, and so count as one disk.
+        disk: The number of the disk. File systems on the same physical drive fail together, so they
+            have the same number and count as one disk.
         free_bytes: The free space, including the reserve.
         room_bytes: The free space that objects may take, that is, without the reserve.
     """
@@ -55,10 +54,10 @@ class NodeSpace:
     """The space that a node sees, whether or not it shares that space with other nodes.
 
     Attributes:
-        room: The node's total space, and in `room.free_bytes` its free space without the reserves.
-            It is `UNLIMITED` if the node stores its objects at an S3 endpoint and not on disks, or
-            has not reported its space yet.
-        free_bytes: The free space, including the reserves that objects may not take.
+        room: The node's space for objects: `room.free_bytes` excludes the reserves, and
+            `room.total_bytes` is the size of the disks. It is `UNLIMITED` if the node stores its
+            objects at an S3 endpoint and not on disks, or has not reported its space yet.
+        free_bytes: The disks' free space, including the reserves.
         file_systems: The space of each file system; empty if only the sums are known.
     """
 
@@ -95,10 +94,12 @@ class RoomFacts:
     """The inputs from which `answer` works out how much room is left.
 
     Attributes:
-        plan: The placement map, which says on which nodes objects belong. Its `pieces` is the
-            `PiecePlan` if the region has a protection goal, and None otherwise.
+        plan: The placement map, which says on which nodes objects belong. Each of its `members` is
+            a node, whose `weight` sets its share of the objects. `plan.protection` is None unless
+            the region has a *protection goal*: how many disks and nodes may fail without a loss.
+            With a goal, it is the `PiecePlan` that spreads copies and pieces over single disks.
         replication_factor: How many nodes get a whole copy of an object; 0 for all nodes.
-        spaces: The space of each node, by the node's name.
+        spaces: The space of each node, by the node's name (its `node_id`).
         sharing: Which nodes share drives and file systems.
         working_disks: How many working disks each node has.
         large_share: The fraction of all bytes that is in objects large enough for erasure coding.
@@ -120,20 +121,19 @@ class RoomFacts:
 
 def answer(facts: RoomFacts) -> RoomLeft:
     """Return the room for new objects with all their copies or pieces, and the disks' raw space."""
-    # Here and in `RoomLeft`, `free_bytes` is the room for objects, and not the disks' free space.
-    free_bytes = writable_bytes(facts)
+    room_bytes = writable_bytes(facts)
     # The raw space covers all nodes with known disks, even those that get no new objects.
-    with_disks = [name for name, space in facts.spaces.items() if space.room != UNLIMITED]
-    portions = [_portion_of(facts, name, with_disks) for name in with_disks]
-    disk_free_bytes = sum(space.free_bytes for space in portions) if portions else None
+    nodes_with_disks = [name for name, space in facts.spaces.items() if space.room != UNLIMITED]
+    spaces = [_fair_share_of_space(facts, name, nodes_with_disks) for name in nodes_with_disks]
+    disk_free_bytes = sum(space.free_bytes for space in spaces) if spaces else None
     return RoomLeft(
-        headline=_headline(facts, free_bytes),
-        detail=_detail(facts, free_bytes, disk_free_bytes),
+        headline=_headline(facts, room_bytes),
+        detail=_detail(facts, room_bytes, disk_free_bytes),
         unknown=" ".join(_unknowns(facts)),
-        free_bytes=free_bytes,
+        free_bytes=room_bytes,
         disk_free_bytes=disk_free_bytes,
-        disk_total_bytes=sum(space.room.total_bytes for space in portions) if portions else None,
-        disk_count=_count_disks(facts, with_disks),
+        disk_total_bytes=sum(space.room.total_bytes for space in spaces) if spaces else None,
+        disk_count=_count_disks(facts, nodes_with_disks),
     )
 
 
@@ -142,24 +142,30 @@ def writable_bytes(facts: RoomFacts) -> int | None:
 
     The result is 0 if less than `facts.full_bytes` would fit.
     """
-    # The takers are the nodes that get new objects: those with a weight in the placement map, or
-    # all nodes if none has a weight.
-    takers = [member.node_id for member in facts.plan.members if member.weight > 0]
-    takers = takers or list(facts.spaces)
-    portions = {name: _portion_of(facts, name, takers) for name in takers if name in facts.spaces}
-    rooms = {name: space.room for name, space in portions.items()}
+    # New objects go to the nodes with a weight above 0. A node that is leaving has the weight 0.
+    target_nodes = [member.node_id for member in facts.plan.members if member.weight > 0]
+    # If no node has a weight, all nodes are counted.
+    target_nodes = target_nodes or list(facts.spaces)
+    fair_spaces = {
+        name: _fair_share_of_space(facts, name, target_nodes)
+        for name in target_nodes
+        if name in facts.spaces
+    }
+    rooms = {name: space.room for name, space in fair_spaces.items()}
     has_unlimited_node = UNLIMITED in rooms.values()
     piece_plan = facts.plan.protection
     room_bytes: int | None
     if piece_plan and piece_plan.machines and not has_unlimited_node:
-        # The region has a protection goal, and the space of all takers is known.
-        room_bytes = _writable_bytes_with_goal(piece_plan, portions, facts.large_share)
+        # The region has a protection goal, and the space of all target nodes is known. The plan's
+        # `machines` are the nodes with a weight, each with the sizes of its disks.
+        room_bytes = _writable_bytes_with_goal(piece_plan, fair_spaces, facts.large_share)
     elif len(facts.spaces) == 1 or not any(member.weight for member in facts.plan.members):
-        # There is only one node, or no node has a weight, so the free space is simply added up.
+        # With a single node, or without any weights, there is no spread of copies over nodes to
+        # calculate. The room of the nodes is simply added up.
         room_bytes = None if has_unlimited_node else sum(room.free_bytes for room in rooms.values())
     else:
-        # The placement map spreads whole copies over several nodes. A region with a goal is also
-        # estimated this way, as if it had no pieces, while the room of some taker is `UNLIMITED`.
+        # Whole copies are spread over several nodes, so only each node's sum matters. This also
+        # serves as the estimate for a region with a goal, if a target node's room is `UNLIMITED`.
         room_bytes = region_room.writable_bytes(facts.plan, rooms, facts.replication_factor)
     if room_bytes is not None and room_bytes < facts.full_bytes:
         return 0
@@ -171,11 +177,13 @@ def capacity_bytes(facts: RoomFacts) -> int | None:
 
     Each node's total space counts as room here, so the reserves are not subtracted.
     """
-    empty = {
+    # `UNLIMITED` stays as it is, because its free and total bytes are equal. The file systems are
+    # left out, so that only these sums are used.
+    empty_spaces = {
         name: NodeSpace(replace(space.room, free_bytes=space.room.total_bytes))
         for name, space in facts.spaces.items()
     }
-    return writable_bytes(replace(facts, spaces=empty, full_bytes=0))
+    return writable_bytes(replace(facts, spaces=empty_spaces, full_bytes=0))
 
 
 def with_fair_shares(plan: PiecePlan, sharing: Sharing) -> PiecePlan:
@@ -192,7 +200,7 @@ def with_fair_shares(plan: PiecePlan, sharing: Sharing) -> PiecePlan:
     return replace(plan, machines=tuple(machines))
 
 
-def _portion_of(facts: RoomFacts, node_id: str, among: Collection[str]) -> NodeSpace:
+def _fair_share_of_space(facts: RoomFacts, node_id: str, among: Collection[str]) -> NodeSpace:
     """Return a node's space after each file system is divided among the nodes that use it.
 
     For example, a node gets half of a file system that it shares with one other node. Only the
@@ -228,21 +236,25 @@ def _scaled(space: FileSystemSpace, share: float) -> FileSystemSpace:
 
 
 def _writable_bytes_with_goal(
-    plan: PiecePlan, portions: Mapping[str, NodeSpace], large_share: float
+    piece_plan: PiecePlan, fair_spaces: Mapping[str, NodeSpace], large_share: float
 ) -> int:
     """Return the bytes of objects that still fit in a region that has a protection goal.
 
     Each copy or piece of an object needs a disk of its own, so the room on each disk matters.
     """
-    # First estimate the room on each disk from its node's sum. Then replace the estimates with the
-    # exact figures. `with_disks` keeps the estimates of a node that has reported no file systems.
-    machines = piece_room.with_rooms(plan, {name: space.room for name, space in portions.items()})
-    for name, space in portions.items():
+    # Each entry of the list is a node with the room on each of its disks. At first, that room is
+    # estimated from the node's sum.
+    disk_rooms = piece_room.with_rooms(
+        piece_plan, {name: space.room for name, space in fair_spaces.items()}
+    )
+    # Replace the estimates with the exact figures. `with_disks` changes nothing for a node that has
+    # reported no file systems.
+    for name, space in fair_spaces.items():
         room_by_disk: dict[int, int] = defaultdict(int)
         for file_system in space.file_systems:
             room_by_disk[file_system["disk"]] += file_system["room_bytes"]
-        machines = piece_room.with_disks(machines, name, room_by_disk.values())
-    return piece_room.writable_bytes(plan, machines, large_share)
+        disk_rooms = piece_room.with_disks(disk_rooms, name, room_by_disk.values())
+    return piece_room.writable_bytes(piece_plan, disk_rooms, large_share)
 
 
 def _count_disks(facts: RoomFacts, nodes: Collection[str]) -> int:
@@ -254,23 +266,24 @@ def _count_disks(facts: RoomFacts, nodes: Collection[str]) -> int:
     return unshared_disk_count + facts.sharing.shared_disk_count
 
 
-def _headline(facts: RoomFacts, free_bytes: int | None) -> str:
+def _headline(facts: RoomFacts, room_bytes: int | None) -> str:
     """Return the first line of the answer, such as "Room left: 2 TiB"."""
-    if free_bytes is not None:
-        return f"Room left: {format_bytes(free_bytes)}"
+    if room_bytes is not None:
+        return f"Room left: {format_bytes(room_bytes)}"
     return "Room left: not known yet" if facts.unreported_nodes else "Room left: no known limit"
 
 
-def _detail(facts: RoomFacts, free_bytes: int | None, disk_free_bytes: int | None) -> str:
+def _detail(facts: RoomFacts, room_bytes: int | None, disk_free_bytes: int | None) -> str:
     """Return the sentences that explain how the room left relates to the disks' free space."""
-    if free_bytes is None or disk_free_bytes is None:
+    if room_bytes is None or disk_free_bytes is None:
         # No limit is known, because a node has not reported yet or uses an S3 endpoint. The first
         # case is explained by `_unknowns`.
         return "" if facts.unreported_nodes else "Objects are stored at an S3 endpoint."
     copies = wanted_copies(facts.plan, facts.replication_factor)
     protection_clause = f", with {copies} copies of each object" if copies > 1 else ""
     if facts.plan.protection and facts.plan.protection.scheme:
-        # A `scheme` is an erasure code, so large objects are stored as pieces.
+        # With an erasure code (`scheme`), large objects are stored as pieces, so no single number
+        # of copies applies.
         protection_clause = ", with all copies or pieces"
     is_shared = any(facts.sharing.neighbours_of(name) for name in facts.spaces)
     sharing_clause = ", which counts the space that nodes share once" if is_shared else ""

@@ -30,8 +30,11 @@ LABEL_LENGTH_MAX = 64
 # The file `vpd_pg80` in /sys has a SCSI drive's serial number, after a binary header of this size.
 SCSI_PAGE_HEADER_BYTES = 4
 # Hypervisors, storage networks and RAID controllers hide the real drives behind their volumes.
-# These two patterns recognise such a volume by its path in /sys, and by its vendor and model.
+# This pattern recognises such a volume by its path in /sys. It matches virtio, Xen (vbd), iSCSI
+# (session), Fibre Channel (rport), Ceph (rbd) and Hyper-V (VMBUS).
 _VIRTUAL_BUS = re.compile(r"/(virtio\d|vbd-\d|session\d|rport-\d|rbd/|VMBUS)")
+# This pattern recognises such a volume by its vendor and model. "nvme_card" is a Google Cloud disk,
+# and "perc" and "mr9" are the RAID controllers Dell PERC and MegaRAID.
 _VIRTUAL_MODEL = re.compile(
     r"qemu|vbox|vmware|virtual|bhyve|msft|amazon|google|nvme_card|cloud|volume|raid|perc|\bmr9",
     re.IGNORECASE,
@@ -99,7 +102,7 @@ def _whole_devices(volume: Path) -> Iterator[Path]:
 
 @process_state.resettable
 @lru_cache(maxsize=1024)
-def _read_labels(whole: Path, _version: tuple[int, str]) -> tuple[str, str]:
+def _read_labels(whole: Path, _attachment_id: tuple[int, str]) -> tuple[str, str]:
     """Return the model and the serial number of a drive; "" for what cannot be read.
 
     Udev's values are preferred, because /sys has only a shortened model for SCSI drives, and no
@@ -107,8 +110,9 @@ def _read_labels(whole: Path, _version: tuple[int, str]) -> tuple[str, str]:
     state.
 
     Args:
-        _version: Unused, except by the cache. It changes when another drive takes the same device
-            name, so that the new drive does not get the old drive's cached labels.
+        _attachment_id: The inode of `whole` and the drive's sequence number, used only as a cache
+            key. They change when another drive takes the same device name, so that the new drive
+            does not get the old drive's cached labels.
     """
     # Udev has a file "b<major>:<minor>" for each block device, with lines such as "E:ID_MODEL=x".
     major_and_minor = _read(whole / "dev")

@@ -1,16 +1,21 @@
-"""Converts the settings and users on MinIO's drives into the form of MinIO's exports.
+"""Parses the settings and users that a stopped MinIO has left on its drives.
 
-A running MinIO is imported from its bucket export and its IAM export (users, groups, policies and
+rs3gw imports a running MinIO from its bucket export and its IAM export (users, groups, policies and
 keys). A stopped MinIO has the same facts in the folder `.minio.sys` on its drives, in other
-formats. After this conversion, the same import code serves both cases.
+formats. `volume_settings` reads and decrypts those files, and passes their bytes to this module:
 
-`volume_settings` reads and decrypts the files, and calls the functions here, which only parse
-bytes. For malformed input, each may raise one of `exports.SHAPE_ERRORS`. The drives may also come
-from Silo, a fork of MinIO.
+- `bucket_files` and `iam` convert the settings of a bucket and the IAM records into the form of the
+  exports, so that the same import code serves a running and a stopped MinIO.
+- `pools_in_use`, `server_config` and `parity` tell how the server and its drives were set up.
+
+For malformed input, each function may raise one of `exports.SHAPE_ERRORS`.
 
 `known_settings` lists the fields and files that the import understands. Anything else might have
 limited somebody's access, and so leads to a `Restriction`: a reason to import the affected access
 keys turned off.
+
+The drives may also come from Silo, a fork of MinIO. The import recognises Silo by the files and
+fields that MinIO does not have.
 """
 
 import base64
@@ -28,22 +33,23 @@ from rs3gw.importing.minio.core.known_settings import Treatment
 from rs3gw.importing.minio.core.restrictions import Restriction, Scope, restrictions_for_unknown
 from rs3gw.importing.minio.core.server_config import DEFAULT_ID, ServerConfig
 
-# `LockEnabled` is an old flag in a bucket's metadata. It means the same as these two export files.
-_WITH_LOCK = {
+# The flag `LockEnabled` in a bucket's metadata means the same as these two export files.
+_OBJECT_LOCK_FILES = {
     "versioning.xml": b"<VersioningConfiguration><Status>Enabled</Status>"
     b"</VersioningConfiguration>",
     "object-lock.xml": b"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>"
     b"</ObjectLockConfiguration>",
 }
-# An IAM export has one file for each kind of record, whereas the drives have one for each record.
-# By kind, these patterns match such paths below `config/iam`, and capture the record's name. A
-# service account ("svcaccts") is an access key that belongs to a user, and a mapping attaches
-# policies to a user or a group.
-_IAM_FILES = {
+# The drives have one file below `config/iam` for each IAM record, such as
+# `users/alice/identity.json`. An export has one file for each kind of record, such as "users". For
+# each kind, the pattern matches the paths on the drives, and captures the record's name.
+_IAM_PATH_BY_KIND = {
     "users": re.compile(r"users/(.+)/identity\.json"),
+    # A service account is a further access key of a user.
     "svcaccts": re.compile(r"service-accounts/(.+)/identity\.json"),
     "groups": re.compile(r"groups/(.+)/members\.json"),
     "policies": re.compile(r"policies/(.+)/policy\.json"),
+    # A mapping attaches policies to a user, a group, or a user of temporary credentials (STS).
     "user_mappings": re.compile(r"policydb/users/(.+)\.json"),
     "group_mappings": re.compile(r"policydb/groups/(.+)\.json"),
     "stsuser_mappings": re.compile(r"policydb/sts-users/(.+)\.json"),
@@ -57,15 +63,15 @@ _BUILT_IN_ACTIONS = {
     "writeonly": ["s3:PutObject"],
 }
 # An unknown file in the folder of a user, key, group or policy restricts only that owner. Each
-# pattern matches a path below `config`, and captures the owner's name.
-_OWNERS_OF_FILES = {
+# pattern matches a path below `config`, and captures the owner's name. No path matches two.
+_OWNED_PATH_BY_SCOPE = {
     Scope.USER: re.compile(r"iam/users/([^/]+)/.+"),
     Scope.KEY: re.compile(r"iam/(?:policydb/)?service-accounts/([^/]+?)(?:/.+|\.json)"),
     Scope.GROUP: re.compile(r"iam/groups/([^/]+)/.+"),
     Scope.POLICY: re.compile(r"iam/policies/([^/]+)/.+"),
 }
 # MinIO's `.bin` files have this many bytes for their format and version, and then MessagePack.
-_VERSION_BYTES = 4
+_BIN_HEADER_BYTES = 4
 # A bucket's `.metadata.bin` begins with its format and its version, which are both 1.
 _BUCKET_HEADER = b"\x01\x00\x01\x00"
 # The most parity shards that MinIO uses if its storage class does not name a number.
@@ -76,28 +82,25 @@ def bucket_files(data: bytes) -> dict[str, bytes]:
     """Return the files that an export would have for a bucket's `.metadata.bin`.
 
     `.metadata.bin` has one field for each setting of the bucket, whereas an export has one file.
-    `known_settings.BUCKET_FILES` maps the fields that are imported to their file names. Fields that
-    are known to be harmless, such as timestamps, are dropped.
-
-    Two kinds of files may be empty, because their mere names tell the import something:
-
-    - A file that only Silo has shows that the source is Silo.
-    - A file that is named after an unknown field makes the import report that field.
+    The result maps each file's name to its content.
     """
     if not data.startswith(_BUCKET_HEADER):
         raise ValueError("it has a newer format than rs3gw knows")
-    fields = msgspec.msgpack.decode(data[_VERSION_BYTES:])
+    fields = msgspec.msgpack.decode(data[_BIN_HEADER_BYTES:])
     files = {}
     for field_name, value in fields.items():
         if file_name := known_settings.BUCKET_FILES.get(field_name):
+            # The import knows this setting. An empty value is dropped, unless only Silo has the
+            # setting: then even an empty file shows that the source is Silo.
             is_only_in_silo = file_name in known_settings.NAMES_OF_SILO
             if value or is_only_in_silo:
                 files[file_name] = bytes(value or b"")
         elif value and _is_unknown_bucket_field(field_name):
+            # An empty file with the name of the unknown field makes the import report the field.
             files[field_name] = b""
     if fields.get("LockEnabled"):
         # The bucket's own files win over those that the flag stands for.
-        return _WITH_LOCK | files
+        return _OBJECT_LOCK_FILES | files
     return files
 
 
@@ -112,7 +115,7 @@ def pools_in_use(data: bytes) -> list[str]:
     In that file, `pls` lists the pools, `cl` is a pool's argument, and `dec.cmp` says that the
     pool's decommissioning is complete. Such pools are left out.
     """
-    pools = msgspec.msgpack.decode(data[_VERSION_BYTES:])["pls"]
+    pools = msgspec.msgpack.decode(data[_BIN_HEADER_BYTES:])["pls"]
     return [str(pool["cl"]) for pool in pools if not (pool.get("dec") or {}).get("cmp")]
 
 
@@ -143,12 +146,12 @@ def parity(config: ServerConfig, set_drives: int) -> int:
 
 
 def is_iam_file(name: str) -> bool:
-    """Return whether a path below `config/iam` holds a record that `iam` reads."""
-    return any(pattern.fullmatch(name) for pattern in _IAM_FILES.values())
+    """Return whether a path below `config/iam` holds a record that the function `iam` reads."""
+    return any(pattern.fullmatch(name) for pattern in _IAM_PATH_BY_KIND.values())
 
 
 def check_iam_format(data: bytes) -> None:
-    """Raise `ValueError` unless `config/iam/format.json` names the layout that `iam` reads."""
+    """Raise `ValueError` unless `config/iam/format.json` is empty or names the known version, 1."""
     if data and json.loads(data) != {"version": 1}:
         raise ValueError("it names a newer format of users and policies than rs3gw knows")
 
@@ -161,16 +164,16 @@ def iam(stored: Mapping[str, bytes], unknown_files: Iterable[str] = ()) -> expor
         unknown_files: The names below `config` of the files that the import does not know.
     """
     records, has_deleted_records = _records_by_kind(stored)
-    built_in = {name: _allow(actions) for name, actions in _BUILT_IN_ACTIONS.items()}
-    custom = {name: _policy(record) for name, record in records["policies"].items()}
+    built_in = {name: _policy_allowing(actions) for name, actions in _BUILT_IN_ACTIONS.items()}
+    custom = {name: _policy_document(record) for name, record in records["policies"].items()}
     # Policies, users and service accounts must be converted. The other kinds of records have the
     # same form in an export.
     export = dict(records)
     # A custom policy wins over a built-in one with the same name.
     export["policies"] = built_in | custom
-    export["users"] = {name: _user(record) for name, record in records["users"].items()}
+    export["users"] = {name: _exported_user(record) for name, record in records["users"].items()}
     export["svcaccts"] = {
-        name: _service_account(record) for name, record in records["svcaccts"].items()
+        name: _exported_service_account(record) for name, record in records["svcaccts"].items()
     }
     parsed = exports.parse_iam(export)
     return replace(
@@ -184,13 +187,13 @@ def _records_by_kind(stored: Mapping[str, bytes]) -> tuple[dict[str, dict[str, A
     """Parse the IAM files, and leave out the records that are marked as deleted.
 
     Returns:
-        The records by kind (a key of `_IAM_FILES`) and name, and whether any record was marked as
-        deleted. Only Silo keeps such records, so they show that the source is Silo.
+        The records by kind (a key of `_IAM_PATH_BY_KIND`) and name, and whether any record was
+        marked as deleted. Only Silo keeps such records, so they show that the source is Silo.
     """
-    records: dict[str, dict[str, Any]] = {kind: {} for kind in _IAM_FILES}
+    records: dict[str, dict[str, Any]] = {kind: {} for kind in _IAM_PATH_BY_KIND}
     has_deleted_records = False
     for path, data in stored.items():
-        for kind, pattern in _IAM_FILES.items():
+        for kind, pattern in _IAM_PATH_BY_KIND.items():
             if match := pattern.fullmatch(path):
                 record_name, record = match.group(1), json.loads(data)
                 if silo_revocations.is_deleted(record):
@@ -202,19 +205,19 @@ def _records_by_kind(stored: Mapping[str, bytes]) -> tuple[dict[str, dict[str, A
 
 def _restrictions_for_files(unknown_files: Iterable[str]) -> Iterator[Restriction]:
     """Yield a restriction for each unknown file: for the file's owner, or else for everyone."""
-    for name in sorted(unknown_files):
+    for path in sorted(unknown_files):
         scope, owner = Scope.EVERYONE, ""
-        for owner_scope, pattern in _OWNERS_OF_FILES.items():
-            if match := pattern.fullmatch(name):
+        for owner_scope, pattern in _OWNED_PATH_BY_SCOPE.items():
+            if match := pattern.fullmatch(path):
                 scope, owner = owner_scope, match.group(1)
-        # This builds one restriction, with the reason "MinIO has files that rs3gw does not know".
+        # The callee completes the reason: "MinIO has files that rs3gw does not know, ...".
         [restriction] = restrictions_for_unknown(
-            scope, owner, "MinIO has files", [f"config/{name}"]
+            scope, owner, "MinIO has files", [f"config/{path}"]
         )
         yield restriction
 
 
-def _policy(record: Mapping[str, Any]) -> Mapping[str, Any]:
+def _policy_document(record: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return the policy document in a `policy.json`, which may wrap the document in metadata.
 
     Unknown fields of the wrapper are copied into the document, so that the check for unknown policy
@@ -226,7 +229,7 @@ def _policy(record: Mapping[str, Any]) -> Mapping[str, Any]:
     return {**record["Policy"], **{name: record[name] for name in unknown}}
 
 
-def _allow(actions: list[str]) -> dict[str, Any]:
+def _policy_allowing(actions: list[str]) -> dict[str, Any]:
     """Return a policy that allows these actions on all buckets."""
     statement = {"Effect": "Allow", "Action": actions, "Resource": ["arn:aws:s3:::*"]}
     return {"Version": "2012-10-17", "Statement": [statement]}
@@ -241,21 +244,23 @@ def _flattened(record: Mapping[str, Any]) -> dict[str, Any]:
     return {**outer, **record["credentials"]}
 
 
-def _user(record: Mapping[str, Any]) -> dict[str, Any]:
+def _exported_user(record: Mapping[str, Any]) -> dict[str, Any]:
     """Convert a user's `identity.json` into the record that an IAM export would have."""
     fields = _flattened(record)
+    # A missing or empty status counts as enabled.
     is_on = fields.get("status", "") in ("", "on", "enabled")
     # `fields` overrides the default secret "". The status is always put into an export's words.
     return {"secretKey": "", **fields, "status": "enabled" if is_on else "disabled"}
 
 
-def _service_account(record: Mapping[str, Any]) -> dict[str, Any]:
+def _exported_service_account(record: Mapping[str, Any]) -> dict[str, Any]:
     """Convert a service account's `identity.json` into the record that an IAM export would have.
 
     On the drives, the account's own policy is a claim in its session token, which is a JWT.
     """
     fields = _flattened(record)
-    # A JWT is `header.claims.signature`, in URL-safe Base64. The "==" restores the padding.
+    # A JWT is `header.claims.signature`, in URL-safe Base64. A JWT omits the padding, which the
+    # decoder needs. "==" is always enough, and the decoder ignores what is too much.
     encoded_claims = fields["sessionToken"].split(".")[1]
     claims = json.loads(url_base64.decode(encoded_claims + "=="))
     # Within the claims, the policy is JSON in standard Base64. An account may have none.
