@@ -88,8 +88,8 @@ def _facts(answers: Mapping[str, Answer]) -> RoomFacts:
         # Which members are on the same machine or drive, and so must not count its space twice.
         sharing=member_drives.current(),
         working_disks=_working_disks(),
-        # The fraction of the bytes that is in objects large enough for erasure coding. `pieces` is
-        # None until a person has set the region's protection. Until then the fraction is unused.
+        # The fraction of the bytes that is in objects large enough for erasure coding. `protection`
+        # is None until a person has set the region's protection. Until then the fraction is unused.
         large_share=copy_counts.large_share(SAMPLE_BYTES_MIN) if plan.protection else 1.0,
         # Less room than this is reported as none.
         full_bytes=FULL_BYTES,
