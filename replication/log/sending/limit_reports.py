@@ -8,16 +8,19 @@ node reports a loan to the busy node, which may then send faster.
 The nodes gossip about once a second, in a message called the *link report*. The entry point,
 `own_limits`, supplies that message with one `ReportedLimit` for each limit in use, which has:
 
-- the *rate* at which this node sends, and the *peak*, the highest total rate of all nodes so far;
+- the *rate* at which this node sends;
+- the *peak*, the highest total rate of all nodes so far, which is only shown to operators;
 - this node's *demand*: what it has recently `used`, and what it asks for (`need`);
 - this node's *loans* to the other nodes, which `limit_lending` computes from all nodes' demands.
 
 Rates are in bytes per second. Demands and loans are fractions of the whole limit. A `per_node`
 limit is not shared, so its demand is 0.
 
-`_measure` does the work, and `own_limits` calls it through two caches. The outer cache keeps any
-result for `MEASURE_SECONDS`. The inner cache spares an idle node the work: while no node uses a
-limit, it keeps the empty result until the next database commit or another node's next report.
+`_measure` does the work. Two caches keep it from running at every call of `own_limits`:
+
+1. `_recent_measurement` reuses any result for `MEASURE_SECONDS`.
+2. After that, `_measure_unless_idle` goes on reusing a result in which no node used a limit, until
+   the next database commit or another node's next report.
 """
 
 import math
@@ -51,7 +54,8 @@ class _Measurement:
 
     Attributes:
         limits: This node's `ReportedLimit` for each limit, by name.
-        is_watching: Whether any node is using a limit, so that the result changes with time.
+        is_watching: Whether this node must keep measuring, because some node is using a limit.
+            False means that all nodes are idle.
     """
 
     limits: Limits = field(default_factory=dict)
@@ -67,8 +71,8 @@ def _measure(_reports_version: bytes) -> _Measurement:
     configured_limits = throttling.all_limits()
     if not configured_limits:
         return _Measurement()
-    # By default, only commits that change settings clear the inner cache. This call makes all other
-    # commits clear it too, so that the node notices when it begins to send.
+    # Tell `cached_while_quiet` that this one result expires at any commit, such as a client's write
+    # that gives the node something to send. By default, only a change of settings would expire it.
     traffic_tables.record_use()
     # This node's average rates over the last few seconds, by the limit's name.
     rates = {name: rate for name, rate in recent_rates.rates().items() if name in configured_limits}
@@ -76,6 +80,7 @@ def _measure(_reports_version: bytes) -> _Measurement:
     demands = _own_demands(configured_limits, rates)
     reported_by_peers = {name for report in peer_reports.values() for name in report}
     names_in_use = configured_limits.keys() & {*rates, *demands, *reported_by_peers}
+    # The peaks appear in the operator's list of limits, and have no effect on the loans.
     recent_rates.raise_peaks(
         {name: _highest_rate(name, rates.get(name, 0.0), peer_reports) for name in names_in_use}
     )
@@ -95,19 +100,21 @@ def _measure(_reports_version: bytes) -> _Measurement:
     )
 
 
-# Calling this calls `_measure`, or returns a cached result in which no limit was in use.
-_inner_cache = cached_while_quiet(_measure, is_lasting=lambda result: not result.is_watching)
+# `is_lasting` says which results may be cached: only idle results, because rates change with time.
+_measure_with_idle_cache = cached_while_quiet(
+    _measure, is_lasting=lambda result: not result.is_watching
+)
 
 
-def _read_inner_cache() -> _Measurement:
-    """Return the inner cache's result, or measure again if another node has reported since."""
+def _measure_unless_idle() -> _Measurement:
+    """Return a new measurement, or the cached idle result if nothing has happened since."""
     # The bytes of this file change when another node reports its limits. The file is mapped into
     # memory, and `[:]` copies its present bytes.
     reports_version = version_files.mapped(link_reports.LIMITS_VERSION_FILE)[:]
-    return _inner_cache(reports_version)
+    return _measure_with_idle_cache(reports_version)
 
 
-_outer_cache = Expiring(_read_inner_cache, MEASURE_SECONDS)
+_recent_measurement = Expiring(_measure_unless_idle, MEASURE_SECONDS)
 
 
 def own_limits() -> Limits:
@@ -115,7 +122,7 @@ def own_limits() -> Limits:
 
     The result is empty while the region has a node of release 0.5.0, which knows no such reports.
     """
-    measured = _outer_cache.get()
+    measured = _recent_measurement.get()
     return measured.limits if measured.limits and not _has_node_of_0_5_0() else {}
 
 
@@ -129,37 +136,40 @@ def _has_node_of_0_5_0() -> bool:
 def _own_demands(limits: Mapping[str, Limit], rates: Mapping[str, float]) -> dict[str, Demand]:
     """Return this node's demand for each shared limit that the node has used recently.
 
-    A demand is computed from the growth of the limit's byte counter. This function adds a reading
-    of each counter to `_readings`, and drops the limits that are no longer in use.
+    A demand is computed from the limit's byte counter, which grows as the limit lets bytes pass.
+    `rates` is too coarse for that: it counts a large batch at one moment, although the limit may
+    take much longer to let the batch pass.
+
+    This function adds a reading of each counter to `_readings`, and drops the unused limits.
 
     Args:
-        rates: This node's recent bytes per second, by the name of the limit.
+        rates: This node's recent bytes per second, by the name of the limit. Only the names are
+            used here, to find the limits that are in use.
     """
     now = clock.now()
     # A limit is in use if it has a recent rate, or was in use at the previous measurement.
     recently_used = limits.keys() & {*rates, *_readings}
     shared_limits = {name: limits[name] for name in recently_used if not limits[name].per_node}
-    # The rate that each limit allows this node now, loans included. A limit that its schedule turns
-    # off at present is left out.
-    allowances = throttling.bounds_now(shared_limits)
+    # `bounds_now` returns the limits that their schedules turn on at present, each with the rate
+    # that it allows this node, loans included.
+    active_limits = throttling.bounds_now(shared_limits)
     # `paid_bytes` returns how many bytes each limit has let pass on this node so far.
-    byte_counters = throttling.meter.paid_bytes(allowances)
+    byte_counters = throttling.meter.paid_bytes(active_limits)
     previous_readings = dict(_readings)
     _readings.clear()
     demands = {}
-    for allowance in allowances:
-        name = allowance.name
+    for active_limit in active_limits:
+        name = active_limit.name
         reading = Reading(
             at=clock.monotonic(),
             paid_bytes=byte_counters[name],
-            allowed_bytes_per_second=allowance.bytes_per_second,
+            allowed_bytes_per_second=active_limit.bytes_per_second,
         )
         readings = limit_lending.add_reading(previous_readings.get(name, ()), reading)
         # `rate_at` returns 0 for "unlimited".
         whole_limit_rate = limits[name].rate_at(now) or math.inf
         demand = limit_lending.demand_of(readings, whole_limit_rate)
-        # A limit can be missing from `rates` while its counter still grows: `rates` counts a large
-        # batch at one moment, but sending the batch may take much longer. Keep such a limit too.
+        # During a large batch, a limit can drop out of `rates` while its counter still grows.
         if name in rates or demand.used:
             _readings[name] = readings
             demands[name] = demand

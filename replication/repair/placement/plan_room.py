@@ -47,13 +47,15 @@ from rs3gw.storage.disks.disk_reserve import RESERVE_FRACTION
 # The rest is left for the writes of clients, or is the reserve that every disk keeps free.
 USABLE_SHARE = 1 - CLIENT_SHARE - RESERVE_FRACTION
 # The space of nodes that have not joined yet, by their names; None if there are no such nodes.
+# The parameters `rooms`, `new` and `new_rooms` below all hold this same value.
 NewRooms = Mapping[str, Room] | None
 
 
 def stored_body_totals() -> Stored:
     """Return the number and total size of the stored bodies, separately for small and large bodies.
 
-    The totals are per *group*: all bodies that have the same copies or pieces on the same nodes.
+    `Stored.small` and `Stored.large` each map a *group* to these two totals. A group stands for all
+    bodies whose files lie alike, such as all bodies with one whole copy on node A and one on B.
     """
     large = copy_counts.large_groups()
     small = copy_tally.minus(copy_counts.groups(), large)
@@ -67,9 +69,9 @@ def lack_of_room(
 
     Args:
         after: The inputs with the change.
-        before: The inputs without the change. If they are given, and the change needs new copies or
-            pieces, the disks must also keep room for new objects. With None, it is enough that the
-            stored bodies fit.
+        before: The inputs without the change. Pass them to require room for new objects too, if the
+            change needs new copies or pieces. They serve only to compute the present capacity,
+            which limits how much room is required. With None, only the stored bodies must fit.
         rooms: The space of nodes that are about to join, by their names.
         disk_id: A disk of this node that is to be drained, and so does not count; "" for none.
     """
@@ -147,14 +149,14 @@ def nodes_too_full_to_begin(inputs: PlanInputs) -> list[str]:
     )
 
 
-def _cluster_capacity_bytes(inputs: PlanInputs, joining_rooms: NewRooms = None) -> int:
+def _cluster_capacity_bytes(inputs: PlanInputs, new_rooms: NewRooms = None) -> int:
     """Return how many bytes of bodies fit in all under the plan for these inputs."""
     plan, large_bytes_fraction = inputs.piece_plan(), copy_counts.large_share()
-    return change_room.room_bytes(plan, _measure_space(inputs, joining_rooms), large_bytes_fraction)
+    return change_room.room_bytes(plan, _measure_space(inputs, new_rooms), large_bytes_fraction)
 
 
 def _measure_space(
-    inputs: PlanInputs, joining_rooms: NewRooms = None, drained_disk_id: str = ""
+    inputs: PlanInputs, new_rooms: NewRooms = None, drained_disk_id: str = ""
 ) -> Space:
     """Return each node's capacity, free space and part of the data under the plan for `inputs`.
 
@@ -163,7 +165,7 @@ def _measure_space(
     plan = inputs.piece_plan()
     # `k` is the number of files that restore a large body: 1 for copies, more for an erasure code.
     planned_k = goal_costs.large_form(plan).k
-    node_rooms = _rooms_by_node(plan, joining_rooms)
+    node_rooms = _rooms_by_node(plan, new_rooms)
 
     def free_for_new_files(room: Room) -> int:
         """Return the free bytes minus the margin for the writes of clients."""
@@ -171,18 +173,18 @@ def _measure_space(
         # erasure coding frees space in the end.
         return room.rebuild_bytes if planned_k == 1 else room.coding_bytes
 
-    rooms_without_margin = {
+    rooms_minus_margin = {
         name: replace(room, free_bytes=free_for_new_files(room))
         for name, room in node_rooms.items()
     }
     own_drive_rooms = member_room.own_devices().values()
     free_on_own_drives = [free_for_new_files(room) for room in own_drive_rooms]
-    capacities = drive_capacities(plan, down=(), disk_id=drained_disk_id, new=joining_rooms)
+    capacities = drive_capacities(plan, down=(), disk_id=drained_disk_id, new=new_rooms)
     return Space(
         # The capacity of each drive, which decides whether all bodies fit in the end.
         usable=[_without_leftover_files(machine, planned_k) for machine in capacities],
         # The free bytes of each drive, which decide whether the change can begin.
-        free=_divide_among_drives(plan, rooms_without_margin, free_on_own_drives),
+        free=_divide_among_drives(plan, rooms_minus_margin, free_on_own_drives),
         # The bytes that the plan puts on each node, for each byte of all bodies: 0.75 for three
         # copies on four equal nodes. `shares_of` needs `inputs.plan()`, the full placement of
         # copies and pieces, and not just the `PiecePlan`.
@@ -207,14 +209,16 @@ def _divide_among_drives(
 
 
 def _without_leftover_files(machine: Machine, planned_k: int) -> Machine:
-    """Return a node with its capacity reduced by files that are left from an abandoned conversion.
+    """Return a node's capacities, minus the files of an abandoned conversion if the node waits.
 
-    This concerns only the `waiting_nodes`: new nodes that get no bodies until the cluster admits
-    them. Such a node can still have files if it was admitted before, and the cluster went back
-    because the conversion to another erasure code ran out of space. Files whose `k` differs from
-    `planned_k` take space until the planned change is complete.
+    A capacity includes the bytes of all files that a node has now, as the change replaces them. For
+    a node that takes part in the present plan, that is the normal course of a conversion, and check
+    3 of `lack_of_room` covers the time in which old and new files exist together.
 
-    All drives of the node shrink by the same fraction.
+    A *waiting* node gets no bodies until the cluster admits it, and is normally empty. It has files
+    if it was admitted before, and the cluster went back because a conversion ran out of space. To
+    be admitted again, the node must have room beside those leftovers: its files of large bodies
+    whose `k` is not `planned_k`. All drives of the node shrink by the same fraction.
     """
     name = machine.node_id
     if name not in body_holders.current_inputs().waiting_nodes:
@@ -230,16 +234,16 @@ def _without_leftover_files(machine: Machine, planned_k: int) -> Machine:
     return replace(machine, disks=tuple(int(remaining_fraction * size) for size in machine.disks))
 
 
-def _rooms_by_node(plan: PiecePlan, joining_rooms: NewRooms) -> dict[str, Room]:
-    """Return the space of each node of a plan, from `joining_rooms` or else as reported.
+def _rooms_by_node(plan: PiecePlan, new_rooms: NewRooms) -> dict[str, Room]:
+    """Return the space of each node of a plan, from `new_rooms` or else as reported.
 
     A node with drives that has not reported its free space yet counts as full. A node that has
     announced no drives either counts as having unlimited space.
     """
     rooms = {}
     for machine in plan.machines:
-        joining_room = (joining_rooms or {}).get(machine.node_id)
-        room = joining_room or member_room.room_of(machine.node_id)
+        new_room = (new_rooms or {}).get(machine.node_id)
+        room = new_room or member_room.room_of(machine.node_id)
         # In a plan, `machine.disks` has the total size of each drive that the node has announced.
         # `room_of` gives `UNLIMITED` for a node that has not reported its free space.
         if machine.disks and room == UNLIMITED:

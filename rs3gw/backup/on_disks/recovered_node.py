@@ -9,10 +9,11 @@ then finishes in one of two ways:
 - Otherwise it calls `await_confirmation`. The node is then *unconfirmed*: it serves reads, but
   deletes nothing and sends nothing to other servers until an operator confirms it.
 
-Either way, the disks may have object files that the restored database does not know, and these must
-not be deleted as garbage. For example, a file from 10:05 is unknown to a database that ends at
-10:00. The node records such a time span as a *blind period* of the disk, and
-`unknown_report.plan_search` schedules a search for the files from that period.
+The disks may have object files that the restored database does not know, and these must not be
+deleted as garbage. A time span in which such files may have been written is a *blind period* of the
+disk, and `unknown_report.plan_search` schedules a search for its files. After `await_confirmation`,
+all of the past is blind on every disk. After `resume_service`, the past is blind only where it was
+before the loss, and on disks that did not work when the backup was made.
 
 In imported names, the "index" is the database, and a "copy" is a backup of it on one disk.
 """
@@ -40,8 +41,8 @@ def continue_journal(end: int) -> None:
     """
     # The node serves no requests yet, so the tables need not be locked against writers.
     notes.install_triggers(is_serving=False)
-    # Jump far ahead of any position that the lost database has reached. That database is then
-    # recognised as older if it is ever put back.
+    # `position_after` returns not `end + 1`, but a position far above any that the lost database
+    # can have reached. That database is then recognised as outdated if it is ever put back.
     next_position = opening.position_after(end)
     # Replace all notes by two empty ones. The journal resumes reading after the note at `end`, and
     # the note at `next_position` makes the IDs of new notes count on from there.
@@ -70,8 +71,9 @@ def resume_service(state: State, link: JournalLink) -> None:
             # The disk has been in use (`has_marker`), but did not work when the backup was made. It
             # may have unknown files of any age, so its blind period is all of the past.
             blind_periods.record_used_disk(disk.id)
-    # Record that the database is complete up to now, so the recovery adds no blind period.
-    # Only the periods that were open at the time of the backup carry over.
+    # Add the periods that were open at the time of the backup; those from the loop above stay.
+    # This also records that the database is complete up to now, so that `plan_search` below does
+    # not count the time before the recovery as blind.
     blind_periods.record_whole_index(link.blind_periods)
     index_copies.save(state)
     # Before its next write, the journal must find out from the disks where it ends.
@@ -85,6 +87,9 @@ def resume_service(state: State, link: JournalLink) -> None:
 
 def await_confirmation(state: State, doubt: str, last_position: int) -> None:
     """Mark a node that may lack its last writes as unconfirmed, and record the recovery.
+
+    The journal stays off while the node is unconfirmed: the restore has removed the journal's
+    triggers, and the backup task begins a new journal only on a confirmed node.
 
     Args:
         state: The node's record of the backups on its disks, which this function saves.
@@ -110,9 +115,10 @@ def await_confirmation(state: State, doubt: str, last_position: int) -> None:
 
 
 def _forget_former_nodes_if_alone() -> None:
-    """If the cluster has no other nodes now, forget its former nodes and their addresses.
+    """If the restored database lists no other member, shut out the cluster's former nodes.
 
-    A former node that comes back is then refused, like any removed node.
+    A node that joined after the database's last change may still be running. Such a node must be
+    refused like any removed node, or it would join this node again and bring its deletes along.
     """
     # The cached list of nodes may be from before the restore.
     cluster.invalidate_cache()

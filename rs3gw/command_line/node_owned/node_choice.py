@@ -16,8 +16,15 @@ to the command's first request for the list of nodes. A command calls one of the
 Nodes of release 0.5.0 ignore `?node=` and cannot relay, which needs care during a rolling upgrade.
 `@fallback_for` marks the functions that exist only for such nodes. It does not change them.
 
-The module `invocation` describes the running command: `api()` is its REST client, and `options()`
-is a dict for its state. A command is *local* if it calls this machine's node without HTTP.
+The module `invocation` describes the running command. A command is *local* if it calls this
+machine's node without HTTP. `api()` is the command's REST client, and `options()` is a dict for its
+state, in which this module sets these keys:
+
+    "given_node"         the value of `--node`, not yet checked
+    "region"             the cached list of nodes
+    "node"               the name of the chosen node
+    invocation.AT_NODE   a function that wraps the client, so that requests get `?node=`
+    "advises_node"       whether commands that the output suggests get `--node NAME`
 """
 
 from collections.abc import Callable, Sequence
@@ -145,9 +152,9 @@ def given_node() -> str:
 def is_this_machine() -> bool:
     """Return whether the command is local, and has chosen either no node or this machine's.
 
-    Only then can the command run the chosen node's jobs in its own process.
+    Only then can the command do a background job, such as a scrub or a leave, in its own process
+    instead of waiting for the node's worker.
     """
-    # "node" is the chosen node, which `_pin_requests_to` records.
     name = invocation.options().get("node")
     return invocation.is_local() and (name is None or name == region().answering)
 
@@ -155,6 +162,8 @@ def is_this_machine() -> bool:
 def chosen_name() -> str:
     """Return the name of the chosen node, or else of the node that answers."""
     name = invocation.options().get("node")
+    # `region().answering` is no substitute for the status. If no node was chosen, the command has
+    # either not needed the list of nodes, or that list lacks the answering node, as after a leave.
     return str(name or invocation.api().send("GET", "/api/cluster/status")["node_id"])
 
 
@@ -212,8 +221,12 @@ def choose(find_owners: Callable[[], Sequence[str]] | None = None) -> None:
     Raises:
         RemoteError: The user must say which node is meant, or the named node cannot be reached.
     """
-    # Two cases are not guarded, even behind a load balancer: all nodes run release 0.5.0, or the
-    # user may not list the nodes. In both, no node is known to relay.
+    # The action is guarded against a random node if all of these hold, in the order of the code:
+    # 1. The user has named no node.
+    # 2. The command is not a local script, which always means this machine's node.
+    # 3. Some node is known to support `?node=`, so that asking for `--node` makes sense. None is
+    #    known if all nodes run release 0.5.0, or if the user may not list the nodes.
+    # 4. The URL is a load balancer. This comes last, because finding out may take more requests.
     could_hit_random_node = (
         not given_node() and _needs_node_list() and _can_any_node_relay() and region().is_balanced
     )
@@ -247,7 +260,8 @@ def name_node(name: str) -> None:
 
     Raises:
         RemoteError: `name` is `all` or unknown, or a node of release 0.5.0 could receive the
-            requests and carry them out on itself.
+            requests and carry them out on itself. For a user who may not list the nodes, every
+            name is unknown.
     """
     members = region()
     if name == ALL:
@@ -267,10 +281,8 @@ def _pin_requests_to(name: str) -> None:
     options, members = invocation.options(), region()
     options["node"] = name
     if members.has_relay:
-        # `invocation.api()` wraps its client with this function. `AtNode` adds `?node=NAME` to the
-        # requests. If the region has peers, it also names the node in error messages.
+        # If the region has peers, `AtNode` also names the node in error messages.
         options[invocation.AT_NODE] = lambda api: AtNode(api, name, members.has_peers, api.url)
-        # If the output suggests further commands, this makes `invocation.show` add `--node NAME`.
         options["advises_node"] = members.has_peers
 
 

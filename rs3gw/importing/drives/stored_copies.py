@@ -104,8 +104,9 @@ def check_and_repair(copy: StoredCopy, transfer: Transfer) -> TakenState:
 
         - `VERIFIED`: The copy matches its entity tag, or a verified original.
         - `REPAIRED`: The copy was replaced with a verified original.
-        - `WRONG`: The copy is wrong, and could not be repaired. It has the mark `WRONG_BYTES`.
-        - `UNVERIFIED`: Nothing proves the copy right or wrong.
+        - `WRONG`: The copy counts as wrong, and was not repaired. It has the mark `WRONG_BYTES`.
+        - `UNVERIFIED`: Nothing proves the bytes that are stored now right or wrong. They may have
+          just been replaced: a copy that differs from an unverified original is fetched again too.
 
     Raises:
         Rs3gwError: This region cannot store the correction now, or the transfer was interrupted.
@@ -129,12 +130,13 @@ def check_and_repair(copy: StoredCopy, transfer: Transfer) -> TakenState:
             version_corrections.fetch_again(source, version, bucket, entry, transfer)
             return TakenState.REPAIRED if verdict.is_verified else TakenState.UNVERIFIED
 
-    # The copy was neither confirmed nor repaired. Decide whether it is proven wrong.
+    # The copy was neither confirmed nor repaired. Decide whether it counts as wrong.
     if copy_md5s is None:
         # The copy is unreadable, so nothing new is known. Its present mark stays, and decides.
         return TakenState.WRONG if WRONG_BYTES in entry.headers.imported else TakenState.UNVERIFIED
-    # If there is an original, its bytes differ from the copy's, and the repair has failed. Without
-    # an original, only the entity tag is left, which the copy has failed to match.
+    # If there is an original, its bytes differ from the copy's, and the repair has failed. The copy
+    # then counts as wrong even if the original is unverified, because it should have MinIO's bytes.
+    # Without an original, only the entity tag is left, which the copy has failed to match.
     differs_from_original = original is not None
     is_wrong = differs_from_original or _must_match_etag(copy)
     return _mark_and_return(copy, TakenState.WRONG if is_wrong else TakenState.UNVERIFIED)

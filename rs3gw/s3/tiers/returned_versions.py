@@ -1,19 +1,24 @@
 """Remembers which object versions a region has got back from its mirror after a loss of data.
 
-A storage class keeps the bytes of object versions at an external S3 endpoint. Bytes there may be
-deleted once their version is deleted. But a region (a cluster of nodes) must keep the bytes of a
-version that it has never seen, so `class_reports` must tell "deleted" from "never seen".
+A storage class keeps the bytes of object versions at an external S3 endpoint. The module
+`class_reports` tells whether a node still needs such bytes. If the database lacks their version,
+there are two cases:
+
+- The version was deleted. Its bytes may be deleted too.
+- The database has never seen the version, as when the region (a cluster of nodes) was restored from
+  a backup that is older than the version. The bytes may be all that is left, and must be kept.
 
 A version is identified by its *writer* (`actor`, a number for the node that wrote it) and by that
-writer's sequence number (`seq`). Normally a version counts as seen if the region has applied the
-writer's replicated changes up to that number. That fails for a region that has lost its data, and
-gets the versions back from its *mirror*, a second region with a copy of everything. Those versions
-are copied without the replicated changes. Once such a version is deleted, nothing would show that
-the region ever had it.
+writer's sequence number (`seq`). Normally a version counts as seen if the node has applied one of
+the writer's replicated changes with that number or a higher one. But a region that has lost data
+gets versions back from its *mirror*, a second region, without those changes. If such a version is
+then deleted, it looks as if it was never seen, and its bytes would stay at the endpoint.
 
-So `record` saves, for each writer whose versions were lost, the highest sequence number that has
-come back. The job that moves objects to storage classes calls `record`, and `class_reports` reads
-the numbers with `highest`.
+So the job that moves objects to storage classes calls `record`, which saves for each writer the
+highest sequence number that has come back. `class_reports` reads the numbers with `highest`, and
+counts all versions up to them as seen, even a version that has not come back. Such gaps are left to
+`unknown_copies`: the job first has that module list the bytes whose version the database lacks
+after the loss, and listed bytes are kept whatever their number.
 """
 
 from collections.abc import Iterator
@@ -46,8 +51,7 @@ def highest() -> dict[int, int]:
 def record() -> None:
     """Save the sequence number of each writer's newest version, if that version has come back.
 
-    A saved number is never lowered. Nothing is saved in a region that has never lost its data, or
-    for the writers of other regions.
+    A saved number is never lowered. Nothing is saved in a region that has never lost its data.
     """
     this_region = region_identity.load_own()
     # `lost_before_hlc` is the time (of a hybrid logical clock) before which changes were lost. It
@@ -59,9 +63,12 @@ def record() -> None:
     )
     recorded_seqs = highest()
     for newest in _newest_version_of_each_writer():
+        # `class_reports` counts all versions of another region's writer as seen, without a number.
         if newest.actor in remote_writers:
             continue
         # A version that the region had lost, and that is in the database now, must have come back.
+        # If the writer has written again since the loss, nothing needs saving: the new change is
+        # applied normally, and its higher number makes the returned versions count as seen.
         has_come_back = this_region.has_lost(newest)
         if has_come_back and newest.seq > recorded_seqs.get(newest.actor, 0):
             write_register(RETURNED, str(newest.actor), Highest(seq=newest.seq))
