@@ -6,8 +6,9 @@ body must arrive first, or B would replace the object with a version that only A
 holds for a write that B missed while it was down.
 
 This node has one sender of events, a *lane*, for each other node (*member*) of the cluster. Before
-it sends a batch of events, the lane passes their bodies to `place_at_member`. Each `Body`, a pair
-of SHA-256 and size, takes one of three paths in `store_before_events`:
+it sends a batch of events, the lane passes their bodies to `place_at_member`, except the tiny
+bodies that are kept in the database. Each `Body`, a pair of SHA-256 and size, takes one of three
+paths in `store_before_events`, or none if there is nothing to send:
 
 1. A *medium* body (up to 1 MiB) that the member probably lacks is sent without asking, many bodies
    in one request (`_send_without_asking`).
@@ -16,8 +17,9 @@ of SHA-256 and size, takes one of three paths in `store_before_events`:
 3. A body that is to be erasure-coded is encoded, and the pieces go to all their nodes
    (`start_spreading`). Only the first lane to reach the body does this.
 
-Paths 1 and 2 send only to the lane's own member, so a slow member delays no other. Copies and
-pieces are both called *files*. A file that cannot be stored now is left to the repair queue.
+Paths 1 and 2 send only the copies that the placement map assigns to the lane's own member, so a
+slow member delays no other. Copies and pieces are both called *files*. A file that cannot be stored
+now is left to the repair queue.
 """
 
 import logging
@@ -353,8 +355,8 @@ def _copy_body_to_member(node_id: str, body: Body, placer: Placer, paced: Paced)
 def start_spreading(body: Body, need: Need, paced: Paced = iter) -> Future[None]:
     """Start a thread that stores a body's missing files on all its nodes, from this node's copy.
 
-    A lane calls this to make erasure-coded pieces. `new_bodies` calls it for any new body that only
-    this node has, so the files may also be whole copies. Whatever fails is left to the repair
+    A lane calls this to make erasure-coded pieces. `new_bodies` calls it for an uploaded part that
+    only this node has, so the files may also be whole copies. Whatever fails is left to the repair
     queue. By default, `paced` does not limit the bandwidth.
     """
     return peer_threads.start(

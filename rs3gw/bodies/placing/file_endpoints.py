@@ -24,6 +24,8 @@ Most of this module encodes and decodes the request to `WRITE_FILES`. One reques
 segments, each of a different body and laid out like so:
 
     length of the head (4 bytes) | head (JSON, see `_encode_segment`) | bytes of each file in turn
+
+Whole copies have equal bytes, which are sent only once.
 """
 
 import json

@@ -14,6 +14,7 @@ error even if all nodes are dropped. The caller reads the outcome from `FileStre
 
 Only a few segments may be in flight to each node, as in a TCP window. A node with a full window
 *blocks* the stream, which waits for the node's answer and drops the node if the wait times out.
+This node itself never times out, because the stream writes its share in the calling thread.
 
 The timeout is long if the write needs the node. If the write can do without the node, the timeout
 is the node's *patience*: a budget of waiting time for the whole body, which keeps one slow node
@@ -327,7 +328,7 @@ class FileStream:
 def overdue_seconds(size_bytes: int) -> float:
     """Return after how many seconds a node is overdue with a single request of `size_bytes`.
 
-    Code that writes without a stream uses this: the starting patience, plus rule 1.
+    This is the starting patience, plus rule 1. It serves for waits outside a stream.
     """
     return OVERDUE_SECONDS + size_bytes / OVERDUE_BYTES_PER_SECOND
 

@@ -392,7 +392,8 @@ class Placer:
         """Commit the database rows of this node's new files, unless they are committed already.
 
         Errors of the database or the disk are ignored. A file whose row is not committed keeps a
-        mark in the data directory, by which a background task finds the file later.
+        mark in the data directory, by which a background task finds the file later. A new body on a
+        node without peers has no marks; see `NewFiles`.
         """
         for files in self._new_own_files:
             with body_locations.if_possible():
