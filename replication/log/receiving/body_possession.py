@@ -11,6 +11,7 @@ A transfer has these steps, of which this module is the receiving side:
    and `with_bodies_to_show` also asks for the stored bodies that the sender has not shown.
 2. The sender shows each body. It sends either the bytes, which other modules receive, or a *proof*,
    which `handle_proofs` verifies. A proof is an HMAC of the bytes, keyed with the sender's name.
+   It cannot be derived from the hash of the bytes.
    The node that gets the bytes or the proof writes a *mark*: an empty file that means "this region
    has shown this body". The module `shown_bodies` keeps the marks, which expire unless renewed.
 3. The sender sends the objects, and `not_shown` looks for the marks of their bodies. A mark may be

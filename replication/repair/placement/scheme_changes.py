@@ -4,10 +4,11 @@ The *scheme* is the erasure code, or the whole copies, in which large objects ar
 from the nodes and from the *goal*, the operator's setting of how many disks and nodes may fail.
 Without a goal, objects are whole copies, as many as the replication factor says.
 
-For example, two nodes join, which calls for another scheme. The rewriting must not begin unless it
+For example, two nodes join, which calls for more copies. The rewriting must not begin unless it
 fits on the disks. So the new nodes *wait*, without data, until the region *admits* them. `decide`
 first tries the *full change*, which admits both. If that does not fit, it tries to admit only the
 larger node. If nothing fits, both go on waiting. A raised replication factor waits in the same way.
+A new node that adds no copies does not wait, but a better scheme that it allows waits for room.
 
 `map_versions` calls `decide`, and stores the result in the placement map, which all nodes follow.
 The other public functions give previews. Nothing here stores anything.
@@ -239,6 +240,9 @@ def _fallbacks_that_fit(stuck: PlanInputs) -> Iterator[PlanInputs]:
     For example, with three nodes and a factor of 3, the candidates are the two largest nodes, the
     largest node alone, and then all nodes with the factors 2 and 1. A candidate is yielded only if
     the disks can hold all data in the end, and the objects lose no protection that they have had.
+
+    If the goal says how many nodes may fail, no fallback lowers that number, because `piece_plan()`
+    then uses the number whatever the factor and the nodes are.
     """
     stuck_plan, stored_bodies = stuck.piece_plan(), plan_room.stored_body_totals()
     largest_first = admissions.storing(stuck.nodes)
