@@ -18,7 +18,8 @@ Until step 3, no object refers to the bodies. Garbage collection deletes such a 
 has reached a certain age, and `blobs.reset_age` restarts that grace period.
 
 Members also offer and upload bodies to each other. Only members may read bodies: `blob` streams one
-body, `spans` streams ranges of several bodies, and `read_body` returns a small body at once.
+body, `spans` streams ranges of several bodies, and `read_body` returns a small body at once. The
+copies and pieces of a client's new write do not come this way, but through `placing.own_files`.
 
 `@serve` and `@signed` both admit only requests that another node has signed. `@serve` also decodes
 the request and encodes the result. The `#:` comments go into the generated manual.

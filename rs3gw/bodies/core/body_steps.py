@@ -1,9 +1,10 @@
 """Decides this node's next repair step for one body, such as to fetch, move or delete a file.
 
-A *body* is the stored bytes of an object. Each node of the region (the cluster) repairs only its
-own files. It compares the files that exist with the *wanted* files, which the placement map asks
-for. It makes the wanted files that it lacks, and drops its *spare* (unwanted) files once all wanted
-files exist. For example, a body has copies on the nodes A and B, and the map changes to A and C:
+A *body* is the stored bytes of an object. Each node of the region (the cluster) normally repairs
+only its own files. It compares the files that exist with the *wanted* files, which the placement
+map asks for. It makes the wanted files that it lacks, and drops its *spare* (unwanted) files once
+all wanted files exist. For example, a body has copies on the nodes A and B, and the map changes to
+A and C:
 
 1. A has nothing to do (`WATCH`). C fetches a copy (`FETCH`). B keeps its spare copy (`WAIT`).
 2. C lists the new copy in its *table* of files, which the other nodes read.
@@ -376,6 +377,7 @@ class Decision:
             nodes_with_same_work = self.present.nodes_with_other_form(region.k)
         else:
             return False
+        # `body.order` differs from body to body, so the nodes share the work.
         # Nodes with a whole copy come first, because they can read the body from their own disk.
         order = sorted(self.body.order, key=lambda node: node not in self.body.nodes)
         nodes_in_line = (

@@ -144,7 +144,7 @@ class WritePlanner:
             if pieces_by_node is None:
                 # Some piece has no node. This raises if the cause is a lack of space.
                 self._require_room_for_pieces(stored)
-            # No more pieces can be sent: all are stored, or the others have no node.
+            # No more pieces are sent: either all are stored, or at least one has no node.
             if self.is_safe(stored):
                 return {}
         # The body is not to be encoded, or its stored pieces are not enough: plan whole copies.

@@ -492,7 +492,8 @@ class Arrival:
             self._finish(self._stream, sha256)
             yield from self.placer.read_stored((sha256, self.size_bytes))
             return
-        # The route is a local spool, or in memory. The last segment was not sent.
+        # The route is a local spool, or in memory. The last segment comes from memory, because the
+        # spool's reader leaves that segment out even if the spool was finished.
         if self._local_spool is not None:
             yield from self._local_spool.read()
         yield from map(_as_bytes, self._gatherer.rest)
