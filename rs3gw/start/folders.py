@@ -71,7 +71,7 @@ def look(path: Path, own_folders: Collection[Path] = ()) -> Folder:
     of some object store.
 
     Args:
-        own_folders: The node's folders. Any that lie inside `path` are left out of the search.
+        own_folders: The node's folders. Any that are direct subfolders of `path` are not searched.
     """
     try:
         folder = _read(path)
@@ -125,7 +125,7 @@ def _read(path: Path) -> Folder:
         path=str(path),
         # `node` and `disk_of` are both a node's name, from the identity and from the marker.
         node=None if identity is None else str(identity.get("node_id", "")),
-        # This is the time at which the folder became a data directory.
+        # If several folders have been the data directory, this time shows which is the latest.
         index_made_at=0.0 if identity is None else (path / IDENTITY).stat().st_mtime,
         disk_of=None if marker is None else str(marker.get("node_id", "")),
         cluster_id=str((marker or {}).get("cluster_id", "")),

@@ -24,7 +24,7 @@ Most rules of `decide` test one of four facts:
 
       StartCommand        Command                                   serves   initialises
       SERVE               serve                                     yes
-      CREATE_AND_SERVE    serve --init                              yes      yes
+      CREATE_AND_SERVE    serve --init; serve with a generated key  yes      yes
       SERVE_DRIVES        server, with a list of drives             yes      yes
       INITIALISE          init-node                                          yes
       WORK                worker
@@ -312,7 +312,8 @@ def _lost_or_outdated_index(evidence: Evidence) -> Verdict | None:
     if history.stays_unconfirmed:
         return None
     # A node is unconfirmed if it `is_marked` as such, or if `copy_reason` proves that it is a copy.
-    # It may run with an old database of its own, because the operator is warned before confirming.
+    # It overwrites no backup, so it may run with an old database of its own. The operator is warned
+    # of the newer backup before confirming the node.
     is_unconfirmed_with_own_database = database.contents is Contents.OWN and bool(
         history.is_marked or history.copy_reason
     )
@@ -509,7 +510,7 @@ def _existing_node(evidence: Evidence) -> Verdict:
     database, doubt = evidence.database, _doubt(evidence)
     if database.tables is Tables.OLDER and database.contents is not Contents.EMPTY:
         # A copy may still name its original's database, whose tables an upgrade would change.
-        # Only `SERVE` is refused for that reason. The other commands do upgrade.
+        # Only `SERVE` is refused for that reason. `CREATE_AND_SERVE` and `SERVE_DRIVES` do upgrade.
         if doubt and database.is_named and evidence.way is StartCommand.SERVE:
             return _refuse(
                 f"This node may be a copy that shares the database of its original. {doubt.reason} "

@@ -250,7 +250,8 @@ def compare_data_directory(read_again: Callable[[], None]) -> None:
     """Notice that the data directory or the index was replaced by a copy from another time.
 
     The only reaction is a new scan of the directory. Its files that the index does not know are
-    already protected from deletion.
+    already protected from deletion, because `blind_periods` records, outside the database, the
+    periods whose writes the index may have missed.
 
     Args:
         read_again: Schedules a scan of the directory's files, and is called after a mismatch.

@@ -266,6 +266,8 @@ class NewFiles:
 
     def _mark_and_rename(self, arriving: _FilesToInstall) -> None:
         """Mark the files if needed, rename them in parallel, and set `folders` and `error`."""
+        # With older files, the rows are committed without the object, so even a client's write on a
+        # lone node needs marks.
         if self.has_older_files or self._needs_marks_for_new_body:
             for piece, (folder, _) in arriving.items():
                 self._create_mark(piece, folder)

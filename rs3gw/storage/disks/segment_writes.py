@@ -15,7 +15,7 @@ an erasure code in which any `k` pieces restore the body.
 
 A *disk* is a directory that the node was given for its files, and a `Folder` gives access to it.
 Disks that fail together, such as two partitions of one drive, form a *device*. In this module a
-device is a `list[Folder]`. Each file of a body goes to a different device.
+device is a `list[Folder]`. A device gets at most one of the new files.
 
 Each segment opens the files anew, so any process of the node can write the next segment, and a slow
 client occupies no thread. But Linux may forget the write errors of a file that nobody has open. So
