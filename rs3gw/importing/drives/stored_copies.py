@@ -188,7 +188,8 @@ def can_prove_wrong() -> bool:
     if settings.RS3GW_MINIO_RANDOM_ETAGS:
         return False
     # Release 0.5.0 cannot have miscopied a MinIO with one drive, which has no erasure-coded shards
-    # to mix up. A mismatch there is therefore no sign of a faulty import.
+    # to mix up, and where that release compared the bytes with MinIO's own checksums. A mismatch
+    # there is therefore no sign of a faulty import.
     return len(settings.RS3GW_MINIO_DRIVES) != 1
 
 

@@ -34,7 +34,7 @@ Records = dict[tuple[str, str], TakenVersion]
 ROWS_PER_COMMIT = 200
 # For these two states, the key in an object's `headers["imported"]` by which `in_state` sees that
 # the imported copy is still stored. Every imported copy has "etag" there, and a wrong copy also has
-# `WRONG_BYTES`. A version that a client has written has neither.
+# `WRONG_BYTES`. A version that a client has uploaded over the copy has neither.
 _IMPORT_NOTE_BY_STATE = {TakenState.WRONG: WRONG_BYTES, TakenState.UNVERIFIED: "etag"}
 
 

@@ -11,6 +11,7 @@ of two sources:
   as the files of `mc admin cluster bucket export`.
 - The drives of a stopped MinIO, in a *takeover*. The settings were read from the drives into the
   same form. Only a takeover has a nonzero `spec.scanned_ms`, the time when the drives were scanned.
+  Its `spec.region` is "".
 
 The operator gets a `Report`, with an item for each bucket and each setting. `with report.item(...)`
 catches `Skipped` and any other `Rs3gwError` that is not retryable. It marks the item as skipped,

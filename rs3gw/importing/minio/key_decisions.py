@@ -10,8 +10,8 @@ kinds of items in it wait for a decision:
 
 - `HELD`: disabled, but perhaps need not be. A takeover imports doubtful keys disabled, which their
   records note as `has_arrived_off`.
-- `TO_REVIEW`: in force, but perhaps should not be. These items come from a takeover by release
-  0.5.0, which imported doubtful keys enabled.
+- `TO_REVIEW`: in force, but perhaps should not be. Release 0.5.0 imported doubtful keys enabled.
+  A key also stays enabled if it exists already when a repeated import finds it doubtful.
 
 The REST API and the web interface offer three decisions: `turn_off`, `turn_on` and `keep`. Each
 applies to all items in the states concerned, records its `author` as the person who has decided,

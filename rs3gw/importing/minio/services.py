@@ -249,8 +249,8 @@ def _check_account(spec: ImportRequest, buckets_at_minio: set[str]) -> None:
     of a user within another account.
     """
     user = users.find_user(spec.name)
-    # `minio_connections` returns the `spec.name` of each earlier import. In a repeated import, the
-    # account's buckets may come from the first run, and are not examined.
+    # `minio_connections` has the `spec.name` of each import of a running MinIO that has started a
+    # job. In a repeated import, the account's buckets may come from that run, and are not examined.
     is_repeated_import = spec.name in minio_connections()
     buckets_to_check = [] if is_repeated_import else selectors.list_buckets(spec.name)
     are_buckets_harmless = all(

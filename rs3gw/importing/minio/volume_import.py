@@ -1,7 +1,7 @@
 """Takes over the drives of a stopped MinIO when a node starts, and imports their contents.
 
 A node that is configured with MinIO's drives calls `take_over` at every start. The first start does
-the following, and is refused if any of MinIO's data would be left out:
+the following, and is refused if an object that MinIO can serve would be left out:
 
 1. Survey the drives (`survey_for_first_takeover`). A `Survey` reads MinIO's buckets and users, and
    scans the object versions into a file, the *catalog*.
@@ -125,8 +125,8 @@ def _import_if_needed(
 
     The first case that applies decides:
 
-    1. The catalog is current and all its buckets have import jobs: do nothing.
-    2. The node has never served clients: run the first takeover, which may be refused.
+    1. The catalog is current, has a report, and all its buckets have import jobs: do nothing.
+    2. No client can have used the imported buckets: run the first takeover, which may be refused.
     3. The node is not in a cluster: import what has changed on the drives.
     4. The node is in a cluster, and MinIO has not run: renew the catalog if necessary.
     5. The node is in a cluster, and MinIO has run: do nothing. The admin pages show a warning.
