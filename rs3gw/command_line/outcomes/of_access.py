@@ -121,8 +121,9 @@ def _new_channel(channel: Facts) -> Outcome:
     A channel receives alerts. It is a webhook or a list of mail addresses, and the fact `place` is
     the webhook's host or those addresses. `answer` is the webhook's reply to the test message.
 
-    Only messages in the format `json` are signed, so only such a channel's secret is shown. A
-    warning names each region (cluster) whose alerts may still have no recipient.
+    All webhook messages are signed, but the secret is shown only for the format `json`, which is
+    meant for the user's own programs. A warning names each region (cluster) whose alerts may still
+    have no recipient.
     """
     lines = []
     if channel["secret"] and channel.get("format", "json") == "json":

@@ -217,23 +217,24 @@ def _state_from_metadata(version: ListedVersion, entry: Entry) -> TakenState | N
 
 
 def _state_of_fetched(
-    version: ListedVersion, entry: Entry, import_by_0_5_0: EarlierImport | None
+    version: ListedVersion, entry: Entry, unrecorded_import: EarlierImport | None
 ) -> TakenState:
     """Return the state of a version that was just copied.
 
-    The state is normally `VERIFIED`. It is `REPAIRED` if rs3gw 0.5.0 has imported the bucket before
-    and missed this version: that import finished, and the version existed at the time of its scan.
+    The state is normally `VERIFIED`. It is `REPAIRED` if an import without records should have
+    copied this version: that import finished, and the version existed at the time of its scan.
 
     Args:
-        import_by_0_5_0: The bucket's import by rs3gw 0.5.0, or None if there was no such import.
+        unrecorded_import: The bucket's import without records, or None. Release 0.5.0 kept no
+            records, and a node can also lose them.
     """
     if UNVERIFIED in entry.headers.imported:
         # MinIO had recorded nothing that could verify the bytes.
         return TakenState.UNVERIFIED
     if (
-        import_by_0_5_0
-        and import_by_0_5_0.is_finished
-        and version.modified_ms <= import_by_0_5_0.scanned_ms
+        unrecorded_import
+        and unrecorded_import.is_finished
+        and version.modified_ms <= unrecorded_import.scanned_ms
     ):
         return TakenState.REPAIRED
     return TakenState.VERIFIED

@@ -115,7 +115,8 @@ class DriveSource:
         copy_records = taken_versions.of_keys(self._bucket, key_names)
         if not key_names:
             return keys
-        # `earlier_import` is set if release 0.5.0, which kept no records, imported this bucket.
+        # `earlier_import` is set if an import of this bucket has no records, because release 0.5.0
+        # kept none or because this node has lost them.
         if not copy_records and not self._absent_versions.earlier_import:
             # None of these versions was copied, so no client can have deleted a copy.
             return keys

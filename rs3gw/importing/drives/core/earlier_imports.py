@@ -42,8 +42,8 @@ class EarlierImport:
         failed_count: How many object keys the import could not copy.
         failed_keys: Those keys, or only the first of them if there were many.
         is_index_the_same: Whether the node still has the index (the database of objects) that the
-            import wrote to. If not, an absent version may have been lost with the index, so its
-            absence does not prove a delete.
+            import wrote to. False if the import did keep records and the node has lost them. An
+            absent version may then have been lost too, so its absence does not prove a delete.
     """
 
     is_finished: bool
