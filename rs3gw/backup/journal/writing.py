@@ -297,7 +297,7 @@ def _start_append(disk: Disk, cut_token: str, record: bytes, key_id: str) -> Cal
     """Begin to append a record to one disk in another thread, and return the running call.
 
     Args:
-        cut_token: The random value that `cut` has last set for the disk.
+        cut_token: The value that `cut` or `opening.resume` has last set for the disk.
         key_id: The ID of the key that has encrypted the record.
     """
     # A change in any of these three values begins a new journal file.

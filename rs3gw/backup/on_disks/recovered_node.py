@@ -109,8 +109,7 @@ def await_confirmation(state: State, doubt: str, last_position: int) -> None:
     reason = f"It was recovered from its disks, and may lack its last changes. {doubt}"
     node_confirmation.mark_unconfirmed(reason=reason)
     _forget_former_nodes_if_alone()
-    # This must follow `mark_unconfirmed`, whose mark says that the database was restored. The
-    # blind period is then all of the past.
+    # The node's mark says that the database was restored, so the blind period is all of the past.
     unknown_report.plan_search()
 
 

@@ -194,7 +194,8 @@ def state_of(body: Body, view: View) -> BodyState:
       usable if its disk has failed or was replaced, or while the file is suspected of damage.
 
     Make any new input of this function a field of `body.facts`, the database's record of the body.
-    The census caches decisions by these facts, and would overlook any other input.
+    The census caches decisions by these facts and by `core.likeness.Likeness`, which covers size
+    and holders. It would overlook any other difference between two bodies.
     """
     facts, item = body.facts, body.facts.item
     # The other nodes' files are those that the census last counted, updated by newer reports.
