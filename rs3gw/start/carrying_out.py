@@ -252,7 +252,8 @@ def _open_node(evidence: Evidence, verdict: Verdict) -> None:
     # The *journal* logs the database's changes since its last backup on the disks. The node's
     # processes share its last position in a file, which may be left from the previous run. The
     # first call of `may_have_journal` resets that file, unless a server is running on this node.
-    # A failure need not stop the start, because each later call tries again.
+    # So the call must come before this node serves. A failure need not stop the start, because each
+    # later call tries again.
     with suppress(OperationalError):
         index_copies.may_have_journal()
 

@@ -3,7 +3,7 @@
 An import copies a bucket from a `Source`, which is another S3 server or the drives of a stopped
 MinIO. The entry point is `import_version`, which takes one version through three steps:
 
-1. Fetch the bytes (the *body*): in one request, or in parts if the object is large.
+1. Fetch the bytes (the *body*): in one request, or in parts if the `Source` gives part sizes.
 2. Verify the bytes against the source's ETag, or against another checksum that the source has.
 3. Store the body and its metadata (an `Entry`). Normally an ordinary write does that, as if the
    bucket's owner had uploaded the object. An *exact* import keeps the version's id and date, so its

@@ -140,7 +140,7 @@ def _remove_next_keys(turn: Turn[HealingJob], threads: JobThreads) -> None:
 
     At the end of a bucket, this only moves the cursor to the next bucket or begins the last phase.
 
-    A key can keep its files for two reasons:
+    The job keeps a key's files on purpose for two reasons:
 
     - MinIO's files are known to be needed, for example because the check has recorded a copy as
       missing or wrong. The key is skipped, which is no failure, and the cursor moves on.

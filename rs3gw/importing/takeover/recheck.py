@@ -20,6 +20,7 @@ Each imported bucket has a `TakenBucket` row, whose `stage` shows how far the ch
     UNCHECKED --(step 1)--> WALKED --(steps 2 and 3)--> CHECKED
 
 `check_again` sets buckets back to `UNCHECKED`, for example when a missing drive has returned.
+A `CHECKED` bucket may still have versions that could not be repaired or verified.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -76,8 +77,8 @@ Keys = Mapping[str, Sequence[ListedVersion]]
 def adopt_unrecorded_imports() -> list[CopyJob]:
     """Find the imports that have no `TakenBucket` row, and mark their buckets as unchecked.
 
-    An import has no row in two cases: release 0.5.0 ran it and wrote none, or this node has lost
-    its rows since.
+    An import has no row here if release 0.5.0 ran it and wrote none, if this node has lost its rows
+    since, or if another node ran it. `_must_check_here` chooses the imports that this node marks.
 
     The new row keeps the outcome of the import (`EarlierImport`). The check needs that outcome to
     tell a version that the import has missed from a version that a client has deleted. Call this
@@ -136,9 +137,9 @@ def _must_check_here(job: CopyJob) -> bool:
     - An import of 0.5.0 is checked by the node that has MinIO's drives. A node without the drives
       checks it too, unless a peer may have run the import. Such a node can only compare the objects
       with their ETags, and cannot repair them.
-    - An import that verified each version as it copied (`verifies_all`) has only lost its records.
-      The removal of MinIO's files needs these records, so the check rebuilds them if this node
-      still has such files.
+    - An import that verified each version as it copied (`verifies_all`) needs no second check.
+      But the removal of MinIO's files needs the import's records, so the check rebuilds them if
+      this node still has such files.
     """
     if job.options.get("verifies_all"):
         return _has_minio_files(settings.RS3GW_MINIO_DRIVES)

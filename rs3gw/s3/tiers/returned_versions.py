@@ -18,7 +18,7 @@ So the job that moves objects to storage classes calls `record`, which saves for
 highest sequence number that has come back. `class_reports` reads the numbers with `highest`, and
 counts all versions up to them as seen, even a version that has not come back. Such gaps are left to
 `unknown_copies`: the job first has that module list the bytes whose version the database lacks
-after the loss, and listed bytes are kept whatever their number.
+after the loss, and listed bytes are kept whatever their number, until a person releases them.
 """
 
 from collections.abc import Iterator

@@ -183,8 +183,8 @@ class Database:
         is_named: Whether the setting RS3GW_DATABASE_URL names the database; otherwise the database
             is in the data directory.
         problem: A message with advice, if using the database failed or its tables are too new.
-        newer_index: The date of a backup on the drives that is newer than the database, in the form
-            "from 2026-01-02 03:04:05 UTC"; "" if there is no such backup.
+        newer_index: The date of a backup on the drives, as in "from 2026-01-02 03:04:05 UTC", if
+            that backup or its journal of later changes is newer than the database; otherwise "".
         expects_backups: Whether the data directory records that the index was backed up to the
             drives. This reveals a backup even while those drives are not mounted.
     """
@@ -226,7 +226,7 @@ class History:
         stays_unconfirmed: Whether the node can never be confirmed, because it was restored only to
             test a backup, or has the setting RS3GW_STAY_UNCONFIRMED.
         was_restored: Whether the node was restored without being marked as unconfirmed, and has not
-            run since. Only builds before 0.2.0 (commit 1901a5e7) left out the mark.
+            run since. Only builds before commit 1901a5e7 (a build of 0.2.0) left out the mark.
         was_interrupted: Whether a recovery of the index from the drives began but did not finish.
     """
 
