@@ -1,6 +1,6 @@
 """The releases of rs3gw in order. A node announces its level, and works beside the one before.
 
-A feature that other nodes must know asks for its level: `nodes_below(Level.V0_6_0)`. Code that
+A feature that other nodes must know asks for its level: `nodes_below(Level.V0_7_0)`. Code that
 only an older neighbour needs names the level that it serves, by `fallback_for`. When a new level
 moves `OLDEST_NEIGHBOUR`, `tests/project/test_release_window.py` lists what has to go.
 
@@ -22,6 +22,7 @@ class Level(IntEnum):
     V0_4_0 = 6
     V0_5_0 = 7
     V0_6_0 = 8
+    V0_7_0 = 9
 
     @property
     def release(self) -> str:

@@ -94,7 +94,7 @@ def test_search_also_works_as_full_page(fleet, open_page):
 
 def test_node_is_put_under_maintenance_and_objects_are_placed_by_size(fleet, open_page):
     for number in (1, 2, 3):
-        labels = {"rs3gw.level": "7", LABEL_SIZE: str(number * 300 * GIB), LABEL_BEFORE_MAP: "yes"}
+        labels = {"rs3gw.level": "8", LABEL_SIZE: str(number * 300 * GIB), LABEL_BEFORE_MAP: "yes"}
         Node.objects.filter(node_id=f"node-{number}").update(metadata=labels)
     cluster.invalidate_cache()
     page = open_page("/admin/nodes/")

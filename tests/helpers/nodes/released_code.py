@@ -13,8 +13,9 @@ FORMAT_3 = "1901a5e790187447cc9fe84342f9c84fc20ddcd8"
 FORMAT_4 = "807d75d16949218744da550ea446f9b2ffe581de"
 FORMAT_5 = "bb614e835d302a809d439bcb00b8c411720e0113"
 FORMAT_6 = "6287348a66318e7aedf95d77aee733fd4a845956"
-# The only one whose running nodes it works beside.
 FORMAT_7 = "1321a8bbdb578535462f0d989534f3e9b26e41c6"
+# The only one whose running nodes it works beside.
+FORMAT_8 = "c059c8db777d3fbd71266dcbb9d49d6362960799"
 
 
 def code_of(commit, place):

@@ -37,7 +37,7 @@ class Handler(BaseHTTPRequestHandler):
         self.rfile.read(int(self.headers["Content-Length"]))
         time.sleep(self.server.pause_before_answer_seconds)
         self.send_response(200)
-        self.send_header("X-Rs3gw-Level", "7")
+        self.send_header("X-Rs3gw-Level", "8")
         self.send_header("Content-Length", "1")
         self.end_headers()
         self.wfile.write(b"%d" % number)

@@ -54,7 +54,7 @@ def peer(db):
                     thaw.wait(30)
                     return
                 self.send_response(status)
-                self.send_header("X-Rs3gw-Level", "7")
+                self.send_header("X-Rs3gw-Level", "8")
                 self.send_header("Content-Length", str(len(body)))
                 self.end_headers()
                 self.wfile.write(body)

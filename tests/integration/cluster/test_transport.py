@@ -27,7 +27,7 @@ class Handler(BaseHTTPRequestHandler):
         self.server.seen.append((self.command, self.path, dict(self.headers), body))
         status, answer, breaks_after = self.server.answers(self.path, body)
         self.send_response(status)
-        self.send_header("X-Rs3gw-Level", "7")
+        self.send_header("X-Rs3gw-Level", "8")
         self.send_header("Content-Length", str(len(answer)))
         self.end_headers()
         self.wfile.write(answer[:breaks_after])

@@ -144,7 +144,7 @@ def test_older_tables_are_read_with_the_columns_and_tables_that_they_lack(db):
 
 
 def test_upgrade_check_refuses_a_release_that_is_too_old_for_a_member(region, capsys):
-    region.update(metadata={"rs3gw.level": "10"}, version="0.8.0")
+    region.update(metadata={"rs3gw.level": "11"}, version="0.9.0")
     selectors.invalidate_cache()
 
     status, checks = upgrade_check(capsys)

@@ -3,11 +3,11 @@
 import tempfile
 from pathlib import Path
 
-from tests.helpers.nodes.released_code import FORMAT_7, code_of
+from tests.helpers.nodes.released_code import FORMAT_8, code_of
 from tests.helpers.source_files import ROOT
 
 VARIABLE = "LIFE_RELEASE"
-FOLDER = ROOT / ".lives" / f"release-{FORMAT_7[:8]}"
+FOLDER = ROOT / ".lives" / f"release-{FORMAT_8[:8]}"
 
 
 def unpack():
@@ -15,4 +15,4 @@ def unpack():
     if not FOLDER.exists():
         FOLDER.parent.mkdir(exist_ok=True)
         with tempfile.TemporaryDirectory(dir=FOLDER.parent) as scratch:
-            code_of(FORMAT_7, Path(scratch, "code")).parent.rename(FOLDER)
+            code_of(FORMAT_8, Path(scratch, "code")).parent.rename(FOLDER)

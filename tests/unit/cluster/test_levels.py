@@ -18,8 +18,9 @@ FEATURES = "rs3gw.features"
         ("0.3.0", {"rs3gw.level": "5", FEATURES: "gate promises"}, 5),
         ("0.4.0", {"rs3gw.level": "6"}, 6),
         ("0.5.0", {"rs3gw.level": "7"}, 7),
-        ("0.6.0", announced_levels.own_labels(), CURRENT),
-        ("0.7.0", {"rs3gw.level": "9"}, 9),
+        ("0.6.0", {"rs3gw.level": "8"}, 8),
+        ("0.7.0", announced_levels.own_labels(), CURRENT),
+        ("0.8.0", {"rs3gw.level": "10"}, 10),
         ("0.2.0", {"rs3gw.level": "²", FEATURES: "gate"}, 3),
     ],
 )
@@ -34,7 +35,8 @@ def test_level_of_a_member_follows_from_its_labels(version, labels, level):
         ({"x-rs3gw-protocol": "1-2"}, True),
         ({"x-rs3gw-level": "5"}, True),
         ({"x-rs3gw-level": "6"}, True),
-        ({"x-rs3gw-level": "7"}, False),
+        ({"x-rs3gw-level": "7"}, True),
+        ({"x-rs3gw-level": "8"}, False),
     ],
 )
 def test_answer_shows_whether_its_release_is_too_old(headers, is_too_old):

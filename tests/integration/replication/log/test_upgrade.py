@@ -127,23 +127,23 @@ def test_node_announces_its_level(region, settings):
 
     assert json.loads(refused.content)["code"] == "MalformedBatch"
     for answer in (caller.send("GET", "/_cluster/ping"), refused):
-        assert answer["X-Rs3gw-Level"] == "8"
-    assert conf.configured_labels()["rs3gw.level"] == "8"
+        assert answer["X-Rs3gw-Level"] == "9"
+    assert conf.configured_labels()["rs3gw.level"] == "9"
 
 
 def test_node_that_is_too_old_does_not_become_a_member(region, settings):
     settings.ROOT_URLCONF = "rs3gw.peer_urls"
-    caller = PeerCaller("node-9", settings.RS3GW_CLUSTER_SECRET, level=6)
+    caller = PeerCaller("node-9", settings.RS3GW_CLUSTER_SECRET, level=7)
 
     for path in ("join", "gossip", "heartbeat"):
         refused = caller.post(path, {})
         assert refused.status_code == 503
-        assert "runs 0.4.0" in refused.json()["message"]
-        assert "Install 0.5.0 on node-9 first" in refused.json()["message"]
+        assert "runs 0.5.0" in refused.json()["message"]
+        assert "Install 0.6.0 on node-9 first" in refused.json()["message"]
 
 
 @pytest.mark.parametrize(
-    ("level", "labels"), [(None, {"rs3gw.features": "gate promises"}), (6, {"rs3gw.level": "6"})]
+    ("level", "labels"), [(None, {"rs3gw.features": "gate promises"}), (7, {"rs3gw.level": "7"})]
 )
 def test_member_that_is_too_old_may_only_keep_the_membership(region, settings, level, labels):
     settings.ROOT_URLCONF = "rs3gw.peer_urls"
@@ -156,7 +156,7 @@ def test_member_that_is_too_old_may_only_keep_the_membership(region, settings, l
     refused = caller.send("GET", path)
 
     assert refused.status_code == 503
-    assert "Install 0.5.0 on node-2 first" in refused.json()["message"]
+    assert "Install 0.6.0 on node-2 first" in refused.json()["message"]
     assert caller.post("heartbeat", {}).status_code == 200
     assert "node-2" not in [node.node_id for node in selectors.routable()]
     # It has been upgraded, and gossip has not said so yet.
@@ -164,7 +164,9 @@ def test_member_that_is_too_old_may_only_keep_the_membership(region, settings, l
     assert caller.send("GET", path, headers=upgraded).status_code == 200
 
 
-@pytest.mark.parametrize(("level", "status"), [(None, 503), (6, 503), (7, 200), (8, 200), (9, 200)])
+@pytest.mark.parametrize(
+    ("level", "status"), [(None, 503), (7, 503), (8, 200), (9, 200), (10, 200)]
+)
 def test_region_may_send_changes_unless_it_is_too_old(region, settings, level, status):
     settings.ROOT_URLCONF = "rs3gw.peer_urls"
     region_writes.save_region(name="eu-west-1", endpoints=["127.0.0.2:9"], pairing_key="p" * 43)

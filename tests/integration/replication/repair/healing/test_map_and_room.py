@@ -35,7 +35,7 @@ MAP = "/api/cluster/placement/map"
 
 
 def labels(size):
-    return {"rs3gw.level": "7", LABEL_SIZE: str(size * GIB)}
+    return {"rs3gw.level": "8", LABEL_SIZE: str(size * GIB)}
 
 
 def run(line):
