@@ -76,7 +76,8 @@ class PlanSerializer(Serializer):
 
     changes = ChangeSerializer(many=True)
     unnamed = serializers.ListField(
-        child=serializers.CharField(), help_text="Objects that are not listed, and are kept."
+        child=serializers.CharField(),
+        help_text="Objects and fields that only `prune` would remove.",
     )
     warnings = serializers.ListField(
         child=serializers.CharField(),

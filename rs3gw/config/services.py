@@ -51,7 +51,7 @@ class ApplyStopped(Rs3gwError):
 
 
 def export() -> dict[str, Any]:
-    """Return the configuration, without secrets, default values, or objects of deleted buckets."""
+    """Return the configuration, without secrets or the objects of deleted buckets."""
     current = _current_document()
     for kind, section in _SECTIONS.items():
         lost = section.orphaned()
@@ -74,9 +74,9 @@ def plan(given: object, *, is_pruning: bool = False) -> Plan:
                 f"{settings.RS3GW_REGION}. Remove the line `region` to use it here."
             )
             raise BadConfiguration([Problem(problem, (REGION,))])
-    wanted: Document = read_document(given, KINDS)
     homes = {name: section.homes() for name, section in _SECTIONS.items()}
     current: Document = _current_document()
+    wanted: Document = read_document(given, KINDS, current, is_pruning=is_pruning)
     mirrored = {name: _SECTIONS[name].mirrored() for name in wanted}
     wanted, of_mirrors = keep_mirrored_fields(current, wanted, mirrored)
     if is_pruning:

@@ -1,8 +1,8 @@
 """A configuration as a value: sections of named objects, each with its fields.
 
-A document describes each object completely: an omitted field gets its default. There are two
-exceptions. An omitted *kept* field stays as it is, because S3 clients set it too. A *create-only*
-field counts only when the object is created.
+A document changes only what it names: an omitted field of an existing object stays as it is, and
+one of a new object gets its default. Pruning also resets omitted fields, except the *kept* ones. A
+*create-only* field counts only when the object is created.
 
 An omitted section is not changed.
 """
@@ -20,6 +20,8 @@ from rs3gw.common.typed_fields import UnreadableField
 
 Fields = Mapping[str, Any]
 Document = Mapping[str, Mapping[str, Fields]]
+# Takes the name of an object and what the document says of it.
+_Reader = Callable[[object, object], Fields]
 
 PROBLEMS_MAX = 20
 _TYPES = {
@@ -69,7 +71,8 @@ class SectionSchema:
         noun: What messages call one object, such as `rule`.
         defaults: Every field with its default, which also gives its type.
         default_to_name: Fields whose default is the object's name.
-        kept: Fields that stay as they are when they are left out.
+        kept: Fields that stay as they are when they are left out, even by a plan that prunes.
+        is_exported_whole: Whether an export also names the fields that have their default.
         not_exported: Kept fields that an export leaves out.
         create_only: Fields that count only when the object is created.
         fixed: Fields that cannot change afterwards, and stay when they are left out.
@@ -86,6 +89,7 @@ class SectionSchema:
     defaults: Fields
     default_to_name: frozenset[str] = frozenset()
     kept: frozenset[str] = frozenset()
+    is_exported_whole: bool = False
     not_exported: frozenset[str] = frozenset()
     create_only: frozenset[str] = frozenset()
     fixed: frozenset[str] = frozenset()
@@ -98,9 +102,22 @@ class SectionSchema:
     def defaults_of(self, name: str) -> dict[str, Any]:
         return {**self.defaults, **dict.fromkeys(self.default_to_name, name)}
 
+    def reset_by_pruning(self) -> set[str]:
+        """Return the fields that get their default if a plan prunes and they are left out."""
+        return self.defaults.keys() - self.kept - self.create_only - self.fixed
 
-def read_document(given: object, kinds: Iterable[SectionSchema]) -> dict[str, dict[str, Fields]]:
-    """Return parsed JSON or YAML with normalized values, or raise `BadConfiguration`."""
+
+def read_document(
+    given: object,
+    kinds: Iterable[SectionSchema],
+    current: Document | None = None,
+    *,
+    is_pruning: bool = False,
+) -> dict[str, dict[str, Fields]]:
+    """Return the fields that parsed JSON or YAML sets, normalized, or raise `BadConfiguration`.
+
+    An object is checked together with the fields that it keeps from `current`.
+    """
     known = {kind.section: kind for kind in kinds}
     if not isinstance(given, dict):
         raise BadConfiguration([f"A configuration has sections: {', '.join(known)}."])
@@ -117,7 +134,9 @@ def read_document(given: object, kinds: Iterable[SectionSchema]) -> dict[str, di
         elif advice := _advice_if_name_is_missing(known[section], objects or {}):
             problems.append(Problem(f"{section}: {advice}", (section,)))
         else:
-            document[section] = _read_section(known[section], objects or {}, problems)
+            stored = (current or {}).get(section, {})
+            read = partial(_read_object, known[section], stored, is_pruning=is_pruning)
+            document[section] = _read_section(known[section], objects or {}, read, problems)
     if problems:
         raise BadConfiguration(problems)
     return document
@@ -134,20 +153,20 @@ def _advice_if_name_is_missing(kind: SectionSchema, objects: Mapping[Any, Any]) 
 
 
 def _read_section(
-    kind: SectionSchema, objects: Mapping[Any, Any], problems: list[Problem]
+    kind: SectionSchema, objects: Mapping[Any, Any], read: _Reader, problems: list[Problem]
 ) -> dict[str, Fields]:
     section: dict[str, Fields] = {}
     for name, given in objects.items():
         path: Path = ()
         try:
-            section[name] = _read_object(kind, name, given)
+            section[name] = read(name, given)
             continue
         except BadField as error:
             reason, path = str(error), error.path
         except (Rs3gwError, ValueError) as error:
             reason = str(error)
             if isinstance(given, dict) and len(problems) < PROBLEMS_MAX:
-                path = _find_invalid_field(given, reason, partial(_is_valid, kind, name))
+                path = _find_invalid_field(given, reason, partial(_is_valid, read, name))
         except RecursionError:
             reason = "values are nested too deeply"
         text = f"{kind.noun} {name}: {reason.rstrip('.')}."
@@ -155,9 +174,9 @@ def _read_section(
     return section
 
 
-def _is_valid(kind: SectionSchema, name: str, given: Fields) -> bool:
+def _is_valid(read: _Reader, name: str, given: Fields) -> bool:
     try:
-        _read_object(kind, name, given)
+        read(name, given)
     except Rs3gwError, ValueError, RecursionError:
         return False
     return True
@@ -177,15 +196,24 @@ def _find_invalid_field(given: Fields, reason: str, is_valid: Callable[[Fields],
     return tuple(named[:1])
 
 
-def _read_object(kind: SectionSchema, name: object, given: object) -> Fields:
+def _read_object(
+    kind: SectionSchema,
+    stored: Mapping[str, Fields],
+    name: object,
+    given: object,
+    *,
+    is_pruning: bool,
+) -> Fields:
     if not isinstance(name, str):
         raise BadField("a name must be text; put it in quotes")
     if not isinstance(given, dict | None):
         raise BadField(f"give one or more of the fields {', '.join(kind.defaults)}")
     values = coerce_fields(given or {}, kind.defaults)
-    full = kind.check(name, {**kind.defaults_of(name), **values})
-    optional = (kind.kept | kind.create_only | kind.fixed) - values.keys()
-    return {key: value for key, value in full.items() if key not in optional}
+    reset = kind.reset_by_pruning() if is_pruning or name not in stored else set()
+    unchecked = reset | kind.not_exported
+    staying = {key: value for key, value in stored.get(name, {}).items() if key not in unchecked}
+    full = kind.check(name, {**kind.defaults_of(name), **staying, **values})
+    return {key: value for key, value in full.items() if key in values or key in reset}
 
 
 def coerce_fields(given: Fields, defaults: Fields, *path: str) -> dict[str, Any]:
@@ -218,7 +246,7 @@ def _coerce_value(name: str, value: Any, kind: type) -> Any:
 def write_document(
     document: Document, kinds: Iterable[SectionSchema]
 ) -> dict[str, dict[str, Fields]]:
-    """Return a document without the fields that have their default."""
+    """Return a document without the default values that its sections leave out."""
     return {
         kind.section: {
             name: _without_defaults(kind, name, fields)
@@ -232,4 +260,6 @@ def write_document(
 def _without_defaults(kind: SectionSchema, name: str, fields: Fields) -> Fields:
     defaults = kind.defaults_of(name)
     keys = [key for key in defaults if key in fields and key not in kind.not_exported]
-    return {key: fields[key] for key in keys if fields[key] != defaults[key]}
+    return {
+        key: fields[key] for key in keys if kind.is_exported_whole or fields[key] != defaults[key]
+    }

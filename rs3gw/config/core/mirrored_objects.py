@@ -17,7 +17,8 @@ def keep_mirrored_fields(
     for section, objects in mirrored.items():
         for name in sorted(objects.keys() & wanted[section].keys() & current[section].keys()):
             known, given = current[section][name], wanted[section][name]
-            if differing := [field for field in objects[name] if given[field] != known[field]]:
+            named = (field for field in objects[name] if field in given)
+            if differing := [field for field in named if given[field] != known[field]]:
                 kept[section][name] = {**given, **{field: known[field] for field in differing}}
                 warnings.append(
                     f"{name} in {section} belongs to a mirror, which decides "

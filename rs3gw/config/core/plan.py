@@ -1,7 +1,7 @@
 """Computes the changes that make a region match a document.
 
 Invariants: after a plan the region matches the document; then the next plan is empty; without
-pruning nothing is removed; and objects that the document omits stay as they are.
+pruning nothing is removed; and what the document omits stays as they are.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -65,7 +65,8 @@ class Plan:
     """The changes, in the order in which they are applied.
 
     Attributes:
-        unnamed: Objects that the document omits and that stay, such as `rule old`.
+        unnamed: Objects and fields that the document omits and that pruning would remove, such as
+            `rule old`.
         warnings: Objects and parts of policies that will have no effect.
     """
 
@@ -112,6 +113,7 @@ def make_plan(
             )
         else:
             unnamed += [f"{kind.noun} {name}" for name in left_out]
+            unnamed += _omitted_fields(kind, known, named)
     changes = _order_by_dependency(saves, deletes, kinds)
     problems = [
         *_remote_object_problems(saves, homes or {}),
@@ -121,6 +123,17 @@ def make_plan(
     if problems:
         raise BadConfiguration(problems)
     return Plan(changes=changes, unnamed=tuple(unnamed))
+
+
+def _omitted_fields(
+    kind: SectionSchema, known: Mapping[str, Fields], named: Mapping[str, Fields]
+) -> Iterable[str]:
+    """Name the fields that pruning would reset."""
+    for name in sorted(known.keys() & named.keys()):
+        defaults = kind.defaults_of(name)
+        for key in sorted(kind.reset_by_pruning() - named[name].keys()):
+            if known[name].get(key, defaults[key]) != defaults[key]:
+                yield f"{key} of {kind.noun} {name}"
 
 
 def _diff_object(

@@ -31,6 +31,8 @@ def _fields_of(rule: Rule) -> Fields:
     return {
         **{name: getattr(rule, name) for name in _DEFAULTS},
         **{name: int(getattr(rule, name)) for name in whole},
+        # It then follows a threshold that a file changes.
+        **({"clears_at": _AT_THRESHOLD} if rule.clears_at == rule.threshold else {}),
         "severity": str(rule.severity),
         "channels": list(rule.channels),
     }

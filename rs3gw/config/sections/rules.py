@@ -84,12 +84,14 @@ def _bound_bucket_and_owner(change: Change | None, name: str) -> tuple[str, str]
     return _ROWS.filter(name=name).values_list("bucket", "owner").first()
 
 
+_DEFAULTS = _fields_of(Rule(name="", bucket="", region=""))
 RULES = Section(
     kind=SectionSchema(
         section="rules",
         noun="rule",
-        defaults=_fields_of(Rule(name="", bucket="", region="")),
-        kept=frozenset({"limit_per_node"}),
+        defaults=_DEFAULTS,
+        kept=frozenset(_DEFAULTS),
+        is_exported_whole=True,
         refers={"bucket": "buckets", "region": "regions"},
         check=_validate_fields,
     ),

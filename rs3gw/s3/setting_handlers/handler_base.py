@@ -55,7 +55,7 @@ class SettingHandler:
         permission: What a person needs to change it. `save` must check any but the default.
         has_preview: Whether the form shows the result of `preview` while it is filled in.
         is_exported: Whether an export of the configuration contains it.
-        is_reset_if_omitted: Whether a configuration file that omits it sets its default.
+        is_reset_if_omitted: Whether pruning by a configuration file that omits it resets it.
         is_for_team_owners: Whether the owners of the bucket's team may see and change it.
         is_shown_to_team: Whether the team sees it although only staff can change it.
     """

@@ -138,11 +138,9 @@ def test_applied_configuration_is_exported_unchanged(wanted, tmp_path, capsys):
     told = yaml.safe_load(text)
     assert told["buckets"]["photos"]["policy"] == PUBLIC
     assert told["buckets"]["logs"] == {}
-    assert told["rules"]["photos-to-cold"] == {
-        "bucket": "photos",
-        "region": "cold",
-        "priority_class": "bulk",
-    }
+    named = {"bucket": "photos", "region": "cold", "priority_class": "bulk"}
+    [rules] = [kind for kind in services.KINDS if kind.section == "rules"]
+    assert told["rules"]["photos-to-cold"] == {**rules.defaults, **named}
 
     before = set(Register.objects.values_list("scope", "name", "hlc"))
     assert run(capsys, "apply", exported, "--prune", "--yes")[0] == 0
@@ -165,7 +163,7 @@ def test_apply_reverts_drift_and_prune_removes_extras(wanted, tmp_path, capsys):
     status, said = run(capsys, "plan", exported)
     assert status == 2
     assert 'backpressure: {"policy": "reject"} -> {"policy": "delay"}' in said
-    assert "kept without --prune: rule logs-to-cold." in said
+    assert "kept without --prune: policies of user alice, rule logs-to-cold." in said
     assert run(capsys, "apply", exported, "--yes", "--prune")[0] == 0
 
     told = json.loads(run(capsys, "export", "--json")[1])

@@ -120,6 +120,22 @@ def test_plan_never_leaves_dangling_references(current, wanted):
 
 
 @settings(max_examples=50)
+@given(CURRENT, st.booleans())
+def test_omitted_fields_stay_unless_the_plan_prunes(current, is_pruning):
+    names_only = {section: {name: {} for name in objects} for section, objects in current.items()}
+    del names_only["ways"]
+    wanted = read_document(names_only, KINDS, current, is_pruning=is_pruning)
+
+    plan = make_plan(current, wanted, KINDS, is_pruning=is_pruning)
+
+    resettable = [f"label of person {n}" for n, one in current["people"].items() if one["label"]]
+    resettable += [f"size of place {n}" for n, one in current["places"].items() if one["size"] > 1]
+    reset = [f"{field} of {one}" for one in plan.changes for field in one.new_values()]
+    assert sorted(reset if is_pruning else plan.unnamed) == sorted(resettable)
+    assert not (plan.unnamed if is_pruning else reset)
+
+
+@settings(max_examples=50)
 @given(CURRENT)
 def test_exported_document_yields_empty_plan(current):
     written = write_document(current, KINDS)

@@ -108,7 +108,8 @@ def test_config_pruning_keeps_mirror_rules_and_replica_buckets(regions):
     us, eu = regions
     us.put("photos")
     us.put("logs")
-    earlier = {"rules": {"earlier": {"bucket": "logs", "region": EU}}}
+    named = {"bucket": "logs", "region": EU, "forwards": False, "encryption": False}
+    earlier = {"rules": {"earlier": named}}
     apply(us, earlier)
     mirror(us, eu)
 
