@@ -15,17 +15,18 @@ class ReplicationRegion:
     """A region that buckets can be replicated to, with the specification's fields.
 
     `endpoint` is the first of `endpoints`; give either. The lowest `priority` is served first.
+    None counts as 1, and leaves the priority of a stored rule as it is.
     """
 
     id: str
     endpoint: str = ""
-    priority: int = 1
+    priority: int | None = None
     endpoints: tuple[str, ...] = ()
     kind: str = "rs3gw"
 
     def __post_init__(self) -> None:
         """Fill in `endpoint` or `endpoints`, whichever was left out."""
-        if not self.id or self.priority < 1:
+        if not self.id or (self.priority is not None and self.priority < 1):
             raise ValueError("a region needs a name and a priority of at least 1")
         endpoints = tuple(self.endpoints) or ((self.endpoint,) if self.endpoint else ())
         if not endpoints:
@@ -42,7 +43,7 @@ def node_address_problem(text: str) -> str:
 
 
 def by_priority(regions: Iterable[ReplicationRegion]) -> list[ReplicationRegion]:
-    return sorted(regions, key=lambda region: (region.priority, region.id))
+    return sorted(regions, key=lambda region: (region.priority or 1, region.id))
 
 
 def rendezvous_order(endpoints: Sequence[str], sender: str) -> list[str]:

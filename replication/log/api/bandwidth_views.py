@@ -89,25 +89,25 @@ class BandwidthSerializer(Serializer):
 
 
 class NewLimitSerializer(Serializer):
-    """A new limit."""
+    """A limit to set. A field that is left out keeps its stored value."""
 
     scope = serializers.CharField(default="node", help_text="node, region or bucket.")
     name = serializers.CharField(
         default="", allow_blank=True, max_length=63, help_text="Name of the region or bucket."
     )
     bytes_per_second = serializers.IntegerField(
-        min_value=0, max_value=RATE_MAX, help_text="1024 or more; 0 for no limit."
+        required=False, min_value=0, max_value=RATE_MAX, help_text="1024 or more; 0 for no limit."
     )
     per_node = serializers.BooleanField(
         required=False,
         allow_null=True,
-        help_text="Whether each node may send that much. If it is left out, a stored limit keeps "
-        "its meaning, and the nodes share a new one.",
+        help_text="Whether each node may send that much. By default they share a new limit.",
     )
     schedule = serializers.JSONField(
         required=False,
         help_text='Limits at certain hours: [{"days": ["mon"], "from": "22:00", '
-        '"to": "06:00", "bytes_per_second": 0, "zone": "Europe/Berlin"}]. Without a zone, in UTC.',
+        '"to": "06:00", "bytes_per_second": 0, "zone": "Europe/Berlin"}]. Without a zone, in UTC. '
+        "[] removes them.",
     )
 
 

@@ -317,12 +317,6 @@ def bucket_rules(bucket_name: str) -> list[Rule]:
     return sort_by_priority(row.to_rule() for row in rows)
 
 
-def names_of_former_rules(bucket_name: str) -> frozenset[str]:
-    """Return the names of the rules that were made for other accounts' buckets of this name."""
-    rows = BucketReplicationConfig.objects.filter(bucket=bucket_name)
-    return frozenset(rows.values_list("name", flat=True)).difference(rule_names(bucket_name))
-
-
 def regions_by_bucket(names: list[str]) -> dict[str, list[str]]:
     """Return the regions that enabled rules send each of these buckets to."""
     regions: dict[str, list[str]] = {}

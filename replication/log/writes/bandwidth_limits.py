@@ -71,20 +71,22 @@ def save_limit(
     *,
     scope: str,
     name: str = "",
-    bytes_per_second: int,
-    schedule: Sequence[Mapping[str, Any]] = (),
+    bytes_per_second: int | None = None,
+    schedule: Sequence[Mapping[str, Any]] | None = None,
     per_node: bool | None = None,
     author: str = "",
 ) -> BandwidthLimit:
     """Create or change a limit on what this region sends to others, and return its row.
 
+    An argument that is None keeps its stored value.
+
     Args:
         scope: `node` for all of it, `region` for a region, `bucket` for a bucket.
         name: Name of the region or bucket; empty for `node`.
         bytes_per_second: 1024 or more; 0 for no limit.
-        schedule: Limits at certain hours, as `bandwidth_schedule.parse_schedule` reads them.
-        per_node: Whether each node may send that much. None keeps the meaning of a stored limit,
-            and lets the nodes share a new one.
+        schedule: Limits at certain hours, as `bandwidth_schedule.parse_schedule` reads them;
+            empty for none.
+        per_node: Whether each node may send that much. By default the nodes share a new limit.
 
     Raises:
         ControlError: The name does not exist, or the limit is invalid.
@@ -92,12 +94,16 @@ def save_limit(
     if scope == LimitScope.RULE:
         raise ControlError("The limit of a rule is set in the rule: bandwidth_bytes_per_second.")
     _check_name(scope, name)
+    if bytes_per_second is None and schedule is None and per_node is None:
+        raise ControlError("Give bytes_per_second, a schedule or per_node.")
+    stored = _current_limit(scope, name)
+    bytes_per_second = stored.bytes_per_second if bytes_per_second is None else bytes_per_second
+    schedule = stored.schedule if schedule is None else schedule
     try:
         check_rate(bytes_per_second)
         parse_schedule(schedule)
     except BadLimit as error:
         raise ControlError(str(error)) from None
-    stored = _current_limit(scope, name)
     value = LimitValue(
         bytes_per_second=bytes_per_second,
         schedule=list(map(dict, schedule)),
@@ -121,14 +127,7 @@ def share_limit(*, scope: str, name: str = "", author: str = "") -> None:
     limit = _current_limit(scope, name)
     if not limit.to_limit().is_set:
         raise ControlError("This limit no longer exists. Add a new one under Bandwidth.")
-    save_limit(
-        scope=scope,
-        name=name,
-        bytes_per_second=limit.bytes_per_second,
-        schedule=limit.schedule,
-        per_node=False,
-        author=author,
-    )
+    save_limit(scope=scope, name=name, per_node=False, author=author)
 
 
 def delete_limit(*, limit: BandwidthLimit, author: str = "") -> None:

@@ -87,7 +87,10 @@ def _revisions_of(
 def restore_rule(
     rule: BucketReplicationConfig, revision: str, *, left: OnDeselect | None = None, author: str
 ) -> BucketReplicationConfig:
-    """Save an earlier revision as the newest one; `left` and errors are as in `save_rule`."""
+    """Save an earlier revision as the newest one; `left` and errors are as in `save_rule`.
+
+    An option that is newer than the revision keeps its present value.
+    """
     actor, _, seq = revision.partition(".")
     is_name = actor.isdecimal() and seq.isdecimal() and len(revision) <= 40
     found = _revisions_of(rule, limit=1, actor=int(actor), seq=int(seq)) if is_name else []
@@ -101,6 +104,9 @@ def restore_rule(
             f"The destination region of that revision, {content['region']}, no longer exists."
         )
     _refuse_other_owner(rule, value)
+    options = Rule.from_json(rule.name, content).options()
+    # A revision without `limit_per_node` still says what its limit means.
+    named = {*value, "limit_per_node"}
     return save_rule(
         name=rule.name,
         bucket=content["bucket"],
@@ -108,7 +114,7 @@ def restore_rule(
         copies_existing=not content[SINCE],
         left=left,
         author=author,
-        **Rule.from_json(rule.name, content).options(),
+        **{name: option for name, option in options.items() if name in named},
     )
 
 

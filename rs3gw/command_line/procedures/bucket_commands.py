@@ -66,8 +66,8 @@ def create_user(access_key: str, secret_key_file: BinaryIO | None, **given: str)
     click.Option(["--endpoint"], multiple=True, help="Its URL, if it is not a region here yet."),
     option("--access-key", "An access key at that endpoint."),
     _SECRET_FILE,
-    option("--signing-region", "Its region; default us-east-1.", default="us-east-1"),
-    option("--addressing", "How it names buckets; default path.", default="path"),
+    option("--signing-region", "Its region; default us-east-1."),
+    option("--addressing", "How it names buckets; default path."),
 )
 def start_import(bucket: str, region: str, **given: Any) -> None:
     """Copy a bucket from any S3 server. Clients can move at once."""
@@ -91,7 +91,8 @@ def _save_s3_region(name: str, given: Mapping[str, Any]) -> None:
             "Pass the secret key with --secret-key-file; use - to type it in."
         )
     region = {
-        **{field: given[field] for field in ("access_key", "signing_region", "addressing")},
+        "access_key": given["access_key"],
+        **{field: given[field] for field in ("signing_region", "addressing") if given.get(field)},
         "name": name,
         "kind": "s3",
         "endpoints": given["endpoint"],

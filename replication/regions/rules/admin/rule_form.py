@@ -1,7 +1,6 @@
 """The form of a rule: bucket and destination, and folded groups of options."""
 
 import math
-from itertools import count
 from typing import Any
 
 from django import forms
@@ -16,12 +15,13 @@ from replication.models import BucketReplicationConfig
 from replication.regions.rules import rule_preview
 from replication.regions.rules.admin.filter_field import FilterField
 from replication.regions.rules.admin.transforms_field import TransformsField
+from replication.regions.rules.core.rule_commands import NAME_CHARS_MAX
+from replication.regions.rules.rule_names import suggested_name
 from rs3gw.common import typed_fields
 from rs3gw.common.web.admin import FOLDED
 from rs3gw.common.web.form_fields import DurationField, RateField, SizeField
 from rs3gw.storage import selectors
 
-NAME_CHARS_MAX = 63
 # Where the admin differs from the defaults of REST, which programs rely on.
 NEW_RULE: dict[str, Any] = {"encryption": True}
 ON_EXIT_CHOICES = [(OnExit.KEEP.value, "stays there"), (OnExit.REMOVE.value, "is removed there")]
@@ -72,15 +72,6 @@ FIELDSETS: list[Any] = [
     ),
     _section(Group.STATE, "pause it or turn it off"),
 ]
-
-
-def suggested_name(bucket: str, region: str) -> str:
-    """Return a name that no rule has, such as `photos-to-eu-west-1`."""
-    base = f"{bucket}-to-{region}"
-    endings = (f"-{number}" if number > 1 else "" for number in count(1))
-    names = (base[: NAME_CHARS_MAX - len(ending)] + ending for ending in endings)
-    rules = BucketReplicationConfig.objects
-    return next(name for name in names if not rules.filter(name=name).exists())
 
 
 class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
