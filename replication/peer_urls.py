@@ -59,7 +59,7 @@ urlpatterns = [
     *routes(repair.entry_page, repair.entries_by_dot, repair.merge_entries),
     *routes(repair.entries_by_writer, repair.read_registers, repair.merge_registers),
     *routes(regions.check_invitation, regions.pair, regions.next_key, regions.shares),
-    *routes(regions.copies, regions.strategy, regions.space, regions.rules, regions.links),
+    *routes(regions.copies, regions.strategy, regions.space, regions.rules),
     *routes(regions.canary, regions.trace, permission_queries.handle_permission_request),
     *routes(state_exchange.handle_state, progress.handle_report),
     *routes(region_catch_up.handle_catch_up, missed_deletions.handle_deletions),

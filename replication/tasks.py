@@ -49,7 +49,6 @@ from rs3gw.common.background_tasks.declarations import Every, Queue, background_
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.common.commit_detection import cached_while_quiet
-from rs3gw.common.releases import Level
 
 TRIM_SECONDS = settings.RS3GW_TRIM_INTERVAL_SECONDS
 
@@ -144,7 +143,7 @@ def update_map(**_: object) -> NextRun:
 @background_task("replication.tasks.hand_over_keys", Every(5.0, "hand-over-keys"))
 def hand_over_keys(**_: object) -> NextRun:
     """Give the region the keys for what this node encrypted before it had a cluster secret."""
-    if not handed_keys.missing_registers() or cluster_selectors.nodes_below(Level.V0_6_0):
+    if not handed_keys.missing_registers():
         return IDLE
     if cluster_selectors.write_refusal_reason() or not member_progress.is_active_member():
         return AGAIN

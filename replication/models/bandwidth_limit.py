@@ -62,11 +62,6 @@ class BandwidthLimit(models.Model):
         """What people call the limit, such as `To the region eu-west-1`."""
         return _TITLES[self.scope].format(self.name)
 
-    @property
-    def is_shared(self) -> bool:
-        """Whether the limit has a rate or a schedule that applies to all nodes together."""
-        return bool(self.bytes_per_second or self.schedule) and not self.per_node
-
     def to_limit(self) -> Limit:
         return Limit(
             bytes_per_second=self.bytes_per_second,

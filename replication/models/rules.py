@@ -142,10 +142,6 @@ class BucketReplicationConfig(models.Model):
         _invalidate_rule_index()
         return deleted
 
-    @property
-    def has_shared_limit(self) -> bool:
-        return bool(self.bandwidth_bytes_per_second or self.schedule) and not self.limit_per_node
-
     def to_rule(self) -> Rule:
         values = {field.name: getattr(self, field.name) for field in fields(Rule)}
         values.update(options_from_json(values), region=self.region.name)

@@ -18,7 +18,6 @@ from replication.regions.mirrors import mirror_steps
 from replication.regions.region_endpoints import (
     CHECK_INVITATION,
     COPIES,
-    LINKS,
     NEXT_KEY,
     PAIR,
     RULES,
@@ -38,7 +37,6 @@ from replication.regions.sync_status import topology
 from replication.regions.sync_status.core.rule_loops import edges_visible_to
 from replication.regions.tracing import key_trace
 from rs3gw.common.errors import SealError
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage import selectors, write_health
 from rs3gw.storage.disks import disk_reserve
 
@@ -138,13 +136,6 @@ def rules(caller: Caller, _: None) -> RuleList:
             edge.to_json() for edge in edges_visible_to(caller.region, topology.local_edges())
         ]
     }
-
-
-@fallback_for(Level.V0_5_0)
-@serve(LINKS)
-def links(caller: Caller, _: None) -> dict[str, Any]:
-    """Return the state of this region's links for buckets that the calling region also has."""
-    return dict(topology.links_response(caller.region))
 
 
 @serve(STRATEGY)

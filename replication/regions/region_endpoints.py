@@ -151,7 +151,7 @@ class ContactAnswer(TypedDict):
     has_objects_at_risk: bool
     has_parked_changes: bool
     failure_cause: str
-    sections: NotRequired[dict[str, Any]]
+    sections: dict[str, Any]
 
 
 class StrategyQuery(TypedDict):
@@ -201,11 +201,6 @@ SPACE = Endpoint(
 )
 #: Answers this region's rules for buckets that both regions have.
 RULES = Endpoint("GET", "/_cluster/rules", request=EMPTY, answer=json_of(RuleList), scopes=_PAIRED)
-#: Answers the section `links` of the [report](#the-report).
-#: By: regions of 0.5.0
-LINKS = Endpoint(
-    "GET", "/_cluster/links", request=EMPTY, answer=JSON_OBJECT, timeout_seconds=2.0, scopes=_PAIRED
-)
 #: Answers whether this node reaches the sender's region (`reaches_caller`), `has_paused`
 #: replication to it and `has_worker`, whether its region `has_objects_at_risk` or
 #: `has_parked_changes` for the sender, how many of its `nodes` are up and how many it has, and the

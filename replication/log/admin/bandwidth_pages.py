@@ -94,9 +94,7 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
             raise PermissionDenied
         with errors_as_messages(request):
             bandwidth_limits.share_limit(scope=scope, name=name, author=request.user.get_username())
-            show_result(
-                request, "The nodes now share the limit.", limit_overview.sharing_warnings()
-            )
+            show_result(request, "The nodes now share the limit.", [])
         return redirect("admin:replication_bandwidthlimit_changelist")
 
     def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> list[str]:
@@ -111,7 +109,7 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
         return limit.title
 
     def warnings_about(self, row: BandwidthLimit) -> list[str]:
-        """Return warnings for a saved limit that has no effect, or that cannot be shared yet."""
+        """Return warnings for a saved limit that has no effect."""
         if reason := _why_no_traffic(row):
             return [reason]
         if not row.bytes_per_second and not any(
@@ -120,7 +118,7 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
             return ["It limits nothing: it has no rate at any hour."]
         if clock.now() < row.to_limit().lifted_until:
             return [f"It is lifted until {row.lifted_until:%Y-%m-%d %H:%M} UTC."]
-        return limit_overview.sharing_warnings() if row.is_shared else []
+        return []
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
         saved = bandwidth_limits.save_limit(

@@ -44,7 +44,6 @@ from rs3gw.bodies.placing import body_receivers
 from rs3gw.bodies.placing.file_stream import OVERDUE_SECONDS
 from rs3gw.bodies.transfers import body_proofs
 from rs3gw.common import database
-from rs3gw.common.releases import Level
 from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.disks import blobs, shown_bodies
 from rs3gw.storage.disks.body_locations import Body
@@ -56,8 +55,7 @@ def with_bodies_to_show(
     """Extend the answer to an offer, so that it also asks for stored bodies that are not shown.
 
     These bodies are added to the answer's list `wanted`. They are also listed in `provable`, which
-    tells the sender that a proof will do in place of the bytes. A sender that runs rs3gw 0.5.0
-    knows no proofs, and sends the bytes.
+    tells the sender that a proof will do in place of the bytes.
 
     As a side effect, each stored body that already counts as shown gets a mark on this node.
 
@@ -110,12 +108,7 @@ def not_shown(region: str, bodies: Collection[Body], seconds_max: float | None =
 
 def _marked_on_other_nodes(region: str, hashes: set[str], seconds_max: float | None) -> set[str]:
     """Ask the other nodes of this region, and return the hashes that have a mark on any node."""
-    # The routable nodes are those that are up. A node that runs rs3gw 0.5.0 keeps no marks.
-    other_nodes = [
-        node
-        for node in cluster_selectors.routable()
-        if not node.is_self and node.level >= Level.V0_6_0
-    ]
+    other_nodes = [node for node in cluster_selectors.routable() if not node.is_self]
     if not hashes or not other_nodes:
         return set()
 

@@ -14,13 +14,11 @@ from dataclasses import dataclass, replace
 
 from django.db.models import Q
 
-from cluster import selectors as cluster_selectors
 from replication.log.bucket_owners import is_limit_for_former_owner
 from replication.log.sending import region_traffic
 from replication.log.status import recent_rates
 from replication.models import BandwidthLimit, BucketReplicationConfig, LimitScope
 from rs3gw.common import clock
-from rs3gw.common.releases import Level, fallback_for
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -53,7 +51,7 @@ class LimitInUse:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LimitOverview:
-    """All limits, and warnings about nodes whose rates are missing or that cannot share a limit."""
+    """All limits, and a warning for each node whose rates are missing from the sums."""
 
     limits: Sequence[LimitInUse]
     warnings: Sequence[str]
@@ -71,11 +69,7 @@ def read() -> LimitOverview:
         rate = traffic.rates.get(limit.row.key, 0.0)
         peak = max(rate, peaks_by_key.get(limit.row.key, 0.0))
         measured.append(replace(limit, current_bytes_per_second=rate, peak_bytes_per_second=peak))
-    # `traffic.unknown` has a sentence for each node whose rates are missing from the sums.
-    warnings = list(traffic.unknown)
-    if any(limit.row.is_shared for limit in limits):
-        warnings += sharing_warnings()
-    return LimitOverview(limits=measured, warnings=warnings)
+    return LimitOverview(limits=measured, warnings=traffic.unknown)
 
 
 def list_limits() -> list[LimitInUse]:
@@ -92,18 +86,3 @@ def list_limits() -> list[LimitInUse]:
         row.per_node = rule.limit_per_node
         rule_limits.append(LimitInUse(row=row, rule=rule))
     return [LimitInUse(row=row) for row in stored.values()] + rule_limits
-
-
-# The decorator changes nothing. It marks code that is needed only while nodes may run 0.5.0.
-@fallback_for(Level.V0_5_0)
-def sharing_warnings() -> list[str]:
-    """Return a warning if some nodes run a release that cannot share limits; else an empty list."""
-    outdated_node_ids = cluster_selectors.nodes_below(Level.V0_6_0)
-    if not outdated_node_ids:
-        return []
-    names = ", ".join(outdated_node_ids)
-    return [
-        f"A shared limit can be exceeded until you upgrade {names}: a node of 0.5.0 may "
-        "send as much as the whole limit. Meanwhile each upgraded node keeps to its equal part. "
-        "A limit that is saved or lifted at a node of 0.5.0 becomes a limit for each node."
-    ]

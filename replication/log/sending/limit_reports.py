@@ -38,7 +38,6 @@ from replication.log.status.member_limits import Limits
 from rs3gw.common import clock, process_state, traffic_tables, version_files
 from rs3gw.common.cache import Expiring
 from rs3gw.common.commit_detection import cached_while_quiet
-from rs3gw.common.releases import Level, fallback_for
 
 # For how many seconds a measurement is reused before the next one is taken.
 MEASURE_SECONDS = 0.5
@@ -118,19 +117,8 @@ _recent_measurement = Expiring(_measure_unless_idle, MEASURE_SECONDS)
 
 
 def own_limits() -> Limits:
-    """Return this node's report on each limit that the node uses or lends.
-
-    The result is empty while the region has a node of release 0.5.0, which knows no such reports.
-    """
-    measured = _recent_measurement.get()
-    return measured.limits if measured.limits and not _has_node_of_0_5_0() else {}
-
-
-# The decorator changes nothing. It marks code that is needed only while nodes may run 0.5.0.
-@fallback_for(Level.V0_5_0)
-def _has_node_of_0_5_0() -> bool:
-    """Return whether a node runs release 0.5.0, which refuses a link report that has limits."""
-    return bool(cluster_selectors.nodes_below(Level.V0_6_0))
+    """Return this node's report on each limit that the node uses or lends."""
+    return _recent_measurement.get().limits
 
 
 def _own_demands(limits: Mapping[str, Limit], rates: Mapping[str, float]) -> dict[str, Demand]:

@@ -22,7 +22,6 @@ from typing import NotRequired, TypedDict
 from django.db.models import Count, Sum
 
 from cluster import selectors as cluster_selectors
-from cluster.core.node import NodeInfo
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, call_many, json_of, query_of
 from replication.log.core.bandwidth_shares import rule_name_of_stream
@@ -30,7 +29,6 @@ from replication.log.sending import link_breakers
 from replication.log.status import recent_rates, rule_backlog, rule_index, unfinished_sending
 from replication.log.status.rule_backlog import RuleBacklog
 from replication.models import Delivery, DeliveryState, DestinationKind
-from rs3gw.common.releases import Level, fallback_for
 
 
 class TrafficQuery(TypedDict):
@@ -98,7 +96,7 @@ def read(*, backlog_of: str = "") -> RegionTraffic:
     # The peers are all other nodes of the region. To avoid waiting for timeouts, skip the peers
     # that are down (not `is_routable`), and those to which requests are failing (`usable_members`).
     peers = cluster_selectors.registered_peers()
-    peers_up = (node for node in peers if node.is_routable and not _lacks_traffic_endpoint(node))
+    peers_up = (node for node in peers if node.is_routable)
     peers_to_ask = link_breakers.usable_members(peers_up)
     # `answers` is keyed by node ID, and lacks the nodes whose request has failed.
     answers = call_many(peers_to_ask, TRAFFIC, query).answers
@@ -114,25 +112,14 @@ def read(*, backlog_of: str = "") -> RegionTraffic:
             backlog[rule_name] += RuleBacklog(changes, size_bytes)
         for rule_name, run in answer["runs"].items():
             runs[rule_name].append(run)
-    reasons = [_why_figures_are_missing(node) for node in peers if node.node_id not in answers]
+    reasons = [
+        f"What {node.node_id} sends and has to send is unknown: that node does not answer."
+        for node in peers
+        if node.node_id not in answers
+    ]
     return RegionTraffic(
         rates=dict(rates), backlog=dict(backlog), parked=parked, runs=dict(runs), unknown=reasons
     )
-
-
-@fallback_for(Level.V0_5_0)
-def _lacks_traffic_endpoint(node: NodeInfo) -> bool:
-    """Return whether a node runs a release that lacks the endpoint `TRAFFIC`.
-
-    The endpoint is new in 0.6.0. The decorator only marks this as code for nodes that run 0.5.0.
-    """
-    return node.level < Level.V0_6_0
-
-
-def _why_figures_are_missing(node: NodeInfo) -> str:
-    """Return the sentence that explains why a node's figures are missing."""
-    reason = "has to be upgraded" if _lacks_traffic_endpoint(node) else "does not answer"
-    return f"What {node.node_id} sends and has to send is unknown: that node {reason}."
 
 
 @serve(TRAFFIC)

@@ -17,7 +17,6 @@ from replication.log.writes.register_writes import write_register
 from replication.models import RegionTest, ReplicationRegion
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
-from rs3gw.common.releases import Level
 
 
 class CheckResults(TypedDict):
@@ -39,8 +38,7 @@ class CheckResults(TypedDict):
 def save(region: ReplicationRegion, checks: Sequence[dict[str, str]], *, author: str) -> RegionTest:
     """Save the result of a test on this node, replicate it if possible, and return the row.
 
-    The result stays on this node if the node accepts no writes now, or if another node runs a
-    release before 0.6.0, which does not know the register.
+    The result stays on this node if the node accepts no writes now.
     """
     results = CheckResults(
         endpoints=list(region.endpoints),
@@ -48,9 +46,7 @@ def save(region: ReplicationRegion, checks: Sequence[dict[str, str]], *, author:
         asked_by=author,
         checks=list(checks),
     )
-    can_replicate = not cluster.write_refusal_reason() and not cluster.nodes_below(Level.V0_6_0)
-    has_other_nodes = bool(cluster.peers())
-    if has_other_nodes and can_replicate:
+    if cluster.peers() and not cluster.write_refusal_reason():
         # Writing a register normally adds an entry to the audit log, but a test changes no setting.
         # `collect_changes` diverts the entry into a list, which is discarded here.
         with audit_trail.collect_changes():

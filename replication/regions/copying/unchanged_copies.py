@@ -10,15 +10,12 @@ disk in either region, and postpones the next comparison.
 from datetime import datetime, timedelta
 
 from cluster.reports import Section
-from replication.log.sending import event_transport
 from replication.log.status import rule_index
 from replication.models import CopyJob, CopyKind, JobState, RegionKind, ReplicationRegion
-from replication.regions.sending import region_routes
 from replication.repair.anti_entropy import index_fingerprint
 from rs3gw.common import clock, process_state
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.live_columns import LiveColumns
-from rs3gw.common.releases import Level, fallback_for
 
 # The time of a job's last confirmation, which is kept in memory and only rarely written.
 CONFIRMATIONS = LiveColumns(CopyJob, "confirmed_at", subject=["name"])
@@ -49,8 +46,6 @@ def confirm_comparisons() -> None:
     for region, rules_changed_ms, job in _regions_with_rules():
         reported = SECTION.received(region.name)
         theirs, age_seconds = reported.value, reported.age_seconds
-        if theirs is None:
-            theirs, age_seconds = _ask_for_entries_hash(region), 0.0
         ours = index_fingerprint.entries_hash()
         if not theirs or not ours:
             continue
@@ -60,14 +55,6 @@ def confirm_comparisons() -> None:
             _states[region.name] = state, now
         elif job is not None and job.is_equal and job.started_at > since:
             CONFIRMATIONS.remember(job, confirmed_at=now - timedelta(seconds=age_seconds))
-
-
-@fallback_for(Level.V0_5_0)
-def _ask_for_entries_hash(region: ReplicationRegion) -> str:
-    """Ask a region for the hash of its index, because its report has none; "" without an answer."""
-    peer = event_transport.peer_group(region_routes.region_destination(region))
-    fingerprint = index_fingerprint.fetch(peer)
-    return fingerprint["entries"] if fingerprint else ""
 
 
 def confirmed_at(job: CopyJob) -> datetime | None:

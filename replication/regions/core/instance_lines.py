@@ -47,7 +47,7 @@ class Card:
     address: str = ""
 
     def to_text(self) -> str:
-        # The second flag has no meaning any more, but 0.5.0 reads no card without it.
+        # The second flag has no meaning any more, but 0.6.0 reads no card without it.
         flags = f"{self.is_serving:d}0"
         return f"{self.instance} {self.begun_ms} {self.writer} {flags} {self.address or '-'}"
 

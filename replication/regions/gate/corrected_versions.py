@@ -13,9 +13,6 @@ version's entity tag (ETag, made from MD5s):
 1. The bytes that are stored here must not match the entity tag.
 2. If the event brings new bytes, these must match the entity tag.
 
-The module also serves `ACCEPTS_CORRECTIONS`, with which a sender asks whether this region runs a
-release that accepts corrections.
-
 An `Entry` is the metadata of one object version, and a *body* is the stored bytes of the version or
 of one of its parts. Below, `old` is the entry that is stored here, and `new` is the entry that the
 event would write. An import leaves its marks, such as `WRONG_BYTES`, in `headers.imported`.
@@ -27,7 +24,6 @@ from contextlib import closing, suppress
 
 from django.db import connection
 
-from cluster import selectors as cluster_selectors
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import EMPTY, Endpoint, json_of
 from replication.core.events import EventKind, ReplicationEvent
@@ -36,7 +32,7 @@ from replication.regions.gate import lock_and_history_checks
 from rs3gw.bodies import body_reads
 from rs3gw.common import process_state
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.releases import Level
+from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage import selectors
 from rs3gw.storage.core.checksums import gives_etag
 from rs3gw.storage.core.objects import MODIFIED_MS, UNVERIFIED, Entry
@@ -55,7 +51,8 @@ _comparing_threads = ThreadPoolExecutor(max_workers=2, thread_name_prefix="corre
 _comparisons: dict[tuple[int, ...], Future[bool]] = process_state.resettable({})
 
 
-#: Answers whether all nodes of the region accept the correction of a protected version.
+#: Answers that the region `accepts` the correction of a protected version.
+#: By: regions of 0.6.0
 ACCEPTS_CORRECTIONS = Endpoint(
     "GET",
     "/_cluster/corrections",
@@ -66,11 +63,11 @@ ACCEPTS_CORRECTIONS = Endpoint(
 )
 
 
+@fallback_for(Level.V0_6_0)
 @serve(ACCEPTS_CORRECTIONS)
 def handle_corrections_query(_: Caller, __: None) -> dict[str, bool]:
-    """Tell another region whether every node here runs 0.6.0 or later, as corrections need."""
-    outdated_nodes = cluster_selectors.nodes_below(Level.V0_6_0)
-    return {"accepts": not outdated_nodes}
+    """Answer a region of 0.6.0, whose check of a takeover stays open until it gets this answer."""
+    return {"accepts": True}
 
 
 def is_proven(

@@ -42,7 +42,7 @@ class LinkTruthSerializer(Serializer):
 
 
 class OlderNodeSerializer(Serializer):
-    """The links that a node of 0.5.0 has last reported, which omit healthy ones to members."""
+    """A node that cannot be asked through another one, and its links. No node is like that."""
 
     node = serializers.CharField()
     links = LinkTruthSerializer(many=True)
@@ -52,9 +52,8 @@ class SyncSerializer(Serializer):
     """All destinations of this node."""
 
     links = LinkTruthSerializer(many=True)
-    older_nodes = OlderNodeSerializer(
-        many=True, help_text="The nodes that are up, but cannot be asked with `node`."
-    )
+    # The field is released, and `rs3gw sync` of 0.6.0 fails without it.
+    older_nodes = OlderNodeSerializer(many=True, help_text="Always empty.")
 
 
 class SyncView(NodeOwnedView):
@@ -66,7 +65,7 @@ class SyncView(NodeOwnedView):
 
         Changes that were made just now get up to 4 seconds to arrive.
         """
-        return {"links": sync_report.links(), "older_nodes": sync_report.older_nodes()}
+        return {"links": sync_report.links(), "older_nodes": []}
 
 
 PlaceSerializer = serializer_of(Place)

@@ -14,18 +14,13 @@ identifies the section in queries and answers: it is the `name`, plus the versio
 """
 
 from collections.abc import Sequence
-from contextlib import suppress
 from typing import Any
 
 from django.conf import settings
 
 from cluster import reports
-from cluster.errors import PeerError
 from cluster.reports import Section
-from cluster.rpc import call
-from cluster.transport import PeerClient
-from replication.regions.region_endpoints import LINKS, ContactAnswer, ContactQuery
-from rs3gw.common.releases import Level, fallback_for
+from replication.regions.region_endpoints import ContactAnswer, ContactQuery
 from rs3gw.common.slots import Slot
 
 # The seconds between two probes of a region. It is at most a minute, so that the region's sections
@@ -62,34 +57,12 @@ def produce(region: str, query: ContactQuery) -> dict[str, object]:
     return reports.produce_all(_named_in(query), region)
 
 
-def receive(region: str, client: PeerClient, query: ContactQuery, answer: ContactAnswer) -> None:
-    """Store the sections in a region's answer to a probe, and run their `on_arrival` callbacks.
-
-    A region that still runs release 0.5.0 answers without `sections`. Its section "links" is then
-    fetched with a second request through `client`.
-    """
-    values_by_section = (
-        answer["sections"] if "sections" in answer else _ask_for_links(client, query)
-    )
-    reports.receive_all(_named_in(query), region, values_by_section)
+def receive(region: str, query: ContactQuery, answer: ContactAnswer) -> None:
+    """Store the sections in a region's answer to a probe, and run their `on_arrival` callbacks."""
+    reports.receive_all(_named_in(query), region, answer["sections"])
 
 
 def _named_in(query: ContactQuery) -> list[Section[Any]]:
     """Return the declared sections that a query names. Unknown names are ignored."""
     names = query.get("sections", "").split(",")
     return [section for section in declared_sections() if section.wire_name in names]
-
-
-# The decorator only marks the function as needed for release 0.5.0. It changes nothing.
-@fallback_for(Level.V0_5_0)
-def _ask_for_links(client: PeerClient, query: ContactQuery) -> dict[str, object]:
-    """Fetch the section "links" from a region that runs 0.5.0, which has an endpoint for it.
-
-    The section describes that region's replication links. The result is empty if the query does not
-    ask for the section, or if the request fails.
-    """
-    if any(section.name == "links" for section in _named_in(query)):
-        with suppress(PeerError):
-            # The request has no arguments.
-            return {"links": call(client, LINKS, None)}
-    return {}

@@ -178,7 +178,7 @@ def _probe(
     queries = {name: region_reports.query_for(name) for name, group in first.items() if group}
     results, answers = _probe_each_region(first, queries)
     deliveries: list[Callable[[], None]] = [
-        partial(region_reports.receive, name, client, query, answers[client.name])
+        partial(region_reports.receive, name, query, answers[client.name])
         for name, query in queries.items()
         for client in first[name]
         if client.name in answers

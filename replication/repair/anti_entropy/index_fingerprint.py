@@ -22,7 +22,7 @@ class Fingerprint(TypedDict):
 
 
 #: Answers a hash of the index in `entries`, and to members one of the settings in `settings`.
-#: By: members, and regions of 0.5.0
+#: By: members, and regions of 0.6.0
 FINGERPRINT = Endpoint(
     "GET",
     "/_cluster/fingerprint",

@@ -92,9 +92,7 @@ class DiskStep:
     obstacle: str
 
 
-def step_for(
-    node_id: str, disk: DiskProblem, *, has_unreadable: bool, can_be_named: bool = True
-) -> DiskStep:
+def step_for(node_id: str, disk: DiskProblem, *, has_unreadable: bool) -> DiskStep:
     """Return the advice for one disk that has failed or is being scanned.
 
     Do not pass a report that is only a warning, because its disk would be taken for a failed one.
@@ -102,8 +100,6 @@ def step_for(
     Args:
         has_unreadable: Whether some objects of the region cannot be read. The failed disk may then
             have their only copies, so the advice is to try to save the disk before replacing it.
-        can_be_named: Whether the suggested command may have the option `--node`. Pass False for a
-            node that runs a release before 0.6.0, which does not understand the option.
     """
     disk_label = f"{disk['path']} of {node_id}"
     # Each case below returns a copy of this step, in which some fields are changed.
@@ -130,7 +126,6 @@ def step_for(
     if disk["kind"] == DiskState.REFUSED or disk.get("was_never_used"):
         return replace(step, title=f"Check what is mounted at {disk_label}")
     # In all other cases, the disk has failed and is still to be saved or replaced.
-    node_flag = f" --node {shlex.quote(node_id)}" if can_be_named else ""
     return replace(
         step,
         title=f"Try to save the disk {disk_label}" if may_have_only_copies else step.title,
@@ -140,7 +135,7 @@ def step_for(
             f"Mount a new disk at {step.path}, and let the node's user write there.",
             "Tell the node to use the new disk. It then rebuilds what it can.",
         ],
-        command=f"rs3gw disks replace {shlex.quote(step.path)}{node_flag}",
+        command=f"rs3gw disks replace {shlex.quote(step.path)} --node {shlex.quote(node_id)}",
     )
 
 

@@ -36,7 +36,7 @@ class Sharing:
             that file system of the node, including the node itself.
         shared_disk_count: The total number of disks of all nodes in `drive_groups`. Disks on a
             common drive or file system count as one.
-        assumed: Nodes of release 0.5.0, whose hardware is a guess because they do not announce it.
+        assumed: Nodes that have not announced their hardware, and are assumed to share none.
     """
 
     drive_groups: tuple[Nodes, ...] = ()
@@ -140,10 +140,7 @@ def unknown(sharing: Sharing) -> str:
     """Return a message that names the nodes whose drives are unknown; "" if there are none."""
     if not sharing.assumed:
         return ""
-    return (
-        f"The drives of {format_nodes(sharing.assumed)} are unknown until an upgrade there. Nodes "
-        "with the same host and size are assumed to share theirs."
-    )
+    return f"The drives of {format_nodes(sharing.assumed)} are unknown until they are announced."
 
 
 def _sharing_groups(groups: Collection[Collection[str]]) -> tuple[Nodes, ...]:

@@ -52,7 +52,6 @@ from rs3gw.bodies import body_requests
 from rs3gw.common import clock, hlc, identity, json_codec, unchanged_files
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.private_file import write_durably
-from rs3gw.common.releases import Level
 from rs3gw.common.slots import Slot
 from rs3gw.storage import selectors
 
@@ -179,10 +178,6 @@ def ask_witnesses() -> Testimony | None:
         The proven period, which may be empty. None if a member was asked and has failed to answer;
         the caller should then try again.
     """
-    # Nothing counts as proven until all other members have been upgraded from 0.5.0.
-    if cluster.nodes_below(Level.V0_6_0):
-        return Testimony()
-
     # Collect the records of the members, including this one.
     endpoint = MAJORITY_WRITES.parsed_by(partial(json_codec.decode, Testimony))
     replies = call_many(body_requests.reachable_peers(), endpoint, None)

@@ -11,13 +11,11 @@ survives. `disk_advice` writes a `DiskStep`, the advice for one disk.
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from cluster import selectors as cluster
 from replication.repair.core import disk_advice
 from replication.repair.core.disk_advice import DiskStep
 from replication.repair.core.may_fail_answer import MayFail
 from replication.repair.healing import disk_reports
 from replication.repair.protection.protection_status import Protection
-from rs3gw.common.releases import Level
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -67,15 +65,8 @@ def steps(protection: Protection) -> list[DiskStep]:
     A disk `is_being_read` while its node scans it to learn which files it has. The steps that have
     a command for the operator to run come first.
     """
-    # A suggested command can name its node with `--node` only if that node runs 0.6.0 or later.
-    nodes_before_0_6_0 = cluster.nodes_below(Level.V0_6_0)
     disk_steps = (
-        disk_advice.step_for(
-            node_id,
-            disk,
-            has_unreadable=bool(protection.unreadable_objects),
-            can_be_named=node_id not in nodes_before_0_6_0,
-        )
+        disk_advice.step_for(node_id, disk, has_unreadable=bool(protection.unreadable_objects))
         for node_id, troubled_disks in disk_reports.problems_by_node().items()
         for disk in troubled_disks
         if disk["has_failed"] or disk.get("is_being_read")

@@ -26,7 +26,6 @@ from cluster.core.drive_labels import Hardware, NodeHardware
 from cluster.core.node import LABEL_DRIVES, Liveness, NodeInfo
 from replication.repair.core.drive_sharing import Sharing, find_sharing
 from rs3gw.common import clock, process_state
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage.core.disk_states import Disk, DiskUse, by_drive
 from rs3gw.storage.disks import disk_list
 from rs3gw.storage.disks.shared_space import Space, space_at
@@ -35,11 +34,8 @@ from rs3gw.storage.disks.shared_space import Space, space_at
 def current() -> Sharing:
     """Return which machines and drives the members share, without a request or a disk read.
 
-    Releases before 0.6.0 publish no label. Such a member is assumed to have the hardware of its
-    *twin*, another member with the same host address and the same total size of disks. The result
-    lists the members without a label in `assumed`. A member that is down may get the hardware of
-    its twin too, because its label may be out of date. A member with neither a label nor a twin is
-    assumed to share nothing.
+    A member that is down may get the hardware of its *twin*, because its label may be out of date.
+    A member whose label has not arrived is assumed to share nothing, and is listed in `assumed`.
     """
     own_hardware = _own_hardware()
     members = (cluster.self_info(), *cluster.peers())
@@ -53,9 +49,7 @@ def current() -> Sharing:
     # `known`, where later guesses may use it. The fixed order gives all nodes the same result.
     for node in sorted(members, key=lambda member: member.node_id):
         if node.node_id in assumed:
-            known[node.node_id] = _hardware_of_twin(node, members, known) or _unshared_hardware(
-                node
-            )
+            known[node.node_id] = _unshared_hardware(node)
         elif node.liveness == Liveness.FAILED:
             known[node.node_id] = _hardware_while_down(node, members, known)
     return find_sharing(tuple(sorted(known.items())), assumed)
@@ -107,8 +101,7 @@ def _hardware_of_twin(
     """Return the known hardware of a node's *twin*; None if the node has no twin.
 
     A twin is a member with the same host address and the same total size of disks. Such nodes are
-    assumed to share their drives. The node cannot match itself: the callers pass either a node that
-    is not in `known`, or `members` without the node.
+    assumed to share their drives. `members` must not include the node itself.
     """
     if not node.size_bytes:
         # The node reports no size. That must not match another node that reports none either.
@@ -120,10 +113,8 @@ def _hardware_of_twin(
     return None
 
 
-# The decorator only marks code that exists for the sake of nodes that still run release 0.5.0.
-@fallback_for(Level.V0_5_0)
 def _unshared_hardware(node: NodeInfo) -> NodeHardware:
-    """Return made-up hardware that shares nothing, for a node without a label or a twin."""
+    """Return made-up hardware that shares nothing, for a node without a label."""
     # Any name will do for the file system, because no other node has this made-up machine.
     disk = Hardware(frozenset({"assumed"}))
     return NodeHardware(f"machine of {node.node_id}", disk, (disk,))

@@ -11,9 +11,6 @@ point, collects the links of all nodes, and `judge` merges them by destination. 
 
 The command sends its requests to one URL. The node that responds there, the *answering node*,
 forwards them to the other nodes.
-
-During a rolling upgrade, some nodes still run release 0.5.0. They can neither forward a request nor
-be asked through another node. Their links are taken from the status that they spread by gossip.
 """
 
 from collections import defaultdict
@@ -25,7 +22,6 @@ from rs3gw.command_line.client import RemoteError
 from rs3gw.command_line.invocation import Reader
 from rs3gw.command_line.node_owned import node_answers, node_choice
 from rs3gw.command_line.node_owned.node_answers import Answer
-from rs3gw.common.releases import Level, fallback_for
 
 PATH = "/api/cluster/sync"
 # The timeout of the second request to a node that did not answer the request for all nodes in time.
@@ -43,25 +39,18 @@ def read() -> Any:
     """Return the merged links of all nodes, in the shape of one node's REST response.
 
     A single node's links are returned unchanged if `--node` names a node, if the region has only
-    one node, or if no node that the command can reach is able to forward requests.
+    one node, or if the answering node cannot forward requests.
     """
-    # `region` lists the nodes, and `region.older` names the nodes that run 0.5.0.
     region = node_choice.region()
-    is_node_named = node_choice.given_node() not in ("", node_choice.ALL)
-    has_upgraded_node = len(region.older) < len(region.nodes)
-    # Forwarding needs an upgraded node. Either the answering node is one (`has_relay`), or the URL
-    # is a load balancer (`is_balanced`), which `node_answers.ask` tries until it reaches one.
-    can_forward = region.has_relay or (has_upgraded_node and region.is_balanced)
-    if is_node_named:
+    if node_choice.given_node() not in ("", node_choice.ALL):
         # Direct the following request to the node that `--node` names.
         node_choice.choose_answering()
         return invocation.api().send("GET", PATH)
-    can_ask_other_nodes = can_forward and region.has_peers
-    if not can_ask_other_nodes:
+    if not (region.has_relay and region.has_peers):
         return invocation.api().send("GET", PATH)
     # `ask` sends one request for all nodes, and returns an `Answer` for each node. An `Answer` has
     # either the node's response in `answer`, or in `unknown` a sentence on why there is none.
-    answers = [_retry_if_unanswered(reply, region.older) for reply in node_answers.ask(PATH)]
+    answers = [_retry_if_unanswered(reply) for reply in node_answers.ask(PATH)]
     links = judge(answers, first=region.answering)
     if invocation.reader() is not Reader.PERSON:
         # The output goes to a script. Scripts expect one node's report, which has no link to that
@@ -75,18 +64,15 @@ def _is_in_sync_link_to(node: str, link: Link) -> bool:
     return bool(link["kind"] == "member" and link["destination"] == node and link["is_in_sync"])
 
 
-def _retry_if_unanswered(reply: Answer, nodes_of_0_5_0: Sequence[str]) -> Answer:
+def _retry_if_unanswered(reply: Answer) -> Answer:
     """Repeat the request for a node that gave no answer, with a longer timeout.
 
     Before a node answers, it waits some seconds for its newest changes to reach their destinations.
     That wait can exceed the timeout of the request for all nodes.
 
-    `reply` is returned unchanged if the node has answered, or if the retry fails too. There is no
-    retry while any node runs 0.5.0: a load balancer might give the request to that node, which
-    would ignore `?node=` and return its own links.
+    `reply` is returned unchanged if the node has answered, or if the retry fails too.
     """
-    has_answered = not reply.unknown
-    if has_answered or nodes_of_0_5_0:
+    if not reply.unknown:
         return reply
     try:
         api = invocation.api(seconds=SLOW_NODE_SECONDS)
@@ -99,11 +85,8 @@ def _retry_if_unanswered(reply: Answer, nodes_of_0_5_0: Sequence[str]) -> Answer
 def judge(answers: Sequence[Answer], *, first: str) -> list[Link]:
     """Merge the links of all nodes into one link for each destination.
 
-    A destination is in sync only if all links to it are. Each node contributes:
-
-    - its links, if it has answered;
-    - its gossiped links and a note, if it runs 0.5.0 and the other nodes have passed them on;
-    - otherwise a placeholder that lists the node itself as a destination that is not in sync.
+    A destination is in sync only if all links to it are. A node that has not answered is itself
+    listed as a destination that is not in sync.
 
     Args:
         answers: Each node's response to `GET /api/cluster/sync`.
@@ -111,43 +94,19 @@ def judge(answers: Sequence[Answer], *, first: str) -> list[Link]:
     """
     # For each kind and destination, the links to that destination by the node that reports them.
     by_destination: dict[tuple[str, str], dict[str, Link]] = defaultdict(dict)
-    gossiped_links = _gossiped_links_of_0_5_0_nodes(answers)
     # The answer of `first` is sorted to the front, and the others keep their order.
     for reply in sorted(answers, key=lambda reply: reply.node != first):
-        why_no_answer = reply.unknown
-        if not why_no_answer:
-            links = reply.answer["links"]
-        elif reply.node in gossiped_links:
-            note = f"{why_no_answer} Its links are judged by its last report."
-            links = [*gossiped_links[reply.node], _placeholder_link(reply.node, notes=[note])]
-        else:
-            reason = f"{why_no_answer} Its own links are unknown."
-            links = [_placeholder_link(reply.node, reasons=[reason])]
+        links = [_placeholder_link(reply)] if reply.unknown else reply.answer["links"]
         for link in links:
             by_destination[link["kind"], link["destination"]][reply.node] = link
     return [_merge_links(links_by_node) for _, links_by_node in sorted(by_destination.items())]
 
 
-# The decorator changes nothing. It marks code that is needed only beside nodes of release 0.5.0.
-@fallback_for(Level.V0_5_0)
-def _gossiped_links_of_0_5_0_nodes(answers: Sequence[Answer]) -> dict[str, Sequence[Link]]:
-    """Return the links that each node of release 0.5.0 has gossiped, by that node's name.
-
-    The upgraded nodes pass these links on in the field `older_nodes` of their responses.
-    """
-    responses = (reply.answer for reply in answers if not reply.unknown)
-    return {old["node"]: old["links"] for response in responses for old in response["older_nodes"]}
-
-
-def _placeholder_link(node: str, *, reasons: Sequence[str] = (), notes: Sequence[str] = ()) -> Link:
-    """Return a link whose destination is a node that gave no answer.
-
-    `judge` merges this link with the other nodes' links to that node. With `reasons`, the link is
-    not in sync, and so neither is the merged link. Without `reasons`, it counts as in sync, which
-    leaves the verdict to the other nodes and only adds the `notes`.
-    """
-    link = {"kind": "member", "destination": node, "is_in_sync": not reasons}
-    return {**link, "reasons": reasons, "notes": notes, "conditions": (), "evidence": None}
+def _placeholder_link(reply: Answer) -> Link:
+    """Return a link that is not in sync, and whose destination is a node that gave no answer."""
+    link = {"kind": "member", "destination": reply.node, "is_in_sync": False}
+    reasons = [f"{reply.unknown} Its own links are unknown."]
+    return {**link, "reasons": reasons, "notes": (), "conditions": (), "evidence": None}
 
 
 def _merge_links(links_by_node: Mapping[str, Link]) -> Link:

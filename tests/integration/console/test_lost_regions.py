@@ -35,6 +35,7 @@ HEALTHY = {
     "has_objects_at_risk": False,
     "has_parked_changes": False,
     "failure_cause": "",
+    "sections": {},
 }
 
 

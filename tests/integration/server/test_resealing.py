@@ -19,7 +19,6 @@ from django.db import connection
 from django.test import override_settings
 
 from replication import tasks
-from replication.log import handed_keys
 from replication.log.receiving import copy_on_join
 from replication.models import PairingInvite, ReplicationEventRecord, ReplicationRegion
 from replication.models.register import Register
@@ -235,15 +234,6 @@ def test_handed_keys_are_passed_on_under_another_cluster_secret(s3, alone):
 
     become_a_neighbour(alone)
     use_shared_secrets(s3)
-
-
-def test_keys_are_handed_over_only_when_no_member_runs_an_older_release(alone, monkeypatch):
-    alone.RS3GW_CLUSTER_SECRET = secrets.token_hex(32)
-    monkeypatch.setattr(tasks.cluster_selectors, "nodes_below", lambda _: ["old"])
-
-    tasks.hand_over_keys()
-
-    assert not handed_keys.KEYS.exists()
 
 
 def test_previous_secret_key_decrypts_until_reseal_finishes(s3, alone):

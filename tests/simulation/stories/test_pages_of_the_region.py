@@ -7,8 +7,6 @@ import pytest
 from django.contrib.auth import get_user_model
 from django.test import Client
 
-from cluster import selectors as cluster
-from cluster.models import Node
 from cluster.region_pages import NO_NODE_NAMED
 from replication.models import Delivery, HealingJob, JobKind, Lane, ReplicationEventRecord
 from replication.repair.healing import audits
@@ -119,20 +117,6 @@ def test_silent_node_is_unknown_on_every_page_and_no_other_acts_for_it(region):
     with first.entered():
         assert admin.client.post(drain).status_code == 503
     assert count(first, HealingJob.objects.filter(kind=JobKind.DRAIN)) == 0
-
-
-def test_node_of_the_former_release_is_unknown_and_gets_a_command_that_it_has(region):
-    (first, second), dead = region.nodes, region.disks[2]
-    region.pull(dead)
-    region.wait_for(lambda: first.api("GET", "disks/")["guide"]["steps"])
-    with first.entered():
-        Node.objects.filter(node_id=second.name).update(metadata={}, version="0.5.0")
-        cluster.invalidate_cache()
-
-    page = Admin(first).get("/admin/disks/")
-
-    assert f"{second.name} runs 0.5.0" in page
-    assert f"<code>rs3gw disks replace {dead}</code>" in page
 
 
 def test_failed_changes_are_listed_and_retried_by_node(region):

@@ -57,8 +57,7 @@ class Region:
 
     def answer(self, name, path):
         if path == "/api/cluster/sync":
-            older = [{"node": one, "links": self.links(one)} for one in self.older]
-            return {"links": self.links(name), "older_nodes": older}
+            return {"links": self.links(name)}
         if path == "/api/cluster/status":
             return {"node_id": name}
         paths = ["/mnt/1", f"/mnt/only-{name}"]
@@ -162,10 +161,9 @@ def test_action_is_refused_where_an_older_node_could_take_it_for_its_own(region)
     assert region.changes == [("b", "/api/disks/")]
 
 
-@pytest.mark.parametrize("older", ["", "c"])
 @pytest.mark.parametrize(("fault", "status"), [("", 0), ("paused", 1)])
-def test_sync_check_judges_the_region_whichever_node_answers(region, older, fault, status):
-    region.older, region.paused = set(older), {"c"} if fault else set()
+def test_sync_check_judges_the_region_whichever_node_answers(region, fault, status):
+    region.paused = {"c"} if fault else set()
     for place in (NODE_B, BALANCER, BALANCER, BALANCER):
         found, text = run(f"{place} sync --check")
         assert (found, "From c: It is paused." in text) == (status, bool(fault))

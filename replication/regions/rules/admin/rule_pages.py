@@ -18,7 +18,7 @@ from replication.core.rules import OnDeselect
 from replication.jobs import controls
 from replication.log.core.owner_periods import BucketStatus, describe
 from replication.log.errors import ControlError
-from replication.log.sending import limit_overview, stopped_lanes
+from replication.log.sending import stopped_lanes
 from replication.log.writes import bandwidth_limits
 from replication.models import BucketReplicationConfig, CopyKind
 from replication.regions.core.mirror_rule_checks import exclusion_hint
@@ -236,8 +236,7 @@ class BucketReplicationConfigAdmin(
     def warnings_about(self, row: BucketReplicationConfig) -> list[str]:
         if not row.is_enabled:
             return []
-        unshared = limit_overview.sharing_warnings() if row.has_shared_limit else []
-        return [*stopped_lanes.reasons_for_rules(row.region.name), *unshared]
+        return list(stopped_lanes.reasons_for_rules(row.region.name))
 
     def response_add(
         self, request: HttpRequest, obj: Any, post_url_continue: str | None = None

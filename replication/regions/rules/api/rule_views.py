@@ -19,7 +19,6 @@ from replication.core.filters import ReplicationFilter
 from replication.core.rule_options import OPTION_NAMES
 from replication.core.rules import OnDeselect
 from replication.log.api.viewsets import NamedViewSet
-from replication.log.sending import limit_overview
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.rules import (
     effect_lookup,
@@ -140,10 +139,8 @@ class RuleSerializer(ModelSerializer):
     def get_warnings(self, rule: BucketReplicationConfig) -> list[str]:
         """Return why it does less than it says, and what it does to a mirror and to named keys."""
         of_mirror = self.context.get("mirror_warnings", ())
-        is_told = rule.has_shared_limit and not members.is_member(current_login.person())
-        of_limit = limit_overview.sharing_warnings() if is_told else []
         of_effect = self._effects[rule.name].warnings()
-        return [*of_effect, *of_limit, *of_mirror, *key_warnings(rule.to_rule())]
+        return [*of_effect, *of_mirror, *key_warnings(rule.to_rule())]
 
     def get_bucket_status(self, rule: BucketReplicationConfig) -> str:
         """Return present, not_created, deleted, or other_owner: then the rule copies nothing."""

@@ -6,9 +6,8 @@ from django.db import connection
 from django.db.migrations.executor import MigrationExecutor
 
 from cluster import selectors as cluster_selectors
-from cluster.core.node import NodeInfo
 from cluster.models import Node
-from replication.log.core.link_report_format import NodeLinks, ReportedLimit, links_from_json
+from replication.log.core.link_report_format import NodeLinks, ReportedLimit
 from replication.log.sending import limit_overview, throttling
 from replication.log.status import link_reports
 from replication.log.writes import bandwidth_limits
@@ -16,7 +15,6 @@ from replication.models import BandwidthLimit, BucketReplicationConfig, Lane
 from replication.regions.connections import region_writes
 from replication.regions.rules import rule_writes
 from rs3gw.common import clock, identity
-from rs3gw.common.releases import Level
 from tests.integration.replication.fake_clock import Clock
 from tests.integration.replication.repair.healing.region import create_row
 
@@ -100,15 +98,9 @@ def test_node_that_uses_its_part_asks_for_more_and_lends_nothing(rule, time):
     assert reported.peak_bytes_per_second == LIMIT + reported.rate_bytes_per_second
 
 
-def test_member_of_the_last_release_gets_a_report_that_it_can_read_and_is_named(rule, time):
-    with pytest.MonkeyPatch.context() as patch:
-        level = property(lambda node: Level.V0_5_0 if node.node_id == "node-c" else Level.V0_6_0)
-        patch.setattr(NodeInfo, "level", level)
-        hear("node-b", used=1 / 3, need=1.0)
-        assert links_from_json(link_reports.SECTION.produce()) == link_reports.local_links()
-        warnings = " ".join(limit_overview.read().warnings)
+def test_overview_names_a_member_whose_rates_are_unknown(rule, time):
+    warnings = " ".join(limit_overview.read().warnings)
     assert "node-b sends and has to send is unknown: that node does not answer" in warnings
-    assert "can be exceeded until you upgrade node-c" in warnings
 
 
 @pytest.mark.django_db(transaction=True)

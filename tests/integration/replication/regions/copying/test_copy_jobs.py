@@ -2,6 +2,7 @@
 
 import pytest
 
+from cluster import reports
 from replication.core.filters import ReplicationFilter
 from replication.core.job_state import JobSpec
 from replication.jobs import controls, turns
@@ -13,6 +14,7 @@ from replication.regions.copying import compare_and_copy, job_scheduler, unchang
 from replication.regions.rules import rule_writes
 from replication.regions.sync_status import canaries
 from replication.repair import index_repair
+from replication.repair.anti_entropy import index_fingerprint
 from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.models import Bucket, ObjectVersion
 from tests.integration.replication.regions.region_pair import WEST, deliver, put, texts
@@ -240,20 +242,26 @@ def test_copies_are_verified_periodically(regions, west, old, finish, settings):
 
 
 def test_unchanged_copies_are_confirmed_without_a_job(regions, west, old, finish, settings):
+    def confirm_after_a_report():
+        with regions.at(WEST):
+            entries = index_fingerprint.entries_hash()
+        reports.receive_all([unchanged_copies.SECTION], WEST, {"entries": entries})
+        unchanged_copies.confirm_comparisons()
+
     rule_writes.save_rule(name="out", bucket="photos", region=west)
     finish("backfill:out")
-    unchanged_copies.confirm_comparisons()
+    confirm_after_a_report()
     settings.RS3GW_COMPARE_INTERVAL_SECONDS = 3600
     job_scheduler.start_due_comparisons()
     job = finish("verify:eu-west-1")
-    unchanged_copies.confirm_comparisons()
+    confirm_after_a_report()
     confirmed_at = unchanged_copies.confirmed_at(job)
     assert confirmed_at is not None
 
     with regions.at(WEST):
         ObjectVersion.objects.all().delete()
     for _ in range(2):
-        unchanged_copies.confirm_comparisons()
+        confirm_after_a_report()
     assert unchanged_copies.confirmed_at(job) == confirmed_at
 
 

@@ -1,4 +1,4 @@
-"""One probe brings a paired region's whole report, also beside a region of 0.5.0."""
+"""One probe brings a paired region's whole report."""
 
 import json
 from urllib.parse import unquote
@@ -39,8 +39,6 @@ class Standby:
         if path == "contact":
             sections = {name: self.sections[name] for name in names.split(",") if name}
             answer = self.change(names, self.contact | {"sections": sections})
-        elif path == "fingerprint":
-            answer = {"entries": self.entries, "settings": ""}
         else:
             answer = self.sections[path.rpartition("/")[2]]
         return PeerResponse(200, None, json.dumps(answer).encode())
@@ -108,13 +106,6 @@ def test_troubled_link_is_reported_in_each_round(standby):
     standby.sections["links"]["links"] = [link.to_json()]
     standby.round()
     assert standby.round() == ["contact?sections=links,statement"]
-
-
-def test_region_of_0_5_0_is_asked_at_its_own_paths(standby):
-    standby.change = lambda _, answer: {name: answer[name] for name in answer.keys() - {"sections"}}
-    assert standby.round()[1:] == ["links", "copies/statement", "fingerprint"]
-    assert standby.round()[1:] == ["copies/statement", "fingerprint"]
-    assert (known(), state()) == ({"links"}, ContactState.ANSWERING)
 
 
 def test_malformed_and_newer_sections_harm_neither_the_others_nor_the_contact(standby):
