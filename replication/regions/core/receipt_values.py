@@ -43,6 +43,7 @@ class Statement:
 
     Attributes:
         receiver: The result of `receipts.receiver_id` when it was asked.
+        sends: Buckets into which it has a rule that is on; `EVERY` if that is unknown.
         absent: Buckets that it does not have.
         unreadable: By bucket, the hashes of bodies that it cannot read; none if they are too many.
         unsent: Buckets of its mirror that it has not completely copied to this region.
@@ -53,6 +54,7 @@ class Statement:
 
     receiver: str = ""
     identity: str = ""
+    sends: tuple[str, ...] = (EVERY,)
     absent: tuple[str, ...] = ()
     unreadable: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     unsent: tuple[str, ...] = ()

@@ -13,11 +13,14 @@ from cluster.rpc import call_many
 from replication.log.member_endpoints import FRONTIER, FrontierQuery
 from replication.log.status import member_progress, selectors
 from replication.models import ReplicationRegion
-from replication.regions.agreed import mirror_terms
+from replication.regions.agreed import mirror_terms, receipts
+from replication.regions.core.receipt_values import EVERY, Statement
 from replication.regions.failover import main_sites
 from replication.regions.failover.core import Phase
 from replication.regions.read_through import region_requests
 from replication.regions.region_endpoints import REGION_LAG
+from replication.regions.sync_status import region_watch
+from replication.regions.sync_status.core.region_contact import ContactState
 from rs3gw.common import clock
 from rs3gw.common.errors import SealError
 from rs3gw.storage import selectors as storage
@@ -53,6 +56,11 @@ class ArrivalCheck:
         paired = ReplicationRegion.objects.exclude(sealed_pairing_key="")
         return dict(paired.values_list("name", "is_enabled"))
 
+    @cached_property
+    def _known_as_silent(self) -> set[str]:
+        contacts = region_watch.contacts().items()
+        return {name for name, contact in contacts if contact.state is ContactState.SILENT}
+
     @property
     def has_peers(self) -> bool:
         return bool(self._regions or cluster.registered_peers())
@@ -64,12 +72,14 @@ class ArrivalCheck:
 
     def missing_regions(self, bucket: Bucket) -> list[str]:
         """Like `missing_members`, for the regions that may send changes of a bucket."""
-        linked = _linked_regions(bucket) if self._regions else set()
         missing = []
         for region, is_enabled in self._regions.items():
-            if not (is_enabled or region in linked) or self._wait_for_region(region, bucket.name):
+            may_send = _may_send(region, bucket)
+            # A region that answers is asked anyway: its rule may be newer than its statement.
+            is_asked = may_send or (is_enabled and region not in self._known_as_silent)
+            if not is_asked or self._wait_for_region(region, bucket.name):
                 continue
-            is_expected = region in linked and not _was_given_up(region, bucket)
+            is_expected = may_send and not _was_given_up(region, bucket)
             if is_expected or region not in self._silent_regions:
                 missing.append(region)
         return missing
@@ -139,15 +149,18 @@ def _fetch_lags(region: str) -> _RegionLags:
     return _RegionLags(asked_at, seconds)
 
 
-def _linked_regions(bucket: Bucket) -> set[str]:
-    """Return the regions that a bucket is copied from or to; only they know their own rules."""
-    usage = storage.usage_of(bucket)
-    return {
-        bucket.region,
-        usage.source_region if usage else "",
-        *(mirror.region for mirror in mirror_terms.mirrors_with_bucket(bucket)),
-        *(rule.region for rule in selectors.bucket_rules(bucket.name) if rule.is_enabled),
-    }
+def _may_send(region: str, bucket: Bucket) -> bool:
+    """Return whether a mirror or a rule of a region leads into a bucket, as far as is known."""
+    if any(mirror.region == region for mirror in mirror_terms.mirrors_with_bucket(bucket)):
+        return True
+    sends = (receipts.current_statement(region) or Statement()).sends
+    if EVERY not in sends:
+        return bucket.name in sends
+    # Its rules are unknown, so it may send any bucket that is copied from it or to it.
+    usage, rules = storage.usage_of(bucket), selectors.bucket_rules(bucket.name)
+    return region in (bucket.region, usage.source_region if usage else "") or any(
+        rule.is_enabled and rule.region == region for rule in rules
+    )
 
 
 def _was_given_up(region: str, bucket: Bucket) -> bool:

@@ -28,7 +28,7 @@ from replication.regions.agreed import mirror_terms, receipts
 from replication.regions.agreed.bucket_reads import bucket_marks
 from replication.regions.copying import coverage, job_scheduler
 from replication.regions.core.drill_names import DRILL_PREFIX
-from replication.regions.core.receipt_values import Receipt, Statement, bounded, is_listed
+from replication.regions.core.receipt_values import EVERY, Receipt, Statement, bounded, is_listed
 from replication.regions.sending import region_routes
 from replication.regions.sync_status import region_watch
 from replication.regions.sync_status.core.region_contact import ContactState
@@ -191,6 +191,7 @@ def _ask(question: _Question, summary: StatementAnswer | None) -> Statement:
         _answered[name] = inputs, _ask_about_buckets(peer, question)
     return replace(
         _answered[name][1],
+        sends=bounded([bucket[:63] for bucket in answer.get("sends", [EVERY])]),
         identity=answer["identity"][:TEXT_CHARS_MAX],
         obstacle=answer["obstacle"][:TEXT_CHARS_MAX],
         unsent=bounded([bucket[:63] for bucket in answer["unsent"]]),

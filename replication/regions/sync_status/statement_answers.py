@@ -58,6 +58,7 @@ class StatementAnswer(TypedDict):
 
     Attributes:
         identity: The region's ID, which changes if the region is rebuilt.
+        sends: The asking region's buckets into which a rule that is on copies.
         version: A hash that changes whenever the answers about single buckets may have changed.
         obstacle: A sentence on why the asking region's copy is incomplete, or "".
         unsent: The buckets that have not been copied completely to the asking region.
@@ -66,6 +67,7 @@ class StatementAnswer(TypedDict):
     """
 
     identity: str
+    sends: NotRequired[list[str]]
     version: str
     obstacle: str
     unsent: list[str]
@@ -75,7 +77,8 @@ class StatementAnswer(TypedDict):
     unreadable: list[tuple[int, list[str]]]
 
 
-#: Answers the region's `identity`, the mirror's buckets that are `unsent` to the caller, those of
+#: Answers the caller's buckets that the region `sends` to,
+#: the region's `identity`, the mirror's buckets that are `unsent` to the caller, those of
 #: them that it is still `importing`, and which of up to 500 `buckets` are `unknown`, `deleted` or
 #: `unreadable` here. Those need no new question while `version` stays.
 STATEMENT = Endpoint(
@@ -120,6 +123,7 @@ def _summary(region: str, lost: unreadable_bodies.ByBucket) -> StatementAnswer:
     identity, buckets, unsent, importing, obstacle = _own_state(region)
     return StatementAnswer(
         identity=identity,
+        sends=list(_target_buckets(region)),
         version=hashlib.sha256(
             repr((identity, buckets, lost and sorted(lost.values()))).encode()
         ).hexdigest()[:16],
@@ -130,6 +134,11 @@ def _summary(region: str, lost: unreadable_bodies.ByBucket) -> StatementAnswer:
         deleted=[],
         unreadable=[],
     )
+
+
+@cached_while_quiet
+def _target_buckets(region: str) -> tuple[str, ...]:
+    return bounded({rule.target_bucket for rule in rule_index.rules_to_region(region).ranked})
 
 
 def _read_buckets_by_state() -> object:

@@ -11,6 +11,7 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     VERSIONING,
     findings,
     mirror,
+    repair,
     work,
 )
 from tests.simulation.regions.sites import key_of
@@ -170,3 +171,58 @@ def test_region_that_was_given_up_is_not_waited_for(network, regions):
     take_over(network, us, eu)
     expire(us), expire(eu)
     assert (us.get("app/k"), eu.get("app/k")) == ("draft", 404)
+
+
+def copy_by_rule(source, destination, bucket="app", **options):
+    rule = {"name": bucket, "bucket": bucket, "region": destination.region, **options}
+    source.api("POST", "rules/", rule)
+    work(source, destination)
+
+
+def bucket_that_expires(region):
+    region.put("app")
+    text = f"<Rule><Status>Enabled</Status>{DRAFTS}</Rule>"
+    region.put("app", f"<LifecycleConfiguration>{text}</LifecycleConfiguration>", {"lifecycle": ""})
+    region.s3(ALICE, "PUT", "/app/k", body="draft", headers={"x-amz-tagging": "draft=yes"})
+
+
+@pytest.mark.parametrize(
+    ("rule_back", "has_answered", "left"),
+    [
+        (None, True, 404),
+        ({"is_enabled": False}, True, 404),
+        ({"bucket": "other"}, True, 404),
+        ({}, True, "draft"),
+        ({"is_paused": True}, True, "draft"),
+        (None, False, "draft"),
+    ],
+    ids=["no rule", "off", "other bucket", "rule", "paused", "unknown"],
+)
+def test_silent_region_is_waited_for_only_if_it_may_send_the_bucket(
+    network, regions, rule_back, has_answered, left
+):
+    us, eu = regions
+    bucket_that_expires(us)
+    copy_by_rule(us, eu, delete_markers=False, version_deletes=False)
+    eu.put("other")
+    if rule_back is not None:
+        copy_by_rule(eu, us, **rule_back)
+    if has_answered:
+        repair(us, eu)
+    network.is_cut = True
+    expire(us)
+    assert (us.get("app/k"), eu.get("app/k")) == (left, "draft")
+
+
+def test_region_that_has_deleted_its_rule_is_no_longer_waited_for(network, regions):
+    us, eu = regions
+    bucket_that_expires(us)
+    copy_by_rule(us, eu)
+    text = f"<Rule><Status>Enabled</Status>{DRAFTS}</Rule>"
+    eu.put("app", f"<LifecycleConfiguration>{text}</LifecycleConfiguration>", {"lifecycle": ""})
+    repair(us, eu)
+    assert us.rest("DELETE", "rules/app/").status_code == 204
+    repair(us, eu)
+    network.is_cut = True
+    expire(eu)
+    assert eu.get("app/k") == 404
