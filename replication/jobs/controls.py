@@ -21,7 +21,7 @@ from replication.models import (
     JobState,
     ReplicationRegion,
 )
-from replication.models.jobs import OBJECT_KINDS, RUNNABLE_STATES
+from replication.models.jobs import OBJECT_KINDS, RUNNABLE_STATES, STOPPED
 from rs3gw.common import clock
 from rs3gw.storage.selectors import find_bucket
 
@@ -118,6 +118,21 @@ def resume(job: Job, *, author: str) -> None:
 def cancel(job: Job, *, author: str) -> None:
     """Cancel an open job. Finished work is not undone."""
     _set_desired_state(job, DesiredState.CANCEL, author, OPEN_STATES)
+
+
+def stop_jobs_of_rule(rule: str, *, is_deleted: bool, author: str = "") -> None:
+    """Cancel the open jobs of a rule that was deleted or switched off, and note why.
+
+    A rule that is off goes on removing the copies that its editor chose to remove. After its
+    deletion, that job would take all of its copies for unmatched ones.
+    """
+    ended = [CopyKind.BACKFILL, CopyKind.LEAVE] if is_deleted else [CopyKind.BACKFILL]
+    why = "the rule was deleted" if is_deleted else "the rule was switched off"
+    for job in CopyJob.objects.filter(rule=rule, kind__in=ended, state__in=OPEN_STATES):
+        if order := ORDERS.read(job.name):
+            options = {**job.options, STOPPED: why}
+            stopped: JobValue = {**order, "wish": str(DesiredState.CANCEL), "options": options}
+            publish_job(job.name, stopped, author)
 
 
 def change_options(job: CopyJob, author: str, **options: object) -> None:

@@ -326,6 +326,8 @@ OBJECT_KINDS = (CopyKind.EMPTY, CopyKind.RESTORE, CopyKind.MOVE, CopyKind.DELETE
 _COMPARING_KINDS = (CopyKind.BACKFILL, CopyKind.RESYNC, CopyKind.VERIFY)
 # Phases of a comparison that has gone through only a part of some bucket.
 FIRST_PASS, LATER_PASS = "first", "later"
+# The option of a job that has ended with its rule. Its value says what happened to the rule.
+STOPPED = "stopped"
 _RESTORE_NOTES = {
     "unchanged": "Already there: {:,}.",
     "changed": "Changed since, and not replaced: {:,}.",
@@ -443,7 +445,14 @@ class CopyJob(DifferingKeys, Job):
         return " ".join(filter(None, [self._problem(), *notes]))
 
     @property
+    def is_stopped(self) -> bool:
+        """Whether it was cancelled because its rule was deleted or switched off."""
+        return self.state == JobState.CANCELLED and STOPPED in self.options
+
+    @property
     def status_label(self) -> str:
+        if self.is_stopped:
+            return "Stopped"
         return "Partly done" if self._is_partly_done() else super().status_label
 
     @property
@@ -457,7 +466,23 @@ class CopyJob(DifferingKeys, Job):
         is_part = self.kind == CopyKind.VERIFY and self.phase and self.state == JobState.DONE
         return bool(is_part) and self.done_objects < self.total_objects
 
+    def _how_far_it_got(self) -> str:
+        if self.kind == CopyKind.LEAVE:
+            return f"Copies that the job had removed: {self.repaired:,}. The others stay."
+        if not self.total_objects:
+            return f"The job had not begun, so {self.region} may lack the existing objects."
+        return (
+            f"The job had got through {self._versions_done():,} of {self.total_objects:,} "
+            f"versions. {self.region} may lack the others."
+        )
+
+    def _versions_done(self) -> int:
+        # A page counts as done only when all of it has been sent.
+        return min(self.total_objects, max(self.done_objects, self.sent_objects))
+
     def _problem(self) -> str:
+        if self.is_stopped:
+            return f"Stopped because {self.options[STOPPED]}. {self._how_far_it_got()}"
         if self.outcome == JobOutcome.NOTHING_DONE:
             return self._why_nothing_done()
         if self.outcome == JobOutcome.INCOMPLETE and not self.last_error:
@@ -469,6 +494,8 @@ class CopyJob(DifferingKeys, Job):
         """An import that has left objects behind stays below 100."""
         if self._has_stopped_at_budget():
             return percent_done(self.done_objects, self.total_objects, is_over=False)
+        if self.is_stopped:
+            return percent_done(self._versions_done(), self.total_objects, is_over=False)
         is_incomplete = self.kind == CopyKind.IMPORT and self.left > 0
         return min(super().percent, 99) if is_incomplete else super().percent
 

@@ -26,6 +26,8 @@ WINDOW_SECONDS = 10
 # The keys in `live_columns`: the prefix of each process's counts, and the key of the peaks.
 _PREFIX = "sent-bytes/"
 _PEAKS = "bandwidth-peaks"
+# The key of the names that were forgotten within the window, each with the second of that.
+_FORGOTTEN = "forgotten-rates"
 # A process publishes its counts under this token and its process ID. Neither is unique by itself:
 # two containers may have the same process ID, and forked processes have the same token.
 _TOKEN = secrets.token_hex(4)
@@ -55,12 +57,25 @@ def count(names: Iterable[str], size_bytes: int) -> None:
 def rates() -> dict[str, float]:
     """Return the bytes per second that all processes of this node have sent lately, by name."""
     sums: dict[str, float] = defaultdict(float)
+    forgotten = live_columns.find_value(_FORGOTTEN) or {}
     for counts_of_process in live_columns.find_values(_PREFIX):
         for second, sizes in counts_of_process:
             if weight := _weight(second):
                 for name, size_bytes in sizes.items():
-                    sums[name] += size_bytes * weight
+                    if name not in forgotten or second > forgotten[name]:
+                        sums[name] += size_bytes * weight
     return {name: size_bytes / WINDOW_SECONDS for name, size_bytes in sums.items()}
+
+
+def forget(name: str) -> None:
+    """Drop this node's rate and peak of a name, whose rule has been deleted."""
+    with _lock:
+        known = live_columns.find_value(_FORGOTTEN, asks_others=False) or {}
+        recent = {other: second for other, second in known.items() if _weight(second)}
+        live_columns.keep_value(_FORGOTTEN, recent | {name: int(clock.monotonic())})
+        known_peaks = live_columns.find_value(_PEAKS, asks_others=False) or {}
+        if name in known_peaks:
+            live_columns.keep_value(_PEAKS, {k: v for k, v in known_peaks.items() if k != name})
 
 
 def _weight(second: int) -> float:
@@ -95,9 +110,15 @@ def raise_own_peaks(names: Iterable[str]) -> None:
     process never sends faster than the whole region, so its rate cannot make a peak too high.
     """
     with _lock:
-        window = [(_weight(second), sizes) for second, sizes in _by_second.items()]
+        window = list(_by_second.items())
+    forgotten = live_columns.find_value(_FORGOTTEN, asks_others=False) or {}
     own_rates = {
-        name: sum(weight * sizes.get(name, 0) for weight, sizes in window) / WINDOW_SECONDS
+        name: sum(
+            _weight(second) * sizes.get(name, 0)
+            for second, sizes in window
+            if name not in forgotten or second > forgotten[name]
+        )
+        / WINDOW_SECONDS
         for name in names
     }
     raise_peaks(own_rates)

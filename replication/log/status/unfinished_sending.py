@@ -72,6 +72,16 @@ def count_for_rule(name: str, size_bytes: int) -> None:
         live_columns.keep_value(_RUNS, {**runs, name: (began_at, now, run_bytes + size_bytes)})
 
 
+def forget_rule(name: str) -> None:
+    """Drop the run of a deleted rule."""
+    with _lock:
+        runs = live_columns.find_value(_RUNS, asks_others=False) or {}
+        if name in runs:
+            live_columns.keep_value(
+                _RUNS, {rule: run for rule, run in runs.items() if rule != name}
+            )
+
+
 def _has_ended(run: Sequence[float], now: float) -> bool:
     """Return whether a run's last byte was sent more than `RUN_GAP_SECONDS` ago."""
     _, last_byte_at, _ = run

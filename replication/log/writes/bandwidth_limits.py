@@ -135,6 +135,12 @@ def delete_limit(*, limit: BandwidthLimit, author: str = "") -> None:
     write_register(LIMITS, f"{limit.scope}/{limit.name}", None, author=author)
 
 
+def end_lift_of_rule(name: str, *, author: str = "") -> None:
+    """Forget that a deleted rule's limit was lifted, so that no later rule inherits that."""
+    for limit in BandwidthLimit.objects.filter(scope=LimitScope.RULE, name=name):
+        delete_limit(limit=limit, author=author)
+
+
 def lift_limit(*, scope: str, name: str = "", seconds: float, author: str = "") -> BandwidthLimit:
     """Lift a limit on every node for some time; it comes back by itself.
 

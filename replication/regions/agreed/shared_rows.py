@@ -6,8 +6,9 @@ The result depends only on the registers, not on the order in which they arrived
 from collections.abc import Collection, Sequence
 
 from django.conf import settings
-from django.db.models import Q
+from django.db.models import Q, QuerySet
 
+from replication.log.status import recent_rates, unfinished_sending
 from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
 from replication.regions.agreed import definitions, pairing_keys, region_rows
 from replication.regions.core import shares
@@ -89,7 +90,7 @@ def _recompute_region_rows(changed: Collection[str]) -> None:
 def _recompute_rule_rows(changed: Collection[str]) -> None:
     for name in changed:
         if definitions.RULES.read(name) is None:
-            BucketReplicationConfig.objects.filter(name=name, home="").delete()
+            _drop_rules(BucketReplicationConfig.objects.filter(name=name, home=""))
     in_effect = _offers_in_effect(_rule_decisions())
     shared = BucketReplicationConfig.objects.filter(home__gt="").order_by()
     homes = dict(shared.values_list("name", "home"))
@@ -98,7 +99,15 @@ def _recompute_rule_rows(changed: Collection[str]) -> None:
             value = definitions.RULES.decode(offer.value)
             region_rows.write_rule(name, value, home=offer.home, since_ms=offer.since_ms)
     ended = [name for name in homes if name not in in_effect]
-    BucketReplicationConfig.objects.filter(name__in=ended).delete()
+    _drop_rules(BucketReplicationConfig.objects.filter(name__in=ended))
+
+
+def _drop_rules(rows: QuerySet[BucketReplicationConfig]) -> None:
+    """Delete the rows of rules, and the figures that this node keeps under their names."""
+    for name in rows.values_list("name", flat=True):
+        recent_rates.forget(f"rule/{name}")
+        unfinished_sending.forget_rule(name)
+    rows.delete()
 
 
 def _offers_in_effect(decided: Collection[OfferDecision]) -> dict[str, Offer]:

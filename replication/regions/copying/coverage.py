@@ -217,7 +217,7 @@ def _rule_coverage(rule: Rule, jobs: Sequence[CopyJob]) -> Coverage:
     if any(_removes_former_copies(job, rule) for job in jobs):
         return Coverage.NOT_COPIED
     first = next((j for j in jobs if j.kind == CopyKind.BACKFILL and j.rule == rule.name), None)
-    if first is None or RECOUNT in first.options:
+    if first is None or first.is_stopped or RECOUNT in first.options:
         return Coverage.COMPLETE
     later = [
         job

@@ -12,7 +12,7 @@ from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle
 from cluster.transport import PeerError
 from replication.core.job_state import JobSpec, assigned_node
-from replication.jobs.controls import start
+from replication.jobs.controls import start, stop_jobs_of_rule
 from replication.jobs.turns import TURN_SECONDS_MAX, Turn, run_jobs
 from replication.log.core.circuit_breaker import Outcome, Permission
 from replication.log.errors import ControlError
@@ -238,6 +238,8 @@ def with_region_connection(
     """Wrap a job's function: it runs with a connection to its region, when the link is usable."""
 
     def connected(turn: Turn[CopyJob]) -> None:
+        if _has_stopped_with_its_rule(turn.job):
+            return
         name = turn.job.region
         route = region_routes.region_route(name, copy_removal.former_rules(turn.job))
         link = link_breakers.region_key(name)
@@ -261,6 +263,20 @@ def with_region_connection(
             raise
 
     return connected
+
+
+def _has_stopped_with_its_rule(job: CopyJob) -> bool:
+    """Stop a job whose rule was deleted or switched off elsewhere, such as in another region."""
+    if job.kind not in (CopyKind.BACKFILL, CopyKind.LEAVE):
+        return False
+    if job.rule in rule_index.rules_to_region(job.region).by_name:
+        return False
+    rules = BucketReplicationConfig.objects.filter(name=job.rule)
+    is_enabled = rules.values_list("is_enabled", flat=True).first()
+    if is_enabled is None or (job.kind == CopyKind.BACKFILL and not is_enabled):
+        stop_jobs_of_rule(job.rule, is_deleted=is_enabled is None)
+        return True
+    return False
 
 
 def require_rule(order: JobSpec) -> None:

@@ -18,6 +18,7 @@ from replication.models import (
     JobState,
     ReplicationRegion,
 )
+from replication.models.jobs import STOPPED
 from replication.regions.agreed import receipts
 from replication.regions.agreed.bucket_reads import bucket_marks
 from replication.regions.copying import coverage, mirror_digests, receipt_tally
@@ -60,7 +61,9 @@ def due_by_region() -> dict[str, list[RuleReceipt]]:
     jobs = CopyJob.objects.filter(kind__in=[CopyKind.BACKFILL, CopyKind.RESYNC, CopyKind.LEAVE])
     busy = set(jobs.filter(state__in=OPEN_STATES).values_list("region", "bucket"))
     cancelled = jobs.filter(kind=CopyKind.BACKFILL, state=JobState.CANCELLED)
-    cancelled_at = dict(cancelled.values_list("rule", "started_at"))
+    cancelled_at = dict(
+        cancelled.exclude(options__has_key=STOPPED).values_list("rule", "started_at")
+    )
     regions = ReplicationRegion.objects.filter(is_enabled=True).values_list("name", flat=True)
     since = {name: clock.from_ms(receipts.receiver_since_ms(name)) for name in regions}
     due: dict[str, list[RuleReceipt]] = {}

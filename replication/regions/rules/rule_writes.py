@@ -14,6 +14,7 @@ from replication.jobs import controls
 from replication.log import bucket_owners
 from replication.log.core.owner_periods import BucketStatus
 from replication.log.errors import ControlError, ObjectsLeave
+from replication.log.writes import bandwidth_limits
 from replication.log.writes.register_writes import (
     change_register,
     write_register,
@@ -188,6 +189,10 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
     change_register(kind, register, None if mark else previous, value, author=author)
     if removal is not None:
         controls.start(removal, "the rule selects fewer objects", author=author, restart=True)
+    if former is None:
+        bandwidth_limits.end_lift_of_rule(name, author=author)
+    elif not wanted.is_enabled:
+        controls.stop_jobs_of_rule(name, is_deleted=False, author=author)
     if is_in_effect:
         start_backfill(former, wanted, author)
         if region.kind == RegionKind.RS3GW and may_widen_selection(former, wanted):
@@ -367,3 +372,5 @@ def delete_rule(*, rule: BucketReplicationConfig, author: str = "") -> None:
     if rule.is_mirror:
         mirror_guard.check_delete(rule.to_rule())
     write_register(*definitions.rule_register(rule.name, rule.home), None, author=author)
+    controls.stop_jobs_of_rule(rule.name, is_deleted=True, author=author)
+    bandwidth_limits.end_lift_of_rule(rule.name, author=author)

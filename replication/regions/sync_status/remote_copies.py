@@ -27,6 +27,7 @@ from replication.models import (
     RefusedBucket,
     ReplicationRegion,
 )
+from replication.models.jobs import STOPPED
 from replication.regions.agreed import mirror_terms, receipts, standby_rules
 from replication.regions.agreed.bucket_reads import bucket_marks
 from replication.regions.copying.coverage import (
@@ -50,9 +51,9 @@ _refused_buckets = prepared(
     RefusedBucket.objects.values_list("region", "bucket", "destination_bucket")
 )
 _unfinished_first_copies = prepared(
-    CopyJob.objects.filter(
-        kind=CopyKind.BACKFILL, state__in=[*OPEN_STATES, JobState.CANCELLED]
-    ).values_list("rule", "state")
+    CopyJob.objects.filter(kind=CopyKind.BACKFILL, state__in=[*OPEN_STATES, JobState.CANCELLED])
+    .exclude(options__has_key=STOPPED)
+    .values_list("rule", "state")
 )
 
 
