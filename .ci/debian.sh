@@ -81,7 +81,7 @@ rm -rf "$CONDA_PKGS_DIRS"
 
 offer_packages "$server"
 offer_packages "$python"
-# The test of an upgrade first installs the release before this one, with Debian's Python.
+# The test of an upgrade first installs 0.5.0, the last release for Debian's Python.
 former=$(.venv/bin/python -c 'from tests.helpers.nodes.released_code import FORMAT_7; print(FORMAT_7)')
 git show "$former:requirements.txt" | offer_wheels "$server" 3.11
 echo "Made the machines' file systems in $SECONDS s."

@@ -69,10 +69,7 @@ def by_init_node(life, node):
 
 @way("migrate")
 def by_djangos_commands(life, node):
-    # The last release needs a key and a data directory for `migrate`.
-    give_variables(life, node, has_key=node.has_last_release)
-    if node.has_last_release:
-        (node.system.path / "data").mkdir()
+    give_variables(life, node)
     assert node.command("migrate"), f"start: {node.output}"
     words = "createsuperuser", "--noinput", "--username=admin", "--email="
     assert node.command(*words, DJANGO_SUPERUSER_PASSWORD=PASSWORD), f"start: {node.output}"
@@ -93,9 +90,6 @@ def _password_after_first_start(node):
         assert node.start(**FIRST_LOGIN), f"start: {node.output}"
         return PASSWORD
     assert node.start(), f"start: {node.output}"
-    if node.has_last_release:
-        # Its simulated start prints no password.
-        node.command("reset-login", "admin")
     printed = re.search(r"(?:user admin|with the) password\s+(\S+)", node.output)
     assert printed, f"shut out: {node} prints no password: {node.output}"
     return printed[1]
@@ -159,8 +153,7 @@ def joins_by_secret(life, site):
 
 
 def give_variables_of_a_member(life, node):
-    # In the last release, a member that generates its key also generates a login of its own.
-    give_variables(life, node, has_key=node.has_last_release)
+    give_variables(life, node)
     node.variables |= _cluster_variables(life, node) | {"RS3GW_CLUSTER_NODE_ID": node.node_id}
     name_seeds(node, [one for one in node.site.nodes if one.serves])
 

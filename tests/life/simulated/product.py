@@ -14,7 +14,6 @@ import tempfile
 from contextlib import closing
 from functools import partial
 from importlib import import_module
-from importlib.util import find_spec
 
 import botocore.compat
 import django
@@ -84,18 +83,12 @@ def _import_everything():
 
 def _ask_drives_in_turn():
     """Do without child processes, which the simulated kernel would not know. No drive hangs."""
-    if _is_last_release():
-        return
     from rs3gw.common.environment import silent_drives
 
     def ask_each(drives, ask, *_):
         return list(map(ask, drives))
 
     silent_drives.ask_each = silent_drives.start_each = ask_each
-
-
-def _is_last_release():
-    return find_spec("rs3gw.start") is None
 
 
 def _slow_down_schedule():
@@ -155,14 +148,6 @@ def _start(command, options):
     return partial(serving_steps.begin, way, command.say)
 
 
-def _start_last_release():
-    from rs3gw.server import first_start
-
-    first_start.prepare()
-    first_start.check(has_tables=True)
-    return first_start.join_cluster
-
-
 def _serve(command, **options):
     from rs3gw.celery import NodeApp, app
     from rs3gw.common import data_location, stopping
@@ -180,7 +165,7 @@ def _serve(command, **options):
         rehearsal_guards.install()
     gc.set_threshold(50_000)
     gc.enable()
-    begin_serving = _start_last_release() if _is_last_release() else _start(command, options)
+    begin_serving = _start(command, options)
     server = web_process.open_ports(None)
     data_location.take_in_use_lock()
     NodeApp.fallback = Worker(settings.RS3GW_WORKER_THREADS, settings.RS3GW_CARRY_THREADS)

@@ -1,4 +1,4 @@
-"""A backup of 0.3.0, 0.4.0 or 0.5.0 restores, and the next backup uses its packs."""
+"""A backup of 0.3.0 or a later release restores, and the next backup uses its packs."""
 
 import json
 import os
@@ -8,7 +8,7 @@ import pytest
 
 from tests.helpers.nodes.cluster import MANAGE
 from tests.helpers.nodes.old_node import BUCKET, OldNode
-from tests.helpers.nodes.released_code import FORMAT_5, FORMAT_6, FORMAT_7, code_of
+from tests.helpers.nodes.released_code import FORMAT_5, FORMAT_6, FORMAT_7, FORMAT_8, code_of
 
 pytestmark = pytest.mark.timeout(900)
 # Its source never answers, so the import copies nothing.
@@ -22,7 +22,9 @@ import_jobs.start(bucket="{BUCKET}", region="old", options=Options(source="{BUCK
 """
 
 
-@pytest.mark.parametrize("commit", [FORMAT_5, FORMAT_6, FORMAT_7], ids=["0.3.0", "0.4.0", "0.5.0"])
+@pytest.mark.parametrize(
+    "commit", [FORMAT_5, FORMAT_6, FORMAT_7, FORMAT_8], ids=["0.3.0", "0.4.0", "0.5.0", "0.6.0"]
+)
 def test_old_backup_restores_and_its_packs_are_used_again(tmp_path, commit):
     node, old = OldNode(tmp_path), code_of(commit, tmp_path / "code")
     folder, key = tmp_path / "backups", ("--key-file", tmp_path / "key")

@@ -178,7 +178,7 @@ class TestTwoSites:
 
 @pytest.fixture(scope="class")
 def former(network):
-    """A node of the release before this one, with Debian's Python and no disks; and its key."""
+    """A node of 0.5.0, the last release for Debian's Python, without disks; and its key."""
     words = ["git", "archive", "--prefix=old/", "-o", network.share / "old.tar", FORMAT_7]
     subprocess.run([*words, ":!tests", ":!docs/screenshots"], cwd=ROOT, check=True)
     with network.machine("one", "10.0.0.9") as machine:

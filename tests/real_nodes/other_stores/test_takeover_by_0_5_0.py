@@ -5,11 +5,12 @@ import re
 import shutil
 from functools import partial
 
+import pytest
 from botocore.exceptions import ClientError
 
 from tests.helpers.minio_volumes import LATER, MIB, content, everything
 from tests.helpers.nodes.cluster import MANAGE
-from tests.helpers.nodes.released_code import FORMAT_7, code_of
+from tests.helpers.nodes.released_code import FORMAT_7, FORMAT_8, code_of
 from tests.helpers.servers import wait_until
 from tests.real_nodes.other_stores.takeover_nodes import DONE, Node, minio_on_drives
 
@@ -63,7 +64,8 @@ def wait_for_objects(node, wanted):
     wait_until(has_them, seconds=180, what=f"{node.url} has the objects")
 
 
-def test_upgrade_repairs_the_main_site_and_then_its_standby(tmp_path):
+@pytest.mark.parametrize("has_run_0_6_0", [False, True], ids=["in one step", "by way of 0.6.0"])
+def test_upgrade_repairs_the_main_site_and_then_its_standby(tmp_path, has_run_0_6_0):
     old_code = code_of(FORMAT_7, tmp_path / "0.5.0")
     (tmp_path / "east").mkdir(), (tmp_path / "west").mkdir()
     with (
@@ -93,11 +95,14 @@ def test_upgrade_repairs_the_main_site_and_then_its_standby(tmp_path):
         seen["plain"]["Versions"] = [v for v in seen["plain"]["Versions"] if v["Key"] != "deleted"]
 
         east.process.stop()
+        if has_run_0_6_0:
+            # The standby refuses the locked version's repair, which is then still to be sent.
+            east.manage = code_of(FORMAT_8, tmp_path / "0.6.0")
+            east.start("serve", password=password)
+            east.wait_for("The check stays open until eu-west-1"), east.process.stop()
         east.manage = MANAGE
         east.start("serve", password=password)
         wait_for_objects(east, seen)
-        east.wait_for("The check stays open until eu-west-1")
-        assert "being checked" in east.run("takeover", "remove-files", "--yes").stderr
         west.process.stop()
         west.manage = MANAGE
         west.start("serve", password=west_password)

@@ -11,7 +11,7 @@ import pytest
 from tests.helpers.nodes.cluster import MANAGE, wait_until
 from tests.helpers.nodes.machines import SERVE, Machine
 from tests.helpers.nodes.objects import different_keys, put_many
-from tests.helpers.nodes.released_code import FORMAT_6, FORMAT_7, code_of
+from tests.helpers.nodes.released_code import FORMAT_6, FORMAT_8, code_of
 from tests.real_nodes.backups.object_kinds import all_versions, fill
 
 pytestmark = pytest.mark.timeout(900)
@@ -95,7 +95,7 @@ def test_lone_node_is_upgraded_or_recovered_from_two_of_its_disks(old_machine, d
 
 
 # A running node works only beside the last release.
-@pytest.mark.parametrize("old_machine", [FORMAT_7], indirect=True, ids=["last"])
+@pytest.mark.parametrize("old_machine", [FORMAT_8], indirect=True, ids=["last"])
 def test_both_releases_code_and_read_bodies_together(old_machine, disks, cleanup):
     first, bodies = old_machine, {}
     first.start_region(f"--disks {disks.new(1)} --write-mode quorum")

@@ -32,7 +32,7 @@ from tests.helpers.nodes.objects import (
     read,
     wait_for_bodies,
 )
-from tests.helpers.nodes.released_code import FORMAT_7, code_of
+from tests.helpers.nodes.released_code import FORMAT_8, code_of
 from tests.helpers.nodes.writers import Writers
 
 EAST, WEST = "us-east-1", "eu-west-1"
@@ -43,7 +43,7 @@ SETTINGS = WITH_BALANCER | {"RS3GW_RECOVERY_INTERVAL": "0.2s"}
 def test_two_sites_keep_their_objects_through_an_upgrade_and_the_loss_of_each(tmp_path):
     backups = tmp_path / "backups"
     with ExitStack() as cleanup:
-        sites = start_sites(code_of(FORMAT_7, tmp_path / "code"), cleanup)
+        sites = start_sites(code_of(FORMAT_8, tmp_path / "code"), cleanup)
         backup_key = schedule_backups(sites, backups)
         upgrade_node_by_node_under_load(sites)
         backed_up = back_up(sites)

@@ -1,7 +1,6 @@
 """A region with fewer copies than nodes is upgraded, and nothing moves.
 
-From 0.5.0 that happens node by node under load, and from 0.3.0 and 0.4.0 while all nodes are
-stopped.
+From 0.6.0 that happens node by node under load, and from older ones while all nodes are stopped.
 """
 
 import hashlib
@@ -12,7 +11,7 @@ import pytest
 
 from tests.helpers.nodes.cluster import MANAGE, LightCluster, wait_until
 from tests.helpers.nodes.objects import body_of, put_many, wait_for_bodies
-from tests.helpers.nodes.released_code import FORMAT_5, FORMAT_6, FORMAT_7, code_of
+from tests.helpers.nodes.released_code import FORMAT_5, FORMAT_6, FORMAT_7, FORMAT_8, code_of
 from tests.helpers.nodes.writers import Writers
 
 BUCKET, BODY_BYTES = "photos", 40_000
@@ -57,9 +56,10 @@ def upgrade_at_once(region):
     [
         (FORMAT_5, {2, 3}, upgrade_at_once),
         (FORMAT_6, {2}, upgrade_at_once),
-        (FORMAT_7, {2}, upgrade_node_by_node),
+        (FORMAT_7, {2}, upgrade_at_once),
+        (FORMAT_8, {2}, upgrade_node_by_node),
     ],
-    ids=["0.3.0", "0.4.0", "0.5.0"],
+    ids=["0.3.0", "0.4.0", "0.5.0", "0.6.0"],
 )
 def test_upgrade_moves_nothing_and_drops_only_spare_copies(
     clusters, tmp_path, commit, old_copies, upgrade

@@ -18,6 +18,7 @@ from tests.helpers.nodes.released_code import (
     FORMAT_5,
     FORMAT_6,
     FORMAT_7,
+    FORMAT_8,
     RELEASED,
     code_of,
 )
@@ -25,7 +26,7 @@ from tests.helpers.nodes.shop import BUCKET, StoredData
 from tests.helpers.server_process import without_settings
 
 US, EU = "us-east-1", "eu-west-1"
-INSTALL_FIRST = "Install 0.5.0"
+INSTALL_FIRST = "Install 0.6.0"
 
 
 @pytest.fixture
@@ -58,9 +59,9 @@ def write(region, node, stored, prefix):
         region.s3(node).put_object(Bucket=BUCKET, Key=key, Body=stored.bodies[key])
 
 
-# The next test opens the data of FORMAT_4, FORMAT_5 and FORMAT_6.
+# The next test opens the data of FORMAT_5, FORMAT_6 and FORMAT_7.
 @pytest.mark.parametrize(
-    "commit", [RELEASED, FORMAT_2, FORMAT_3, FORMAT_7], ids=lambda one: one[:8]
+    "commit", [RELEASED, FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_8], ids=lambda one: one[:8]
 )
 def test_stopped_region_is_upgraded_with_its_unsent_changes(start, tmp_path, commit):
     region = start(commit, 2)
@@ -78,12 +79,29 @@ def test_stopped_region_is_upgraded_with_its_unsent_changes(start, tmp_path, com
     region.command("up", "--detach")
 
     assert status == 0
-    if commit != FORMAT_7:
+    if commit != FORMAT_8:
         assert checks[f"Release of {others[0]['node_id']}"]["verdict"] == "warning"
     stored.check({"unsent/2000"})
 
 
-@pytest.mark.parametrize("commit", [FORMAT_4, FORMAT_5, FORMAT_6], ids=lambda one: one[:8])
+def test_node_works_beside_a_member_and_a_region_of_the_last_release(start, tmp_path):
+    region = start(FORMAT_8, 2)
+    new, old, _ = region.nodes
+    stored = StoredData(region, new, tmp_path)
+
+    region.manage_file = MANAGE
+    region.restart(new["node_id"])
+    write(region, new, stored, "new")
+    write(region, old, stored, "old")
+
+    for node in region.nodes:
+        wait_for_bodies(region.s3(node), BUCKET, stored.bodies, 60, node["node_id"])
+    for node in (new, old):
+        answers = region.api(node, "GET", "/api/cluster/sync?node=all")["nodes"]
+        assert [one["answer"]["older_nodes"] for one in answers] == [[], []]
+
+
+@pytest.mark.parametrize("commit", [FORMAT_5, FORMAT_6, FORMAT_7], ids=lambda one: one[:8])
 def test_changes_wait_for_neighbours_that_are_too_old(start, tmp_path, commit):
     region = start(commit, 2)
     new, old, far = region.nodes
@@ -105,6 +123,7 @@ def test_changes_wait_for_neighbours_that_are_too_old(start, tmp_path, commit):
 
     wait_until(lambda: told() >= {"release_too_old", "region_lost"}, 90, "both are named")
     assert INSTALL_FIRST in Path(new["data_dir"], "web.log").read_text()
+    assert INSTALL_FIRST in json.dumps(region.api(new, "GET", "/api/tasks?node=all"))
     write(region, new, stored, "new")
     write(region, old, stored, "old")
 
