@@ -522,20 +522,9 @@ class PeerClient:
             )
         if level := announced_levels.level_of_answer(response.headers):
             self._require_level(call, level)
-        elif call.path not in announced_levels.MEMBERSHIP_PATHS:
-            self._check_answer_without_level(call, response)
         if self._instances and not self._instances.accepts(response.status, response.headers):
             raise OtherInstance.at(self.address, diagnoses.OTHER_INSTANCE)
         return self.raise_if_refused(response)
-
-    def _check_answer_without_level(self, call: _Call, response: PeerResponse) -> None:
-        """Raise if a release before 0.3.0 has sent it, and not a proxy or another server."""
-        if call.path == PING_PATH:
-            if response.status == HTTPStatus.OK and response.body.startswith(b'{"node_id"'):
-                raise PeerTooOld.at(self.name, diagnoses.too_old())
-        elif response.status <= HTTPStatus.BAD_REQUEST or response.status == HTTPStatus.NOT_FOUND:
-            with contextlib.suppress(PeerRefused):
-                self.request("GET", PING_PATH, timeout_seconds=call.timeout_seconds)
 
     def _refused(self, status: int, body: bytes, after: str = "") -> PeerRefused:
         self._switch_to_tls(status, body)

@@ -27,7 +27,7 @@ class NodeSerializer(serializers.Serializer[Any]):
     version = serializers.CharField()
     commit = serializers.CharField(help_text="Source revision of its build; empty if unknown.")
     level = serializers.IntegerField(help_text="The number of its release; 0.7.0 has 9.")
-    protocol = serializers.CharField(help_text="Use `level`. 1-1 below level 4, else 1-2.")
+    protocol = serializers.CharField(help_text="Use `level`. 1-1 for level 0, else 1-2.")
     metadata = serializers.DictField(child=serializers.CharField())
     region = serializers.CharField()
     liveness = serializers.ChoiceField(choices=[s.value for s in Liveness])

@@ -6,8 +6,6 @@ from rs3gw.common.releases import CURRENT, OLDEST_NEIGHBOUR, Level
 
 LABEL = "rs3gw.level"
 HEADER = "X-Rs3gw-Level"
-# Releases before 0.3.0 announce no level. They can be told apart by this label.
-_LABEL_FEATURES = "rs3gw.features"
 # Nodes of any release keep each other's membership up to date, so that an upgrade is noticed.
 MEMBERSHIP_PATHS = frozenset(
     f"/_cluster/{name}" for name in ("heartbeat", "gossip", "probe", "join", "leave")
@@ -23,27 +21,17 @@ def own_headers() -> dict[str, str]:
 
 
 def level_of_member(version: str, labels: Mapping[str, str]) -> int:
-    """Return a member's level, which may be above `CURRENT`."""
+    """Return a member's level, which may be above `CURRENT`; 0 for a release before 0.3.0."""
     if level := parse(labels.get(LABEL, "")):
         return level
-    features = labels.get(_LABEL_FEATURES, "").split()
-    if version == Level.V0_1_0.release:
-        return Level.V0_1_0
-    if not features:
-        # Nothing is known yet. If it is too old, its requests and answers show that.
-        return OLDEST_NEIGHBOUR
-    if "promises" in features:
-        return Level.V0_2_0_807D75D1
-    return Level.V0_2_0_1901A5E7 if "gate" in features else Level.V0_2_0_319FD02
+    # Those releases announce no level. Of any other member, nothing is known yet. If it is too
+    # old, its requests and answers show that.
+    return 0 if version.startswith(("0.1.", "0.2.")) else OLDEST_NEIGHBOUR
 
 
 def level_of_answer(headers: Mapping[str, str]) -> int:
     """Return the level in an answer's headers, named in lower case; 0 if it is before 0.3.0."""
     return parse(headers.get(HEADER.lower(), ""))
-
-
-def protocol_range(level: int) -> str:
-    return "1-2" if level >= Level.V0_2_0_807D75D1 else "1-1"
 
 
 def parse(text: str) -> int:

@@ -128,7 +128,7 @@ class NodeInfo:
     @property
     def protocol(self) -> str:
         """The released field of the REST API that `level` has replaced."""
-        return announced_levels.protocol_range(self.level)
+        return "1-2" if self.level else "1-1"
 
     @property
     def level(self) -> int:

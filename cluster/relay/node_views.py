@@ -85,16 +85,9 @@ class NodeOwnedView(APIView):
         # the relay is never sent on to all nodes again.
         if node_id == ALL_NODES and not sending.is_relayed(self._http_request):
             raise _Answered(self._answers_of_all(request))
-        if not self.is_answered_here(node_id):
+        if node_id != identity.load().node_id:
             raise _Answered(sending.forward(self._http_request, node_id))
         self.headers[NODE_HEADER] = node_id
-
-    def is_answered_here(self, node_id: str) -> bool:
-        """Return whether this node runs the view itself for a request that names `node_id`.
-
-        A subclass may override this to answer for other nodes too.
-        """
-        return node_id == identity.load().node_id
 
     def handle_exception(self, exc: Exception) -> Any:
         """Return the response of a relayed request, and handle real errors as usual."""

@@ -20,7 +20,7 @@ All three build envelopes, and pass them to `_exchange`, which gives one *reply*
 """
 
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from http import HTTPStatus
@@ -34,7 +34,7 @@ from django.utils.html import format_html
 
 from cluster import selectors
 from cluster.core.node import Liveness, NodeInfo
-from cluster.errors import PeerError, PeerRefused
+from cluster.errors import PeerError, PeerRefused, PeerTooOld
 from cluster.relay.envelopes import (
     RELAY,
     Notice,
@@ -48,7 +48,6 @@ from rs3gw.audit import command_recording
 from rs3gw.audit.middleware import READS, leave_entry_to_owner
 from rs3gw.common import database
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.releases import OLDEST_NEIGHBOUR, Level, fallback_for
 from rs3gw.common.web import node_urls
 from rs3gw.people import relayed_logins
 from rs3gw.people.relayed_logins import RelayedLogin
@@ -302,15 +301,10 @@ def _exchange(
     peers = [node for node in nodes if not node.is_self]
 
     # 1. Find the peers to skip. `skip_reasons` has an error message for each of them.
-    skip_reasons = _nodes_without_relay(peers)
     # Before a change, ping every peer: a frozen node would carry the change out when it wakes, long
     # after the person has given up. Before a read, ping only the peers that were recently silent.
-    to_ping = [
-        node
-        for node in peers
-        if node.node_id not in skip_reasons and (is_change or _was_recently_silent(node))
-    ]
-    skip_reasons |= _nodes_failing_ping(to_ping)
+    to_ping = [node for node in peers if is_change or _was_recently_silent(node)]
+    skip_reasons = _nodes_failing_ping(to_ping)
 
     # 2. Start the calls to the other peers. Meanwhile, answer this node's own envelope, if any.
     addressed = {node_id: _address_to(envelope, node_id) for node_id, envelope in envelopes.items()}
@@ -345,22 +339,6 @@ def _exchange(
     return replies
 
 
-# The decorator changes nothing. It marks code that is needed only while nodes may run 0.5.0.
-@fallback_for(Level.V0_5_0)
-def _nodes_without_relay(peers: Iterable[NodeInfo]) -> dict[str, str]:
-    """Return an error message for each peer whose release has no relay, by node ID."""
-    # A node's `level` stands for its release. A node that reports no version is assumed to run the
-    # oldest release that may share a region with this one.
-    return {
-        node.node_id: (
-            f"{node.node_id} runs {node.version or OLDEST_NEIGHBOUR.release}, and answers this "
-            "only at its own address until it is upgraded."
-        )
-        for node in peers
-        if node.level < Level.V0_6_0
-    }
-
-
 def _was_recently_silent(node: NodeInfo) -> bool:
     """Return whether a node is not known to be alive, or has recently failed a request."""
     return node.liveness != Liveness.ALIVE or recent_failures.is_failing(
@@ -378,6 +356,8 @@ def _nodes_failing_ping(nodes: Sequence[NodeInfo]) -> dict[str, str]:
 
 def _failed_call_message(node_id: str, error: PeerError) -> str:
     """Return the error message that tells a person why a call to a node has failed."""
+    if isinstance(error, PeerTooOld):
+        return error.message
     if isinstance(error, PeerRefused):
         return f"{node_id} refuses this node's request. {error.message}"
     return f"{node_id} does not answer."

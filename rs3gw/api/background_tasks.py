@@ -4,10 +4,8 @@ from drf_spectacular.utils import extend_schema
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from cluster import selectors
 from cluster.relay.node_views import NodeOwnedView
 from rs3gw.common.background_tasks.task_states import TaskState, TaskStatus
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.rest.api_access import Access
 from rs3gw.common.rest.api_operations import serializer_of
 from rs3gw.monitoring import task_list
@@ -35,13 +33,5 @@ class TaskListView(NodeOwnedView):
     )
     def get(self, request: Request) -> Response:
         """Return each background task with its interval, last run, duration and error."""
-        tasks = task_list.tasks_of_node(request.query_params.get("node", ""))
+        tasks = task_list.tasks_of_node()
         return Response(TaskSerializer(tasks, many=True).data)
-
-    @fallback_for(Level.V0_5_0)
-    def is_answered_here(self, node_id: str) -> bool:
-        """Return whether this node answers a request for a node, instead of relaying it.
-
-        That includes a member of 0.5.0, which takes no relayed requests but reports its tasks.
-        """
-        return super().is_answered_here(node_id) or node_id in selectors.nodes_below(Level.V0_6_0)

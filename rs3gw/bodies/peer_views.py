@@ -65,7 +65,6 @@ from rs3gw.bodies.placing import (
 from rs3gw.bodies.transfers import span_streams
 from rs3gw.bodies.transfers.stream_encoding import link_keys
 from rs3gw.common import database
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.units import parse_count
 from rs3gw.storage.disks import blobs, disk_priority, incoming_files, partial_bodies
 from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing, DiskUnavailable, StorageFull
@@ -169,42 +168,22 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
     return region_bodies.with_bodies_to_show(caller.region, size_by_hash, answer)
 
 
-#: Takes a body; refused when the bytes have another hash.
-#: Request: PUT blob/<sha256>
-#: By: members of 0.5.0
-#:
 #: Answers a body, whole or by `Range`; with `?size=`, only if it has that size.
 #: Request: GET blob/<sha256>
 #: By: members
 @signed(body="stream", scopes=MEMBERS_AND_REGIONS)
 def blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
-    """Store a body (PUT) or return its bytes (GET)."""
+    """Return the bytes of a body to a member."""
     if not _SHA256.match(sha256):
         return refusal(400, "MalformedRequest", "A body is named by 64 hexadecimal digits.")
-    is_member = _caller_of(request).is_member
-    if is_member and request.method == "GET":
+    if _caller_of(request).is_member and request.method == "GET":
         return _serve_blob(request, sha256)
-    if is_member and request.method == "PUT":
-        return _store_whole_body(request, sha256)
-    return refusal(403, "Forbidden", "Only members may read or store whole bodies.")
+    return refusal(403, "Forbidden", "A whole body can only be read, and only by members.")
 
 
 def _chunks_of(request: SignedRequest) -> Iterator[bytes]:
     """Return an iterator that reads a request's whole content in chunks."""
     return iter(partial(request.META["wsgi.input"].read, READ_BYTES), b"")
-
-
-@fallback_for(Level.V0_5_0)
-def _store_whole_body(request: SignedRequest, sha256: str) -> HttpResponse:
-    """Store the body of a PUT as a whole copy.
-
-    Only a member that runs release 0.5.0 sends such a PUT, and only until it has learnt which
-    release this node runs. `@fallback_for` marks code that exists only for nodes of 0.5.0.
-    """
-    chunks = _chunks_of(request)
-    size_bytes = parse_count(request.META.get("CONTENT_LENGTH", "")) or 0
-    store = partial(span_streams.store_whole, sha256, chunks, expected_bytes=size_bytes)
-    return _store_and_respond(lambda: {"size_bytes": store()})
 
 
 def _store_and_respond(store: Callable[[], object]) -> HttpResponse:

@@ -44,7 +44,6 @@ from rs3gw.command_line.operations import OPERATIONS, Operation
 from rs3gw.command_line.routing import OPTIONS
 from rs3gw.common import terminal
 from rs3gw.common.json_text import read_json
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.text_files import BOM
 
 # The commands that have `--check`, each with a function that returns whether a response is healthy.
@@ -160,10 +159,7 @@ def _choose_one_node_or_all(operation: Operation, fields: dict[str, Any]) -> boo
     """
     if not is_node_owned(operation.method, operation.path):
         return False
-    if operation.command == "tasks" and _is_node_option_without_forwarding():
-        # The request cannot be forwarded, so name the wanted node in the query instead.
-        fields["node"] = node_choice.given_node()
-    elif operation.method == "GET":
+    if operation.method == "GET":
         # Both calls return True for all nodes, or else choose one node. The first has the rules for
         # a table, and the second those for any other response.
         return (
@@ -171,22 +167,11 @@ def _choose_one_node_or_all(operation: Operation, fields: dict[str, Any]) -> boo
             if operation.columns
             else node_answers.shows_each()
         )
-    elif operation.path.startswith("/api/disks/{id}"):
+    if operation.path.startswith("/api/disks/{id}"):
         owners.choose_for_disk(fields["id"])
     else:
         node_choice.choose()
     return False
-
-
-@fallback_for(Level.V0_5_0)
-def _is_node_option_without_forwarding() -> bool:
-    """Return whether `--node` names a node, but the connected node cannot forward requests.
-
-    A node of release 0.5.0 cannot forward requests, but does accept `?node=` for the list of tasks.
-    `@fallback_for` changes nothing: it labels code that exists only for nodes of that release.
-    """
-    names_one_node = node_choice.given_node() not in ("", node_choice.ALL)
-    return names_one_node and not node_choice.region().has_relay
 
 
 def _ask_all_nodes_and_print(operation: Operation, fields: dict[str, Any]) -> None:

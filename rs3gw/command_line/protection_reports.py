@@ -22,12 +22,8 @@ def status(report: Report) -> Iterator[str]:
     # The guide has a headline on the state of the disks, and the steps that the operator should
     # take. It is None for a user who may not see the nodes.
     guide = report.get("guide")
-    if "may_fail" in report:
-        # These lines say how many disks and nodes may fail now, and how much room is left.
-        yield from shared_reports.answers(report)
-    elif guide:
-        # The response of a node of release 0.5.0 lacks `may_fail`.
-        yield f"{guide['headline']}."
+    # These lines say how many disks and nodes may fail now, and how much room is left.
+    yield from shared_reports.answers(report)
     yield f"Wanted:   {_summary(wanted)}"
     # "Counted" is the protection that the stored objects really have.
     actual_protection = " ".join(shared_reports.protection(report))

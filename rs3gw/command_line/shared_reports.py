@@ -10,7 +10,7 @@ from rs3gw.common.units import format_bytes, format_duration
 
 Report = Mapping[str, Any]
 NO_DISKS = "All objects are in the data directory. `rs3gw disks add PATH` adds a disk."
-NO_ANSWERS = "The node has to be upgraded to say here what may fail, and how much room is left."
+
 NOTHING_LOST = "No object lacks a copy because of a failed disk."
 _FAILOVER_HEAD = (
     *("bucket", "main region", "missing here"),
@@ -102,10 +102,7 @@ def region_checks(checks: Iterable[Mapping[str, str]]) -> Iterator[str]:
 
 
 def may_fail(response: Report) -> Iterator[str]:
-    """Yield the node's sentences on how many disks or nodes may fail without a loss of data.
-
-    Nodes before release 0.6.0 do not send these sentences, and nothing is yielded then.
-    """
+    """Yield the node's sentences on how many disks or nodes may fail without a loss of data."""
     if answer := response.get("may_fail"):
         yield _sentences(answer)
         yield from filter(None, [answer["writes"]])
@@ -118,9 +115,9 @@ def room_left(response: Report) -> Iterator[str]:
 
 
 def answers(response: Report) -> Iterator[str]:
-    """Return the lines of `may_fail` and `room_left`, or a note that the node is too old."""
+    """Return the lines of `may_fail` and `room_left`."""
     lines = [*may_fail(response), *room_left(response)]
-    return map(format_cell, lines or [NO_ANSWERS])
+    return map(format_cell, lines)
 
 
 def _sentences(answer: Report) -> str:

@@ -145,8 +145,7 @@ def _limit(rule: Response) -> str:
     rate = rule["bandwidth_bytes_per_second"]
     if not rate:
         return ""
-    # A node of 0.5.0 does not send the field, and has only limits for each node.
-    return format_exact_rate(rate) + (" for each node" if rule.get("limit_per_node", True) else "")
+    return format_exact_rate(rate) + (" for each node" if rule["limit_per_node"] else "")
 
 
 def _rule_progress(progress: Response) -> str:

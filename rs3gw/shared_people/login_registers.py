@@ -34,7 +34,6 @@ from replication.log.writes.register_writes import write_register
 from replication.regions.agreed import region_instance
 from rs3gw.common import clock, identity, node_confirmation
 from rs3gw.common.logs import audit_trail
-from rs3gw.common.releases import Level
 from rs3gw.people import sources
 from rs3gw.people.login_records import LoginRecord
 from rs3gw.storage.clock_shards import CONTROL_SHARD
@@ -60,17 +59,8 @@ class LoginValue(TypedDict):
 
 
 def can_share() -> bool:
-    """Return whether logins can be replicated now.
-
-    This node must be in a cluster and accept writes. All other nodes must run release 0.6.0 or
-    later, because release 0.5.0 does not know these registers.
-    """
-    if not settings.RS3GW_CLUSTER_ENABLED:
-        return False
-    if cluster.write_refusal_reason():
-        return False
-    outdated_nodes = cluster.nodes_below(Level.V0_6_0)
-    return not outdated_nodes
+    """Return whether logins can be replicated now: in a cluster, if this node accepts writes."""
+    return bool(settings.RS3GW_CLUSTER_ENABLED) and not cluster.write_refusal_reason()
 
 
 def create(record: LoginRecord) -> str:

@@ -70,8 +70,8 @@ def publish(user: User) -> None:
     """Write a user's register, if the user logs in by single sign-on and has changed.
 
     A user who has a password of their own is not published here. Nothing is written either while
-    `can_share` is false: on a node that is not in a cluster or takes no writes, or while another
-    node runs a release before 0.6.0. `pending_changes` catches up later.
+    `can_share` is false: on a node that is not in a cluster or takes no writes. `pending_changes`
+    catches up later.
     """
     account = SocialAccount.objects.filter(user=user).select_related("user__person").first()
     if account is None or account.user.has_usable_password():

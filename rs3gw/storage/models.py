@@ -110,7 +110,7 @@ class BucketUsage(models.Model):
     measured_at = models.DateTimeField(null=True)
     local_version_count = models.BigIntegerField(default=0, db_default=0)
     source_region = models.TextField(blank=True, default="", db_default="")
-    # Stored up to 0.3.0: the progress of a count. Processes of 0.5.0 still select these columns.
+    # Stored up to 0.3.0: the progress of a count. Processes of 0.6.0 still select these columns.
     next_key = KeyField(default="")
     counted_objects = models.BigIntegerField(default=0)
     counted_versions = models.BigIntegerField(default=0)

@@ -3,11 +3,8 @@
 They are asked only while somebody reads the overview or the room left.
 """
 
-import hashlib
-import socket
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from pathlib import Path
 from typing import NotRequired, TypedDict
 
 from django.conf import settings
@@ -20,10 +17,8 @@ from cluster.services import disk_space
 from replication.repair.core.room_answer import FileSystemSpace
 from rs3gw.bodies.member_room import own_room, room_on_all
 from rs3gw.common import clock, process_state, shared_state
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage.core.disk_states import DiskUse, by_drive, space_of
 from rs3gw.storage.disks import disk_list
-from rs3gw.storage.disks.shared_space import space_at
 from rs3gw.usage import request_rates
 
 REFRESH_SECONDS = 1.5
@@ -32,7 +27,6 @@ FRESH_SECONDS = 8.0
 FIRST_WAIT_SECONDS_MAX = 0.5
 # A member that left the last request unanswered is not waited for within this time.
 SILENT_SKIP_SECONDS = 60.0
-_BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 
 
 class SpaceFigures(TypedDict):
@@ -43,8 +37,8 @@ class SpaceFigures(TypedDict):
 
 
 class DiskFigures(SpaceFigures):
-    # Only nodes of 0.5.0 read it.
-    id: str
+    # Always empty. A node of 0.6.0 refuses an answer without it.
+    id: NotRequired[str]
 
 
 class NodeFigures(TypedDict):
@@ -54,8 +48,8 @@ class NodeFigures(TypedDict):
     errors_per_second: float
 
 
-#: Answers the node's `disk` (`id`, `free_bytes`, `total_bytes`, `room_bytes`, and the same for
-#: each of its `file_systems`) and its S3 requests and errors per second.
+#: Answers the node's `disk` (an empty `id`, `free_bytes`, `total_bytes`, `room_bytes`, and the
+#: same for each of its `file_systems`) and its S3 requests and errors per second.
 FIGURES = Endpoint(
     "GET", "/_cluster/figures", request=EMPTY, answer=json_of(NodeFigures), timeout_seconds=5.0
 )
@@ -123,7 +117,7 @@ _store = process_state.resettable(shared_state.in_supervisor(__name__, AnswerSto
 def local_figures() -> NodeFigures:
     space, rates = local_space(), request_rates.recent_rates()
     return {
-        "disk": None if space is None else {**space, "id": _disk_id()},
+        "disk": None if space is None else {**space, "id": ""},
         "requests_per_second": rates.requests_per_second,
         "client_errors_per_second": rates.client_errors_per_second,
         "errors_per_second": rates.errors_per_second,
@@ -159,18 +153,6 @@ def _local_file_systems() -> Iterator[FileSystemSpace]:
                 "total_bytes": total_bytes,
                 "room_bytes": room_on_all(folders).free_bytes,
             }
-
-
-@fallback_for(Level.V0_5_0)
-def _disk_id() -> str:
-    """Identify the file systems of the bodies; containers of one host have the same boot id."""
-    try:
-        machine = _BOOT_ID.read_text(encoding="ascii")
-    except OSError:
-        machine = socket.gethostname()
-    devices = sorted({disk.device for disk in disk_list.all_disks() if disk.is_working})
-    device = ",".join(map(str, devices)) or space_at(settings.RS3GW_DATA_DIR).device
-    return hashlib.sha256(f"{machine}/{device}".encode()).hexdigest()[:16]
 
 
 @serve(FIGURES)

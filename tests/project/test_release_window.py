@@ -7,8 +7,6 @@ from rs3gw.common.releases import CURRENT, OLDEST_NEIGHBOUR, Level
 from rs3gw.version import VERSION
 from tests.helpers.source_files import ROOT, name_of, sources
 
-# These tell all releases apart, to name one that is too old.
-NAME_ALL_LEVELS = {"rs3gw/common/releases.py", "cluster/core/announced_levels.py"}
 # These compare the tables with whichever release has made them.
 SPEAK_OF_ANY_RELEASE = {
     "rs3gw/start/migrating.py",
@@ -17,7 +15,7 @@ SPEAK_OF_ANY_RELEASE = {
 UNNAMED_RELEASE = re.compile(r"(?i)\b(earlier|older|old|former|previous)[\s#]+releases?\b")
 
 
-def outlived(text, *, may_name_all=False):
+def outlived(text):
     """Return the lines that serve a level below the window, or ask for one that all nodes have."""
     tree = ast.parse(text)
     calls = [node for node in ast.walk(tree) if isinstance(node, ast.Call)]
@@ -28,9 +26,7 @@ def outlived(text, *, may_name_all=False):
         if isinstance(node, ast.Attribute) and node.attr in Level.__members__
     ]
     return sorted(
-        node.lineno
-        for node in (served if may_name_all else named)
-        if Level[node.attr] < OLDEST_NEIGHBOUR + (node not in served)
+        node.lineno for node in named if Level[node.attr] < OLDEST_NEIGHBOUR + (node not in served)
     )
 
 
@@ -39,7 +35,7 @@ def test_no_fallback_or_question_for_a_level_outlives_the_window():
         f"{name_of(path)}:{line}"
         for path in sources
         if "Level." in (text := path.read_text())
-        for line in outlived(text, may_name_all=name_of(path) in NAME_ALL_LEVELS)
+        for line in outlived(text)
     ]
     assert found == []
 

@@ -37,7 +37,6 @@ from rs3gw.bodies import body_holders, write_room
 from rs3gw.bodies.body_endpoints import WANTED_BODIES, OfferedBodies, WantedBodies
 from rs3gw.bodies.core.file_sets import spread_over_zones
 from rs3gw.common import database, identity
-from rs3gw.common.releases import Level
 from rs3gw.storage.disks import partial_bodies
 
 # A node has ample room if it has this many times the offered bytes free. The factor is large
@@ -96,9 +95,7 @@ def add_stored_bodies(sizes: Mapping[str, int], answer: WantedBodies, sent_by: s
     # 1. Find the possible receivers, each with the missing ranges of its partly received bodies.
     missing_by_node = {this_node: partial_bodies.missing_ranges(sizes.items(), sent_by)}
     if not takes_bodies_itself(sum(sizes.values())):
-        # Leave out the members that still run release 0.5.0, because they would not record that
-        # the sender has given its proof.
-        members = [node for node in _other_reachable_takers() if node.level >= Level.V0_6_0]
+        members = _other_reachable_takers()
         for node, reply in _offer_to_members(members, sizes, sent_by).items():
             missing_by_node[node] = reply.get("missing", {})
 

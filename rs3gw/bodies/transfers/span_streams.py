@@ -162,9 +162,9 @@ def _store_span(
     return False
 
 
-def store_whole(sha256: str, chunks: Iterable[bytes], *, expected_bytes: int = 0) -> int:
+def store_whole(sha256: str, chunks: Iterable[bytes]) -> int:
     """Store a body and return its size; raise `BodyMismatch` if it has another hash."""
-    staged = blobs.stage_raw(chunks, expected_bytes=expected_bytes)
+    staged = blobs.stage_raw(chunks)
     install(checked(sha256, staged))
     return staged.size_bytes
 

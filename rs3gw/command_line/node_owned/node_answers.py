@@ -19,7 +19,6 @@ from rs3gw.command_line.client import RemoteError
 from rs3gw.command_line.invocation import Lines, Reader
 from rs3gw.command_line.node_owned import node_choice
 from rs3gw.command_line.node_routes import naming_node
-from rs3gw.common.releases import Level, fallback_for
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,46 +42,15 @@ def ask(path: str, query: Mapping[str, Any] | None = None) -> list[Answer]:
     Raises:
         RemoteError: No node has answered.
     """
-    response = _ask_upgraded_node(path, {**(query or {}), "node": node_choice.ALL})
+    # The usual client would direct the request to the node that the command has chosen.
+    api = invocation.unnamed_api()
+    response = api.send("GET", path, query={**(query or {}), "node": node_choice.ALL})
     answers = [
         Answer(reply["node"], reply["answer"], reply["unknown"]) for reply in response["nodes"]
     ]
     if all(reply.unknown for reply in answers):
         raise RemoteError("\n".join(reply.unknown for reply in answers))
     return answers
-
-
-# The decorator changes nothing. It marks code that is needed only beside nodes of release 0.5.0.
-@fallback_for(Level.V0_5_0)
-def _ask_upgraded_node(path: str, query: Mapping[str, Any]) -> Any:
-    """Send a GET with `?node=all`, and retry until a node that supports this parameter responds.
-
-    During a rolling upgrade, a load balancer may give the request to a node of release 0.5.0. Such
-    a node returns an error or only its own data, which lacks the field `nodes`.
-
-    Raises:
-        RemoteError: None of the attempts reached an upgraded node, or the request failed for
-            another reason.
-    """
-    nodes_not_upgraded = node_choice.region().older
-    # `PROBES` is a number of attempts with which a load balancer is likely to try several nodes.
-    for _ in range(node_choice.PROBES):
-        try:
-            # The usual client would direct the request to the node that the command has chosen.
-            # The "unnamed" client sends the query as it is.
-            response = invocation.unnamed_api().send("GET", path, query=query)
-        except RemoteError as error:
-            # The error may just be a 0.5.0 node's refusal of `?node=all`, so try again.
-            is_http_error = bool(error.status)
-            if nodes_not_upgraded and is_http_error:
-                continue
-            raise
-        if isinstance(response, Mapping) and "nodes" in response:
-            return response
-    raise RemoteError(
-        "The region cannot be listed through a node that is not upgraded. Give --url the address "
-        "of one that is."
-    )
 
 
 def all_pages(path: str, filters: Mapping[str, Any]) -> list[Answer]:

@@ -13,9 +13,6 @@ to the command's first request for the list of nodes. A command calls one of the
 - `choose` does the same for an action, but refuses to act on a random node behind a load balancer.
 - `show_all_nodes_or_choose_one` is for reading.
 
-Nodes of release 0.5.0 ignore `?node=` and cannot relay, which needs care during a rolling upgrade.
-`@fallback_for` marks the functions that exist only for such nodes. It does not change them.
-
 The module `invocation` describes the running command. A command is *local* if it calls this
 machine's node without HTTP. `api()` is the command's REST client, and `options()` is a dict for its
 state, in which this module sets these keys:
@@ -34,12 +31,12 @@ from http import HTTPStatus
 
 import click
 
+from cluster.core import announced_levels
 from rs3gw.command_line import invocation
 from rs3gw.command_line.client import RemoteError
 from rs3gw.command_line.node_owned import address_kinds
 from rs3gw.command_line.node_owned.address_kinds import Address, Node
 from rs3gw.command_line.node_routes import AtNode
-from rs3gw.common.releases import Level, fallback_for
 
 NODES = "/api/cluster/nodes"
 # The value of `--node` that means all nodes of the region.
@@ -94,15 +91,9 @@ class Region:
         return next((node["node_id"] for node in self.nodes if node["is_self"]), "")
 
     @property
-    def older(self) -> list[str]:
-        """The names of the nodes that still run release 0.5.0, and so ignore `?node=`."""
-        # A node's `level` is a number that stands for its release.
-        return sorted(node["node_id"] for node in self.nodes if node.get("level", 0) < Level.V0_6_0)
-
-    @property
     def has_relay(self) -> bool:
         """Whether the answering node can forward a request to the node that `?node=` names."""
-        return bool(self.answering) and self.answering not in self.older
+        return bool(self.answering)
 
     @property
     def has_peers(self) -> bool:
@@ -133,7 +124,11 @@ def region() -> Region:
 
 
 def _read_region() -> Region:
-    """Request the list of nodes. Return an empty region if the user may not read the list."""
+    """Request the list of nodes. Return an empty region if the user may not read the list.
+
+    Raises:
+        RemoteError: The node at `--url` is too old. It might ignore `?node=`, and act on itself.
+    """
     try:
         response = invocation.api().send("GET", NODES)
     except RemoteError as error:
@@ -141,6 +136,13 @@ def _read_region() -> Region:
         if error.status != HTTPStatus.FORBIDDEN:
             raise
         return Region(())
+    for node in response["nodes"]:
+        level = node.get("level", 0)
+        if node["is_self"] and announced_levels.is_too_old(level) and not invocation.is_local():
+            raise RemoteError(
+                f"{node['node_id']} {announced_levels.describe_too_old(level)}. Upgrade it, or "
+                "use the command of its own release. Nothing was changed."
+            )
     return Region(response["nodes"], response.get("is_proxied", False))
 
 
@@ -176,7 +178,7 @@ def show_all_nodes_or_choose_one() -> bool:
 
     - A person at a terminal sees all nodes.
     - A script behind a load balancer sees all nodes, because the answering node would be random.
-    - Any other script sees only the answering node, as in release 0.5.0.
+    - Any other script sees only the answering node.
     - As an exception, nobody sees all nodes if the answering node has no peers or cannot relay.
 
     Raises:
@@ -186,7 +188,7 @@ def show_all_nodes_or_choose_one() -> bool:
     is_person = invocation.reader() is invocation.Reader.PERSON
     if name == ALL:
         if not region().has_relay:
-            raise _cannot_relay_error(region().answering)
+            raise _cannot_relay_error()
         return True
     may_default_to_all = (
         not name and _needs_node_list() and region().has_relay and region().has_peers
@@ -224,12 +226,8 @@ def choose(find_owners: Callable[[], Sequence[str]] | None = None) -> None:
     # The action is guarded against a random node if all of these hold, in the order of the code:
     # 1. The user has named no node.
     # 2. The command is not a local script, which always means this machine's node.
-    # 3. Some node is known to support `?node=`, so that asking for `--node` makes sense. None is
-    #    known if all nodes run release 0.5.0, or if the user may not list the nodes.
-    # 4. The URL is a load balancer. This comes last, because finding out may take more requests.
-    could_hit_random_node = (
-        not given_node() and _needs_node_list() and _can_any_node_relay() and region().is_balanced
-    )
+    # 3. The URL is a load balancer. This comes last, because finding out may take more requests.
+    could_hit_random_node = not given_node() and _needs_node_list() and region().is_balanced
     if not could_hit_random_node:
         choose_answering()
         return
@@ -259,9 +257,8 @@ def name_node(name: str) -> None:
     """Choose the node `name`, after checking that it exists and that requests can reach it.
 
     Raises:
-        RemoteError: `name` is `all` or unknown, or a node of release 0.5.0 could receive the
-            requests and carry them out on itself. For a user who may not list the nodes, every
-            name is unknown.
+        RemoteError: `name` is `all` or unknown, or the answering node cannot relay. For a user who
+            may not list the nodes, every name is unknown.
     """
     members = region()
     if name == ALL:
@@ -269,52 +266,23 @@ def name_node(name: str) -> None:
     if name not in members.names:
         listed = f" Its nodes are {', '.join(members.names)}." if members.names else ""
         raise RemoteError(f"The region has no node {name}.{listed}")
-    _refuse_if_name_may_be_ignored(name)
+    if not members.has_relay:
+        raise _cannot_relay_error()
     _pin_requests_to(name)
 
 
 def _pin_requests_to(name: str) -> None:
-    """Record `name` as the command's node, and make `invocation.api()` name it in requests.
-
-    If the answering node cannot relay, the name is only recorded, and the requests stay unchanged.
-    """
-    options, members = invocation.options(), region()
+    """Record `name` as the command's node, and make `invocation.api()` name it in requests."""
+    options, has_peers = invocation.options(), region().has_peers
     options["node"] = name
-    if members.has_relay:
-        # If the region has peers, `AtNode` also names the node in error messages.
-        options[invocation.AT_NODE] = lambda api: AtNode(api, name, members.has_peers, api.url)
-        options["advises_node"] = members.has_peers
+    # If the region has peers, `AtNode` also names the node in error messages.
+    options[invocation.AT_NODE] = lambda api: AtNode(api, name, has_peers, api.url)
+    options["advises_node"] = has_peers
 
 
-@fallback_for(Level.V0_5_0)
-def _can_any_node_relay() -> bool:
-    """Return whether the list of nodes has at least one node that supports `?node=`.
-
-    If all nodes run release 0.5.0, commands behave as they did in that release.
-    """
-    return len(region().older) < len(region().nodes)
-
-
-@fallback_for(Level.V0_5_0)
-def _refuse_if_name_may_be_ignored(name: str) -> None:
-    """Raise `RemoteError` if a request for the node `name` could reach a node of release 0.5.0.
-
-    Such a node would ignore `?node=`, and carry out the request on itself.
-    """
-    members = region()
-    if members.older and members.is_balanced:
-        raise RemoteError(
-            f"{invocation.api().url} may lead to {', '.join(members.older)}, whose release cannot "
-            f"pass a request on to {name}. Until all nodes are upgraded, give --url the address of "
-            f"{name} itself. Nothing was changed."
-        )
-    if not members.has_relay and name != members.answering:
-        raise _cannot_relay_error(members.answering)
-
-
-def _cannot_relay_error(answering: str) -> RemoteError:
+def _cannot_relay_error() -> RemoteError:
     """Return the error that says that the answering node cannot forward requests."""
     return RemoteError(
-        f"{answering or 'This node'} cannot pass a request on to other nodes. Upgrade it, or give "
-        "--url the address of the node that you mean."
+        "This node is no member of a region, and cannot pass a request on. Give --url the address "
+        "of the node that you mean."
     )

@@ -74,8 +74,7 @@ def _running_rule_sentence(rule: Facts) -> str:
     )
     if rule["bandwidth_bytes_per_second"]:
         sentence += ", at up to {rate}"
-        # A node of release 0.5.0 does not send this field, and its limits are always per node.
-        if rule.get("limit_per_node", True):
+        if rule["limit_per_node"]:
             sentence += " for each node"
     return sentence + "."
 

@@ -21,7 +21,6 @@ from replication.log.writes.register_writes import (
     write_local_register,
     write_registers,
 )
-from rs3gw.common.releases import Level
 
 # The name that other modules give as the author of everything that a takeover creates.
 AUTHOR = "the takeover of MinIO's drives"
@@ -118,11 +117,7 @@ def publish() -> bool:
 def _can_send() -> bool:
     """Return whether this node can replicate review records now.
 
-    This node must accept writes, and all nodes must run release 0.6.0 or later, because release
-    0.5.0 does not know this kind of register. The first condition fails routinely: the records are
-    made while a node starts, and a node of a cluster accepts no writes at that time.
+    It routinely cannot: the records are made while a node starts, and a node of a cluster accepts
+    no writes at that time.
     """
-    if cluster_selectors.write_refusal_reason():
-        return False
-    outdated_nodes = cluster_selectors.nodes_below(Level.V0_6_0)
-    return not outdated_nodes
+    return not cluster_selectors.write_refusal_reason()

@@ -102,11 +102,7 @@ def set_mark(bucket: Bucket, stored: Entry, mark: str) -> None:
 
 
 def write_again(bucket: Bucket, stored: Entry) -> None:
-    """Rewrite a version unchanged, so that replication sends the version once more.
-
-    A region that runs release 0.5.0 refuses new bytes for a protected version, such as one under
-    Object Lock. This function repeats the correction after that region has been upgraded.
-    """
+    """Rewrite a version unchanged, so that replication sends the version once more."""
     _recall_tiered_bodies([stored])
     _rewrite(bucket, stored, lambda entry: entry)
 

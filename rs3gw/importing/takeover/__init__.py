@@ -8,8 +8,7 @@ bytes. The job compares the imported objects with MinIO's checksums, and imports
 objects again. It then repairs two consequences:
 
 - S3 clients may have copied a wrong object to other keys. `client_copies` repairs those copies.
-- Another region (a cluster to which this one replicates) may refuse a repaired object while it runs
-  0.5.0. `older_regions` sends the object again once that region is upgraded.
+- A region that ran 0.5.0 may have refused a repaired object. `refused_corrections` sends it again.
 
 The removal (`file_removal`) deletes MinIO's files of the imported objects. For each batch of keys,
 `key_removal` verifies the imported objects, and `file_deletion` deletes the files. `removal_plan`

@@ -12,8 +12,8 @@ steps are done:
    The *catalog*, a list of all versions on MinIO's drives, says what should exist. The outcome for
    each version is saved as a *record* (`TakenVersion`), such as `VERIFIED` or `MISSING`.
 2. Search all buckets for copies that clients have made of wrong objects with S3's CopyObject.
-3. Replicate the repaired versions again if another region (cluster) may have refused them. A region
-   that runs 0.5.0 refuses new bytes for a version under Object Lock.
+3. Replicate the repaired versions again if release 0.6.0 has noted in the job that another region
+   may have refused them.
 
 Each imported bucket has a `TakenBucket` row, whose `stage` shows how far the check has come:
 
@@ -61,7 +61,7 @@ from rs3gw.importing.drives.core.earlier_imports import EarlierImport
 from rs3gw.importing.drives.drive_source import DriveSource
 from rs3gw.importing.objects.exact_versions import KeyHistory
 from rs3gw.importing.objects.fetched_objects import NoRoomForImport
-from rs3gw.importing.takeover import client_copies, older_regions
+from rs3gw.importing.takeover import client_copies, refused_corrections
 from rs3gw.importing.takeover.job_threads import KEYS_PER_STEP, JobThreads
 from rs3gw.storage import commit
 from rs3gw.storage.models import Bucket, ObjectVersion
@@ -168,7 +168,7 @@ def check_again(buckets: Collection[str] | None = None) -> None:
         open_jobs = HealingJob.objects.filter(kind=JobKind.RECHECK, state__in=OPEN_STATES)
         open_jobs.update(cursor="", lease_token="", lease_until=None)
         # Stop step 3 of any job that has reached it, so that the job repeats step 2 first.
-        older_regions.postpone_sending(open_jobs)
+        refused_corrections.postpone_sending(open_jobs)
 
     commit.run(mark)
 
@@ -231,9 +231,6 @@ def _run_steps(turn: Turn[HealingJob]) -> None:
     unchecked_buckets_query = TakenBucket.objects.filter(
         stage=CheckStage.UNCHECKED, name__in=import_by_bucket
     )
-    if unchecked_buckets_query.exists():
-        # Note in the job whether a region may refuse the coming repairs, which calls for step 3.
-        older_regions.note_if_resend_needed(turn.job)
     for bucket_row in unchecked_buckets_query.order_by("name"):
         import_job = import_by_bucket[bucket_row.name]
         # An import that is still copying verifies the existing versions itself as it reaches them.
@@ -251,11 +248,11 @@ def _run_steps(turn: Turn[HealingJob]) -> None:
 
     # Step 2: search for clients' copies, unless a previous turn has already begun step 3.
     # `check_all` does the search, and returns False if it needs another turn.
-    is_search_done = older_regions.is_sending_again(turn.job) or client_copies.check_all(
+    is_search_done = refused_corrections.is_sending_again(turn.job) or client_copies.check_all(
         turn, threads, has_files=has_files
     )
     # Step 3: resend the repaired versions. `send_again` too returns False if it needs another turn.
-    if is_search_done and older_regions.send_again(turn):
+    if is_search_done and refused_corrections.send_again(turn):
         walked = TakenBucket.objects.filter(stage=CheckStage.WALKED)
         commit.run(partial(walked.update, stage=CheckStage.CHECKED))
         turn.finish(_describe_problems())

@@ -25,13 +25,11 @@ from django.conf import settings
 from django.contrib.auth.models import User
 
 from cluster import conf, last_members
-from cluster.core.diagnoses import Cause
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import EMPTY, JSON_OBJECT, Endpoint, call_many
 from cluster.transport import PeerClient
 from rs3gw.common import identity, json_codec
 from rs3gw.common.private_file import write_durably
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.s3.accounts.account_registers import KEYS
 from rs3gw.s3.accounts.core.first_creator import Credential, Holding, Report
 from rs3gw.s3.models import AccessKey
@@ -128,22 +126,6 @@ def ask_region() -> dict[str, Report | None]:
         # The request has no body. The replies are keyed by the address that was asked.
         replies = call_many(map(PeerClient, unasked), FIRST_CREDENTIALS, None)
         answers |= {address: replies.answers.get(address) for address in unasked}
-        for address in replies.refused_with(404):
-            # A node of release 0.5.0 lacks this endpoint, and answers 404 with an empty body. The
-            # client diagnoses that as `Cause.VERSION`. Any other 404 counts as no answer.
-            is_node_of_0_5_0 = replies.errors[address].cause is Cause.VERSION
-            if is_node_of_0_5_0:
-                answers[address] = _report_of_0_5_0(address)
         seeds = {seed for report in replies.answers.values() for seed in report.seeds}
         unasked = seeds - answers.keys()
     return answers
-
-
-# The decorator changes nothing. It only labels code that exists for nodes of release 0.5.0.
-@fallback_for(Level.V0_5_0)
-def _report_of_0_5_0(address: str) -> Report:
-    """Return a stand-in report for a node of release 0.5.0, which does not know the request.
-
-    That release creates both credentials at its first start, so they count as present.
-    """
-    return Report(node_id="", address=address, seeds=[], login=Holding.PRESENT, key=Holding.PRESENT)

@@ -28,7 +28,7 @@ class Newcomer:
         body = {
             "public_key": secret_handover.public_key_of(self.private_key),
             "address": f"{self.node_id}:9001",
-            "version": "0.2.0",
+            "version": "0.6.0",
             "region": "us-east-1",
             **changes,
         }

@@ -7,13 +7,14 @@ import pytest
 from django.contrib.auth.models import Permission, User
 from django.test import Client
 
-from cluster.core import announced_levels
+from cluster.core import announced_levels, diagnoses
+from cluster.errors import PeerTooOld
 from cluster.relay import answering
 from cluster.relay.envelopes import RequestEnvelope, ResponseEnvelope
 from rs3gw.audit import services as audit
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common import json_codec
-from rs3gw.common.releases import Level
+from rs3gw.common.releases import OLDEST_NEIGHBOUR, Level
 from rs3gw.common.web.node_urls import at_node, without_node
 from rs3gw.people import services, sources
 from rs3gw.people.core.roles import Role
@@ -25,13 +26,19 @@ AUDIT_LOG = "/admin/audit/auditentry/"
 
 @pytest.fixture
 def peer(settings, network, seeded, ticker):
-    """node-2, which runs this release, beside node-3, which runs the one before."""
+    """node-2, which runs the last release, beside node-3, which is too old."""
     add = network.add
-    levels = {"node-2": Level.V0_6_0, "node-3": Level.V0_5_0}
+    levels = {"node-2": OLDEST_NEIGHBOUR, "node-3": Level.V0_5_0}
     network.add = lambda name: add(
         name, version=levels[name].release, metadata={announced_levels.LABEL: str(levels[name])}
     )
-    current, _ = seeded("node-2", "node-3")
+    current, too_old = seeded("node-2", "node-3")
+
+    def refuse(*_):
+        """The real transport raises this before it sends anything."""
+        raise PeerTooOld.at("node-3", diagnoses.too_old(Level.V0_5_0))
+
+    too_old.handle = refuse
     current.on_relay = lambda _: json_codec.encode(ResponseEnvelope(status=200, body=b"[]"))
     return current
 
@@ -93,7 +100,7 @@ def test_request_travels_with_its_person_and_without_their_secret(peer, olga):
     ("node", "status", "text"),
     [
         ("node-2", 503, "node-2 does not answer. Nothing was changed."),
-        ("node-3", 503, "until it is upgraded. Nothing was changed."),
+        ("node-3", 503, "Changes wait until then. Nothing was changed."),
         ("node-9", 404, "no node of that name"),
         ("all", 400, "A change needs the name of one node."),
     ],
@@ -105,12 +112,6 @@ def test_change_never_falls_back_to_the_node_that_got_it(peer, olga, node, statu
 
     assert (answer.status_code, text in answer.text) == (status, True)
     assert logged_in(olga).get("/api/cluster/nodes/node-1").json()["state"] == "active"
-
-
-def test_tasks_of_an_older_node_are_read_as_before(peer, network, olga):
-    network.peers["node-3:9001"].on_tasks = lambda _: []
-
-    assert logged_in(olga).get("/api/tasks?node=node-3").json() == []
 
 
 def test_member_of_a_team_reaches_no_node(peer):

@@ -57,7 +57,7 @@ def test_every_management_command_has_a_listed_name():
     reached = {routing.management_words(name.split())[0] for name in catalog.ON_MACHINE}
     reached |= catalog.FORMER_NAMES.keys() - catalog.MANAGEMENT_NAMES
     # `reader` is internal, and `confirmation` never was a management command.
-    assert reached ^ set(management_commands()) <= {"reader", "confirmation", *WITHOUT_DJANGO}
+    assert reached ^ set(management_commands()) <= {"confirmation", *WITHOUT_DJANGO}
     assert set(catalog.FORMER_NAMES.values()) <= COMMANDS.keys()
 
 

@@ -12,7 +12,7 @@ from tests.helpers.command_lines import call_rs3gw
 OURS = {name for name, app in get_commands().items() if app in ("cluster", "replication")}
 OURS |= {name for name, app in get_commands().items() if app.startswith("rs3gw.")}
 # They stay, or wait and say how far they are; their end is their status.
-SILENT = {"serve", "worker", "reader", "demo", "join"}
+SILENT = {"serve", "worker", "demo", "join"}
 # Steps of commands whose other actions have reports.
 STEPS = {
     *(f"cluster_ca {step}" for step in ("init", "issue", "retire", "rotate")),

@@ -220,10 +220,9 @@ def test_message_of_any_length_is_shown_once_by_the_next_node(visit, vera, name_
 NEW_PERSON = {"username": "sam", "usable_password": "false", "role": "viewer"}
 
 
-@pytest.mark.parametrize("obstacle", ["write_refusal_reason", "nodes_below"])
-def test_node_that_cannot_share_a_login_keeps_it(visit, vera, obstacle, monkeypatch):
+def test_node_that_cannot_share_a_login_keeps_it(visit, vera, monkeypatch):
     with monkeypatch.context() as patched:
-        patched.setattr(cluster, obstacle, lambda *_: "node-b")
+        patched.setattr(cluster, "write_refusal_reason", lambda: "It has just started.")
         browser = log_in()
     assert who(browser) == "vera"
     assert not Register.objects.filter(scope="login").exists()

@@ -39,7 +39,7 @@ def region(db, settings):
             region="us-east-1",
             address="127.0.0.1:9",
             state="active",
-            version="0.2.0",
+            version="0.6.0",
             is_self=name == own.node_id,
             is_member=True,
             actor=actor,
@@ -79,7 +79,7 @@ def test_upgrade_check_lists_pending_migrations_and_their_size(region, capsys):
     status, checks = upgrade_check(capsys)
 
     assert status == 0
-    assert f"the data is from 0.2.0, {later} migrations will run" in checks["Release"]["found"]
+    assert f"the data is from 0.6.0, {later} migrations will run" in checks["Release"]["found"]
     assert "rows" not in checks["Migration cluster.0006_disks"]["found"]
     assert "(2 rows, at most" in checks["Migration cluster.0004_views_and_holds"]["found"]
     applied = MigrationRecorder(connection).applied_migrations()

@@ -45,11 +45,11 @@ def peers(db, settings, monkeypatch):
         (PeerUnreachable(), "waits for b:9001", True),
         (replace(EMPTY, seeds=["c:9001"]), "waits for c:9001", True),
         (PeerRefused("b:9001", 404, b"<html>Not a node</html>"), "waits for b:9001", True),
-        (PeerRefused("b:9001", 404, b""), "work on this node too", False),
+        (PeerRefused("b:9001", 404, b""), "waits for b:9001", True),
         (EMPTY, "in the output of b (b:9001)", True),
         (replace(EMPTY, login=Holding.NONE, key=Holding.NONE), "Create one with `rs3gw", False),
     ],
-    ids=["silent", "silent seed of a seed", "other server", "0.5.0", "other is chosen", "nobody"],
+    ids=["silent", "silent seed of a seed", "other server", "too old", "other is chosen", "nobody"],
 )
 def test_node_creates_nothing_and_says_why(peers, credential, answer, text, goes_on_waiting):
     peers["b:9001"] = answer

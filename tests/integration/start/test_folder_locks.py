@@ -71,7 +71,7 @@ def test_freed_disk_is_unlocked_and_the_others_stay_locked(drives):
     assert list(map(is_locked, drives)) == [True, False, True]
 
 
-def test_running_node_of_the_last_release_is_an_owner(drives):
+def test_running_node_of_0_5_0_is_an_owner(drives):
     with (drives[0] / folder_locks.ANCHOR_NAME).open("w") as anchor:
         assert not folder_locks.holder_of(drives[0])
         fcntl.flock(anchor, fcntl.LOCK_SH)

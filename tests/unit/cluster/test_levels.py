@@ -3,25 +3,22 @@
 import pytest
 
 from cluster.core import announced_levels
-from rs3gw.common.releases import CURRENT, Level
-
-FEATURES = "rs3gw.features"
+from rs3gw.common.releases import CURRENT, OLDEST_NEIGHBOUR, Level
 
 
 @pytest.mark.parametrize(
     ("version", "labels", "level"),
     [
-        ("0.1.0", {}, 1),
-        ("0.2.0", {FEATURES: "failover history sts"}, 2),
-        ("0.2.0", {FEATURES: "failover gate history mirror"}, 3),
-        ("0.2.0", {FEATURES: "failover gate promises write-causes"}, 4),
-        ("0.3.0", {"rs3gw.level": "5", FEATURES: "gate promises"}, 5),
+        ("0.1.0", {}, 0),
+        ("0.2.0", {}, 0),
+        ("", {}, OLDEST_NEIGHBOUR),
+        ("0.3.0", {"rs3gw.level": "5"}, 5),
         ("0.4.0", {"rs3gw.level": "6"}, 6),
         ("0.5.0", {"rs3gw.level": "7"}, 7),
         ("0.6.0", {"rs3gw.level": "8"}, 8),
         ("0.7.0", announced_levels.own_labels(), CURRENT),
         ("0.8.0", {"rs3gw.level": "10"}, 10),
-        ("0.2.0", {"rs3gw.level": "²", FEATURES: "gate"}, 3),
+        ("0.2.0", {"rs3gw.level": "²"}, 0),
     ],
 )
 def test_level_of_a_member_follows_from_its_labels(version, labels, level):

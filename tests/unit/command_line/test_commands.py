@@ -8,15 +8,16 @@ import pytest
 from click.testing import CliRunner
 
 from rs3gw.command_line.commands import remote
+from rs3gw.common.releases import OLDEST_NEIGHBOUR
 
-LONE_NODE_OF_0_5_0 = {"node_id": "a", "is_self": True, "level": 7}
+LONE_NODE = {"node_id": "a", "is_self": True, "level": OLDEST_NEIGHBOUR}
 
 
 class _Handler(BaseHTTPRequestHandler):
     def _answer(self):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         if self.path == "/api/cluster/nodes":
-            status, headers, said = answer({"nodes": [LONE_NODE_OF_0_5_0]})
+            status, headers, said = answer({"nodes": [LONE_NODE]})
         else:
             self.server.asked.append((self.command, self.path, json.loads(body or "null")))
             self.server.tokens.append(self.headers.get("Authorization"))
@@ -213,7 +214,11 @@ def test_sync_keeps_its_table_in_a_pipe_and_fails_only_with_check(node, run, wor
 def test_disk_is_named_by_its_path_and_limited_by_a_rate(node, run):
     node.answers = [answer({"results": [{"id": "d1", "path": "/mnt/a"}]}), answer({})]
     assert run("disks", "drain", "/mnt/a/", "--limit", "50MiB/s").exit_code == 0
-    assert node.asked[1] == ("POST", "/api/disks/d1/drain/", {"limit_bytes_per_second": "50MiB/s"})
+    assert node.asked[1] == (
+        "POST",
+        "/api/disks/d1/drain/?node=a",
+        {"limit_bytes_per_second": "50MiB/s"},
+    )
 
 
 def test_leave_waits_and_reports_a_failure(node, run):

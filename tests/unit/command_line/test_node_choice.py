@@ -9,6 +9,7 @@ import pytest
 from rs3gw.command_line.client import Client, RemoteError
 from rs3gw.command_line.node_owned.address_kinds import Address, kind_of
 from rs3gw.command_line.node_routes import naming_node
+from rs3gw.common.releases import OLDEST_NEIGHBOUR, Level
 from tests.helpers.command_lines import Pipe, run
 
 NAMES = ("a", "b", "c")
@@ -47,7 +48,7 @@ class Region:
 
     def node(self, name, entry):
         places = {"s3_url": f"http://{name}:9000", "address": f"{name}:9001"}
-        level = 7 if name in self.older else 8
+        level = Level.V0_5_0 if name in self.older else OLDEST_NEIGHBOUR
         return {"node_id": name, "is_self": name == entry, "level": level, **places}
 
     def part(self, name, path):
@@ -144,21 +145,11 @@ def test_script_gets_one_node_at_its_address_and_the_region_at_a_balancer(region
     assert [one["node"] for one in disks] == list("aabbcc")
 
 
-def test_region_of_the_last_release_is_served_as_before(region):
-    region.older = set(NAMES)
-    assert run(f"{NODE_B} disks drain /mnt/1")[0] == run(f"{NODE_B} sync --check")[0] == 0
-    assert run(f"{NODE_B} disks drain /mnt/1 --node b")[0] == 0
-    assert run(f"{NODE_B} disks drain /mnt/1 --node c")[0] == 1
-    assert region.changes == [("b", "/api/disks/b0/drain/")] * 2
-
-
-def test_action_is_refused_where_an_older_node_could_take_it_for_its_own(region):
-    region.older = {"a"}
-    for _ in NAMES:
-        status, text = run(f"{BALANCER} disks add /mnt/2 --node b")
-        assert status == 1 and "the address of b itself" in " ".join(text.split())
-    assert run(f"{NODE_B} disks add /mnt/2")[0] == 0
-    assert region.changes == [("b", "/api/disks/")]
+def test_node_that_is_too_old_gets_no_action_that_it_could_take_for_its_own(region):
+    region.older = {"b"}
+    status, text = run(f"{NODE_B} disks add /mnt/2 --node c")
+    assert (status, region.changes) == (1, [])
+    assert "b runs 0.5.0, which is too old" in text
 
 
 @pytest.mark.parametrize(("fault", "status"), [("", 0), ("paused", 1)])

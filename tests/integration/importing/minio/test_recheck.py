@@ -25,7 +25,7 @@ from rs3gw.importing.buckets import import_jobs
 from rs3gw.importing.drives import minio_catalog, takeover_status
 from rs3gw.importing.drives.drive_source import DriveSource
 from rs3gw.importing.drives.takeover_status import Stage
-from rs3gw.importing.takeover import older_regions, recheck
+from rs3gw.importing.takeover import recheck, refused_corrections
 from rs3gw.storage import past_versions
 from rs3gw.storage.models import ObjectVersion, UploadPart
 from rs3gw.storage.selectors import find_entry, get_bucket
@@ -199,14 +199,14 @@ def test_without_minios_files_wrong_objects_are_named_and_withheld(takeover, old
 
 
 def test_check_that_stays_open_searches_again_when_minios_files_return(takeover, old, monkeypatch):
-    def wait_for_a_region(turn):
-        turn.set_error("Another region still runs 0.5.0.")
+    def stay_open(turn):
+        turn.set_error("The corrections are not sent yet.")
         return False
 
     with as_0_5_0(takeover.use(old.minio), monkeypatch):
         takeover.s3.copy_object(Bucket="empty", Key="copy", CopySource="plain/large")
         takeover.s3.put_object(Bucket="empty", Key="later", Body=b"later")
-    monkeypatch.setattr(older_regions, "send_again", wait_for_a_region)
+    monkeypatch.setattr(refused_corrections, "send_again", stay_open)
     away = {drive: drive.rename(f"{drive}-away") for drive in takeover.drives}
     takeover.start()
     assert takeover.check().is_open

@@ -7,12 +7,10 @@ from collections import Counter, defaultdict
 import pytest
 
 from cluster import selectors, transport
-from cluster.core.node import NodeInfo
 from replication.log.receiving import body_possession
 from rs3gw.bodies import member_room
 from rs3gw.bodies.core.node_room import Room
 from rs3gw.bodies.placing import body_receivers
-from rs3gw.common.releases import Level
 from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.errors import RegionFull
 from tests.integration.replication.repair.healing.region import create_row, respond
@@ -92,16 +90,14 @@ def test_interrupted_transfer_goes_on_where_its_bytes_are(members, member):
 
 @pytest.fixture
 def answer_to_stored(members, monkeypatch):
-    """Return a function that offers stored parts to a full node; `node-2` runs 0.5.0."""
-    level = property(lambda node: Level.V0_5_0 if node.node_id == "node-2" else Level.V0_6_0)
-    monkeypatch.setattr(NodeInfo, "level", level)
+    """Return a function that offers stored parts to a full node."""
     monkeypatch.setattr(body_possession, "not_shown", lambda _, bodies, **__: set(dict(bodies)))
     members.free_parts[OWN] = 0
     return lambda sizes: body_possession.with_bodies_to_show("eu-west-1", sizes, {"wanted": []})
 
 
-def test_bodies_to_show_go_to_members_that_have_room_and_can_mark_them(answer_to_stored):
-    assert shares_of(answer_to_stored(parts(16))) == {"node-3": 8, "node-4": 8}
+def test_bodies_to_show_go_to_members_that_have_room(answer_to_stored):
+    assert shares_of(answer_to_stored(parts(15))) == {"node-2": 5, "node-3": 5, "node-4": 5}
 
 
 def test_full_region_still_asks_for_proofs(members, answer_to_stored):

@@ -143,12 +143,13 @@ def test_node_that_is_too_old_does_not_become_a_member(region, settings):
 
 
 @pytest.mark.parametrize(
-    ("level", "labels"), [(None, {"rs3gw.features": "gate promises"}), (7, {"rs3gw.level": "7"})]
+    ("level", "row"),
+    [(None, {"version": "0.2.0", "metadata": {}}), (7, {"metadata": {"rs3gw.level": "7"}})],
 )
-def test_member_that_is_too_old_may_only_keep_the_membership(region, settings, level, labels):
+def test_member_that_is_too_old_may_only_keep_the_membership(region, settings, level, row):
     settings.ROOT_URLCONF = "rs3gw.peer_urls"
     region.add("node-2", OTHER)
-    Node.objects.filter(node_id="node-2").update(metadata=labels)
+    Node.objects.filter(node_id="node-2").update(**row)
     selectors.invalidate_cache()
     caller = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET, level=level)
     path = "/_cluster/frontier"
