@@ -70,8 +70,7 @@ def drain_lane(*, lane_id: int, **_: object) -> NextRun:
 @background_task(TASK_CARRY, queue=Queue.CARRY, hangs_after_seconds=6 * 3600)
 def send_stream(*, lane_id: int, stream: str, **_: object) -> NextRun:
     """Send large objects, and changes that a bandwidth limit delays."""
-    if large_transfers.send_stream(lane_id, stream):
-        large_transfers.wake_streams([(lane_id, stream)])
+    large_transfers.take_turn(lane_id, stream)
     return IDLE
 
 
@@ -111,10 +110,7 @@ def _start_lanes() -> bool:
         drain_lane.apply_async(
             kwargs={"lane_id": lane_id}, expires=settings.RS3GW_SWEEP_INTERVAL_SECONDS * 5
         )
-    # As many streams as there are threads; a random choice gives each of them its turn.
-    waiting = large_transfers.due_streams()
-    count = min(len(waiting), settings.RS3GW_CARRY_THREADS)
-    large_transfers.wake_streams(random.Random().sample(waiting, count))
+    large_transfers.wake_due_streams()
     return True
 
 

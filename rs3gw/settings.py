@@ -190,10 +190,11 @@ RS3GW_PROCESS_REQUESTS_MAX, RS3GW_PROCESS_QUEUE_MAX = (
 #: Maximum number of open connections on each port. A further one replaces an idle one, or gets 503
 #: if none is idle.
 RS3GW_CONNECTIONS_MAX = envint("RS3GW_CONNECTIONS_MAX", 4096, minimum=10, maximum=60_000)
-#: Threads of the worker for transfers, and as many for scheduled tasks, not counting those that
-#: have run for over 2 seconds.
+#: Threads of the worker for tasks that messages start, and as many for scheduled tasks. Transfers
+#: to other nodes and regions do not count, nor do scheduled tasks after 2 seconds.
 RS3GW_WORKER_THREADS = envint("RS3GW_WORKER_THREADS", 4, minimum=1, maximum=64)
-#: Threads of the worker for large objects and for transfers that wait for a bandwidth limit.
+#: Large objects that the worker sends to each destination at once. Rules with a bandwidth limit of
+#: their own do not count.
 RS3GW_CARRY_THREADS = envint("RS3GW_CARRY_THREADS", 8, minimum=1, maximum=64)
 #: Objects up to this size are stored in the database of every node.
 RS3GW_INLINE_BODY_MAX_BYTES = envsize(

@@ -7,8 +7,9 @@ behind another kind of request. Threads start on demand and end when they are id
 import os
 import threading
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future
+from contextlib import contextmanager
 from contextvars import Context, ContextVar, copy_context
 
 from django.db import connection
@@ -114,6 +115,16 @@ def background_context() -> Context:
     context = copy_context()
     context.run(_is_background.set, True)
     return context
+
+
+@contextmanager
+def as_background() -> Iterator[None]:
+    """Let `release_database` work in this thread too, as one of many that mostly wait."""
+    token = _is_background.set(True)
+    try:
+        yield
+    finally:
+        _is_background.reset(token)
 
 
 def release_database() -> None:

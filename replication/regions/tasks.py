@@ -1,13 +1,17 @@
 """Background tasks of replication between regions."""
 
+from dataclasses import asdict
+
 from django.conf import settings
 
+from replication.log.sending.destination_threads import own_thread
 from replication.log.status import link_samples
 from replication.models import UnconfirmedKey
 from replication.regions.agreed import grant_rows
 from replication.regions.conflicts import kept_bodies
 from replication.regions.connections import key_replacement, member_exchange
 from replication.regions.copying import job_scheduler, resending, unchanged_copies
+from replication.regions.copying.job_scheduler import JobGroup
 from replication.regions.grants import late_claims
 from replication.regions.pauses import region_pauses
 from replication.regions.sync_status import (
@@ -25,16 +29,34 @@ JOB_EXPIRES_SECONDS = 30.0
 
 
 @background_task(
-    "replication.tasks.work_on_jobs", Every(5.0, "work-on-jobs"), hangs_after_seconds=3600
+    "replication.tasks.work_on_jobs",
+    Every(5.0, "work-on-jobs", {"by_schedule": True}),
+    hangs_after_seconds=3600,
 )
-def work_on_jobs(**_: object) -> NextRun:
+def work_on_jobs(*, by_schedule: bool = False, **_: object) -> NextRun:
     """Continue jobs such as copies and imports, and apply decisions about held deletes."""
     if not job_scheduler.has_work():
         return IDLE
-    if job_scheduler.run_job_round():
-        work_on_jobs.apply_async(expires=JOB_EXPIRES_SECONDS)
+    if job_scheduler.run_job_round(_queue_job_group if by_schedule else None):
+        work_on_jobs.apply_async(kwargs={"by_schedule": by_schedule}, expires=JOB_EXPIRES_SECONDS)
         return AGAIN
     return job_scheduler.next_work()
+
+
+def _queue_job_group(group: JobGroup) -> bool:
+    run_job_group.apply_async(kwargs=asdict(group), expires=JOB_EXPIRES_SECONDS)
+    return False
+
+
+@background_task("replication.tasks.run_job_group", queue=Queue.CARRY, hangs_after_seconds=3600)
+def run_job_group(*, region: str, number: int, **_: object) -> NextRun:
+    """Run the jobs for one region, or those that wait for the same bandwidth limit."""
+    group = JobGroup(region, number)
+    with own_thread():
+        has_more = job_scheduler.run_group(group)
+    if has_more:
+        _queue_job_group(group)
+    return IDLE
 
 
 @background_task(

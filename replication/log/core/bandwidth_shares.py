@@ -146,6 +146,18 @@ def reserve_bytes(
     return after, tickets
 
 
+def return_bytes(
+    levels: LimitStates, names: Iterable[str], traffic: Traffic, size_bytes: float
+) -> LimitStates:
+    """Return the states after bytes that were taken, and will not be sent, are no longer owed."""
+    after = dict(levels)
+    for name in levels.keys() & set(names):
+        account = levels[name].account(traffic)
+        account = replace(account, owed=max(0.0, account.owed - size_bytes))
+        after[name] = replace(levels[name], accounts={**levels[name].accounts, traffic: account})
+    return after
+
+
 def wait_seconds(
     levels: LimitStates,
     bounds: Iterable[ActiveLimit],

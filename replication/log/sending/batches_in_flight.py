@@ -189,6 +189,8 @@ class BatchesInFlight:
         """Pass on the answers that come next, if any come in this time."""
         awaited = self._batches[:1] if self._is_ordered else list(self._batches)
         if awaited:
+            if seconds_max:
+                peer_threads.release_database()
             wait([batch.answer for batch in awaited], seconds_max, FIRST_COMPLETED)
             self._on_wait()
         for batch in (batch for batch in awaited if batch.answer.done()):

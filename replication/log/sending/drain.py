@@ -16,6 +16,7 @@ import logging
 import math
 import random
 import threading
+from collections import Counter
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass
@@ -26,9 +27,12 @@ from django.conf import settings
 from django.db import connection
 
 from cluster import transport as cluster_transport
+from cluster.rpc import peer_threads
 from cluster.services import LeaveProgress
+from replication.core.rules import Rule
 from replication.log import event_log
 from replication.log.core import bandwidth_shares, batch_results
+from replication.log.core.bandwidth_shares import Tickets
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.circuit_breaker import Permission
 from replication.log.entry_conversion import event_bodies
@@ -44,12 +48,13 @@ from replication.log.sending import (
     worker_wakeup,
 )
 from replication.log.sending.batches_in_flight import BatchesInFlight, client_for_overlap
+from replication.log.sending.destination_threads import own_thread
 from replication.log.sending.event_transport import PeerSender
 from replication.log.sending.lane_routes import route_of
 from replication.log.status import lane_counters
 from replication.models import Delivery, DeliveryState, DestinationKind, Lane
 from rs3gw.bodies.errors import TransferInterrupted
-from rs3gw.common import clock, database, identity, stopping
+from rs3gw.common import clock, database, identity, process_state, stopping
 from rs3gw.common.background_tasks import clock_jumps, message_threads
 from rs3gw.common.database import release_connections
 from rs3gw.common.logs import request_ids
@@ -66,10 +71,16 @@ MEMBER_WATCHES = 6
 DEFER_SECONDS_MAX = 0.2
 DRAIN_SECONDS_MAX = 50.0
 LIMIT_SLEEP_SECONDS_MAX = 0.25
+# A lane that waits for its limits looks again after this time, since they may have been raised.
+LIMIT_WAIT_SECONDS_MAX = 4.0
+# A batch is planned anew if a lower limit would make it last longer than this.
+OUTDATED_BATCH_SECONDS = 4.0
+# What each lane that waits for its limits has to pay before its next batch.
+_debts: dict[int, Tickets] = process_state.resettable({})
 FINISH_STALL_SECONDS_MAX = 600.0
 FINISH_TURN_SECONDS = 1.0
 FINISH_PAUSE_SECONDS = 0.2
-# Half of the threads, so that lanes with changes never wait for a thread that only watches.
+# A lane that watches the log keeps its database connection, so only a few do.
 _watching = threading.BoundedSemaphore(max(1, settings.RS3GW_WORKER_THREADS // 2))
 _writer = ThreadPoolExecutor(max_workers=1, thread_name_prefix="lane-rows")
 BATCH_BODY_BYTES_MAX = 4 * 2**20
@@ -236,11 +247,34 @@ class Batch:
 
 
 class _LaneFlow(throttling.Flow):
-    """The flow of one batch. It renews the lease, which its bodies may outlast on a narrow line."""
+    """The flow of one batch. It renews the lease, which its bodies may outlast on a narrow line.
 
-    def __init__(self, leased: LeasedLane) -> None:
+    The limits of rules count a batch only afterwards. So it stops if one of them falls meanwhile,
+    and the lane then leaves that rule's events to streams.
+    """
+
+    def __init__(self, leased: LeasedLane, parcels: Sequence[OutgoingEvent] = ()) -> None:
         super().__init__(leased.lane, None, stopping.is_stopping, is_small=True)
         self._leased = leased
+        self._rules: dict[str, Rule] = {}
+        self._sizes_bytes: Counter[str] = Counter()
+        for parcel in parcels:
+            if parcel.rule is not None:
+                self._rules[parcel.rule.name] = parcel.rule
+                self._sizes_bytes[parcel.rule.name] += parcel.event.body_size_bytes
+        self._planned_rates = self._rates()
+
+    def _rates(self) -> dict[str, float]:
+        return {n: throttling.lowest_limit(self.lane, [rule]) for n, rule in self._rules.items()}
+
+    def _is_stopped(self) -> bool:
+        is_outdated = any(
+            2 * rate < self._planned_rates[name]
+            and self._sizes_bytes[name] > rate * OUTDATED_BATCH_SECONDS
+            for name, rate in self._rates().items()
+        )
+        is_paused = any(map(throttling.was_paused_since, self._rules.values()))
+        return is_outdated or is_paused or super()._is_stopped()
 
     def checkpoint(self) -> None:
         super().checkpoint()
@@ -281,9 +315,13 @@ class BatchPipeline:
             TransferInterrupted: The transfer must end.
         """
         position = self._lane.cursor
+        if self._lane.pk in _debts and self._must_wait_for_limits():
+            return False
         with self._in_flight as in_flight:
             while clock.monotonic() < deadline and not stopping.is_stopping():
                 clock_jumps.check()
+                if self._is_to_region and throttling.is_region_paused(self._lane):
+                    return False
                 batch = self._prepare(position)
                 if batch is None:
                     in_flight.wait_for_all()
@@ -326,10 +364,16 @@ class BatchPipeline:
         new = read[: self._fit_to_line(read, count)]
         if not new and not retries:
             return None
+        # A retry keeps to the limits of its rule like a new event.
+        limited = [parcel for _, parcel in retries if throttling.rule_limits(parcel.rule)]
+        _, deferred = large_transfers.split_lane_and_streams(lane, limited, small_bytes_max)
+        left = {parcel.entry.position for parcel, _ in deferred}
+        retries = [one for one in retries if one[1].entry.position not in left]
         selected = filter(None, map(self._current_select(), new))
         for_lane, for_streams = large_transfers.split_lane_and_streams(
             lane, selected, small_bytes_max
         )
+        for_streams += deferred
         is_last = not new or len(new) == len(read) < new_max
         with_bodies = self._choose_attached(for_streams) if is_last else []
         if with_bodies:
@@ -356,8 +400,8 @@ class BatchPipeline:
         route = self._route
         if route.count_for_batch is None:
             return planned
-        rules = (parcel.rule for parcel in map(route.select, read) if parcel)
-        limit = throttling.lowest_limit(self._lane, rules)
+        # Not the limits of rules: what exceeds them goes to streams, and must not slow the rest.
+        limit = throttling.lowest_limit(self._lane, ())
         sizes = [min(entry.event.body_size_bytes, route.small_bytes_max) for entry in read]
         count = route.count_for_batch(sizes, limit)
         may_grow = limit == math.inf and deliveries.window(self._leased.link).is_full
@@ -418,16 +462,14 @@ class BatchPipeline:
             large_transfers.defer_to_streams(lane, batch.for_streams)
         request_ids.begin_batch()
         self._retries_in_flight.update(row.pk for row, _ in batch.retries)
+        flow = _LaneFlow(self._leased, batch.parcels)
         in_flight.start(
             batch.parcels,
-            partial(self._new_flow().send, batch.send) if batch.parcels else lambda: (0, []),
+            partial(flow.send, batch.send) if batch.parcels else lambda: (0, []),
             partial(self._record_outcome, batch, clock.monotonic()),
             is_last=batch.is_last,
         )
         return not (in_flight.is_empty() and self._must_wait_for_limits())
-
-    def _new_flow(self) -> throttling.Flow:
-        return _LaneFlow(self._leased)
 
     def _record_outcome(
         self, batch: Batch, started: float, sent_bytes: int, results: Sequence[ItemResult]
@@ -454,12 +496,15 @@ class BatchPipeline:
 
     def _must_wait_for_limits(self) -> bool:
         """Return whether the lane gives its thread to others until its limits allow more."""
-        lane = self._lane
-        seconds = self._new_flow().debt_seconds()
+        lane, flow = self._lane, _LaneFlow(self._leased)
+        debt = _debts.pop(lane.pk, None) or flow.present_debt()
+        seconds = min(flow.seconds_until_paid(debt), LIMIT_WAIT_SECONDS_MAX)
         if seconds <= LIMIT_SLEEP_SECONDS_MAX:
             if seconds:
+                peer_threads.release_database()
                 clock.sleep(seconds)
             return False
+        _debts[lane.pk] = debt
         lane_counters.count_sent(lane.pk, 0, seconds)
         self._in_flight.wait_for_all()
         self._leased.save()
@@ -480,7 +525,8 @@ def drain(lane_id: int, *, seconds_max: float = DRAIN_SECONDS_MAX, linger: bool 
             return delivered
         leased = LeasedLane(lane)
         try:
-            can_go_on = _drain_leased(leased, deadline, linger=linger)
+            with own_thread():
+                can_go_on = _drain_leased(leased, deadline, linger=linger)
         finally:
             leased.close()
         delivered += leased.delivered

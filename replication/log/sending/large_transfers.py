@@ -2,9 +2,9 @@
 
 A lane sends the events of this node's log to one destination, in order. It passes over an event
 that would hold up the others, and leaves a `Delivery` row that names a stream, a side queue of the
-lane. One worker thread at a time sends a stream, for a limited turn. So neither a large body (the
-object's bytes) nor a low bandwidth limit delays other events. A body that is interrupted is resumed
-where it stopped.
+lane. One thread at a time sends a stream, for a limited turn, and streams take turns only with
+those that wait for the same thing (`thread_group`). So neither a large body (the object's bytes)
+nor a low bandwidth limit delays other events. An interrupted body is resumed where it stopped.
 
 A parcel (`OutgoingEvent`) is an event with the rule that selects it. A portion is the parcels of
 one batch, each with its `Delivery` row.
@@ -20,6 +20,7 @@ from functools import partial
 from itertools import takewhile
 
 from celery import current_app
+from django.conf import settings
 
 from cluster import transport as cluster_transport
 from replication.core.events import EventKind
@@ -37,6 +38,7 @@ from replication.log.sending.batches_in_flight import (
     client_for_overlap,
     count_for_batch,
 )
+from replication.log.sending.destination_threads import Group, ThreadGroups, own_thread
 from replication.log.sending.lane_routes import route_of
 from replication.log.sending.throttling import meter
 from replication.log.sending.worker_wakeup import TASK_CARRY
@@ -46,7 +48,7 @@ from rs3gw.bodies import body_holders
 from rs3gw.bodies.core.transfer_window import MEDIUM_BYTES_MAX
 from rs3gw.bodies.errors import TransferInterrupted
 from rs3gw.bodies.placing import planners
-from rs3gw.common import clock, database, stopping
+from rs3gw.common import clock, database, process_state, stopping
 from rs3gw.common.background_tasks.declarations import Queue
 from rs3gw.common.logs import request_ids
 from rs3gw.common.prepared_query import prepared
@@ -55,6 +57,8 @@ from rs3gw.storage import commit
 logger = logging.getLogger(__name__)
 # How many seconds a thread sends one stream before other streams get their turn.
 TURN_SECONDS = 60.0
+# So many streams to one destination may wait for limits of their rules at once. They mostly sleep.
+LIMITED_THREADS_MAX = 64
 # The most events with large bodies that are read for one batch.
 LARGE_EVENTS_MAX = 64
 # When a stream has run empty, it waits up to this many seconds for the lane to add more events.
@@ -67,6 +71,7 @@ OWED_SECONDS_MAX = 0.5
 # has got new events since it last read its rows.
 _sending: dict[tuple[int, str], bool] = {}
 _lock = threading.Lock()
+_groups = process_state.resettable(ThreadGroups[tuple[int, str]]())
 _VERSION = "SELECT 1 FROM storage_objectversion WHERE actor = %s AND seq = %s"
 _WAITING = (
     Delivery.objects.filter(state=DeliveryState.RETRY, lane__state=LaneState.RUNNING)
@@ -205,6 +210,45 @@ def due_streams() -> list[tuple[int, str]]:
     return [key for key in waiting if key not in _sending]
 
 
+def thread_group(lane: Lane, stream: str, rule: Rule | None) -> Group:
+    """Return the streams with which a stream takes turns: those of its kind to its destination."""
+    is_limited = throttling.has_own_limit(rule)
+    kind = (is_limited, stream.startswith(bandwidth_shares.LARGE))
+    threads_max = LIMITED_THREADS_MAX if is_limited else settings.RS3GW_CARRY_THREADS
+    return Group((lane.destination_kind, lane.destination, *kind), threads_max)
+
+
+def wake_due_streams() -> None:
+    """Wake some streams of each group; a random choice gives each stream its turn."""
+    due = due_streams()
+    if not due:
+        return
+    by_id, rules = Lane.objects.in_bulk({pk for pk, _ in due}), rule_index.enabled_rules()
+    groups: dict[Group, list[tuple[int, str]]] = {}
+    for lane_id, stream in due:
+        if lane := by_id.get(lane_id):
+            by_name = rules.get(lane.destination, rule_index.NO_RULES).by_name
+            rule = by_name.get(bandwidth_shares.rule_name_of_stream(stream))
+            groups.setdefault(thread_group(lane, stream, rule), []).append((lane_id, stream))
+    for keys in groups.values():
+        wake_streams(random.Random().sample(keys, min(len(keys), settings.RS3GW_CARRY_THREADS)))
+
+
+def take_turn(lane_id: int, stream: str) -> None:
+    """Send a stream for one turn if its group has room; otherwise it is woken when there is."""
+    key, lane = (lane_id, stream), Lane.objects.filter(pk=lane_id).first()
+    if lane is None or not _groups.enter(
+        key, thread_group(lane, stream, _rule_of_stream(lane, stream))
+    ):
+        return
+    has_more = False
+    try:
+        with own_thread():
+            has_more = send_stream(lane_id, stream)
+    finally:
+        wake_streams([*_groups.leave(key), *([key] if has_more else [])])
+
+
 def send_stream(lane_id: int, stream: str, *, seconds_max: float = TURN_SECONDS) -> bool:
     """Send a stream's events in order for one turn; return whether it needs another turn."""
     key = (lane_id, stream)
@@ -219,7 +263,7 @@ def send_stream(lane_id: int, stream: str, *, seconds_max: float = TURN_SECONDS)
         rule = None if lane is None else _rule_of_stream(lane, stream)
         route = None if lane is None else route_of(lane)
         rule_name = bandwidth_shares.rule_name_of_stream(stream)
-        if lane is None or route is None or throttling.is_paused(lane_id, rule_name):
+        if lane is None or route is None or throttling.is_paused(lane, rule_name):
             return False
         has_more = _StreamTurn(lane, route, stream, rule, deadline).run()
     finally:
@@ -262,6 +306,11 @@ class _StreamTurn:
     def _must_end(self) -> bool:
         return stopping.is_stopping() or clock.monotonic() > self._deadline
 
+    def _follow_limits(self) -> None:
+        """Leave the place among unlimited streams when a limit is set, also during a request."""
+        group = thread_group(self._lane, self._stream, self._rule)
+        wake_streams(_groups.move((self._lane.pk, self._stream), group))
+
     def run(self) -> bool:
         """Send until nothing is left or the turn ends; return whether something is left."""
         try:
@@ -289,8 +338,9 @@ class _StreamTurn:
                 parcels = [parcel for _, parcel in portion]
                 limit = throttling.lowest_limit(self._lane, [parcels[0].rule])
                 in_flight.wait_for_room(parcels, limit)
-                if throttling.is_paused(self._lane.pk, rule_name):
+                if throttling.is_paused(self._lane, rule_name):
                     raise TransferInterrupted
+                self._follow_limits()
                 self._start(sender, portion, in_flight)
             elif in_flight.is_empty():
                 return False
@@ -382,6 +432,7 @@ class _StreamTurn:
         )
         if parcels[0].rule is not None:
             flow.on_piece = partial(unfinished_sending.count_part, self._lane.pk, self._stream)
+        flow.on_check = self._follow_limits
         request_ids.begin_batch()
         record = partial(self._record, needed, clock.monotonic())
         flow.wait_for_budget()

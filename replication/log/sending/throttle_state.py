@@ -82,7 +82,7 @@ class RedisStore:
                     pipe.watch(*map(self._key, names))
                     levels, tickets = change(self._read(pipe, names))
                     pipe.multi()
-                    for name in names:
+                    for name in levels:
                         pipe.set(self._key(name), _encode(levels[name]), ex=KEEP_SECONDS)
                     pipe.execute()
                 except WatchError:

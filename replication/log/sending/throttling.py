@@ -17,6 +17,7 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
+from functools import partial
 from typing import Any
 
 from django.conf import settings
@@ -52,6 +53,7 @@ from replication.models import (
     Lane,
     LaneState,
     LimitScope,
+    ReplicationRegion,
 )
 from rs3gw.bodies.errors import TransferInterrupted as TransferInterrupted
 from rs3gw.bodies.transfers.transfer_runs import Pacing
@@ -59,7 +61,7 @@ from rs3gw.common import clock, process_state, stopping
 from rs3gw.common.cache import Expiring
 from rs3gw.common.prepared_query import prepared, prepared_for_arguments
 
-# For how many seconds the limits that were read from the database are cached.
+# For how many seconds limits and pauses that were read from the database are believed.
 REFRESH_SECONDS = 1.0
 logger = logging.getLogger(__name__)
 # After the shared state has failed, a process counts locally for this many seconds.
@@ -69,6 +71,8 @@ STORE_RETRY_SECONDS = 5.0
 PIECE_SECONDS = 0.1
 PIECE_BYTES_MIN = 256
 PIECE_BYTES_MAX = 1024 * 1024
+# A waiting piece is cut anew if a lower limit has made it so many times too large.
+OVERSIZE_FACTOR = 4
 # However low a limit is, a batch may have this many bytes.
 BATCH_BYTES_MIN = 16 * 1024
 # A body that would take more seconds than this is left to a stream, a side queue of the lane, so
@@ -94,7 +98,18 @@ def _read_limits() -> dict[tuple[str, str], Limit]:
 
 _limit_rows = prepared(BandwidthLimit.objects.all())
 cached_limits = Expiring(_read_limits, REFRESH_SECONDS)
+_cached_rules = Expiring(rule_index.enabled_rules, REFRESH_SECONDS)
 clear_limit_cache = cached_limits.forget
+
+
+def _enabled_rule(rule: Rule) -> Rule | None:
+    return _cached_rules.get().get(rule.region, rule_index.NO_RULES).by_name.get(rule.name)
+
+
+def latest_revision(rule: Rule) -> Rule:
+    """Return a rule as it was last saved: a transfer outlasts the revision that began it."""
+    stored = _enabled_rule(rule)
+    return stored if stored is not None and stored.revision > rule.revision else rule
 
 
 def limit_of_rule(rule: Rule) -> Limit:
@@ -152,9 +167,10 @@ def _rate_of(limit: ActiveLimit | None) -> float:
 
 
 def rule_limits(rule: Rule | None) -> tuple[ActiveLimit, ...]:
-    """Return the active limits of a rule and of its bucket."""
+    """Return the active limits of a rule's latest revision, and of its bucket."""
     if rule is None:
         return ()
+    rule = latest_revision(rule)
     limits, scope = cached_limits.get(), LimitScope.BUCKET.value
     if not (limits or rule.has_limit):
         return ()
@@ -162,6 +178,13 @@ def rule_limits(rule: Rule | None) -> tuple[ActiveLimit, ...]:
     return bounds_now(
         {f"{scope}/{rule.bucket}": of_bucket, f"rule/{rule.name}": limit_of_rule(rule)}
     )
+
+
+def has_own_limit(rule: Rule | None) -> bool:
+    """Return whether a rule waits for a limit of its own or of its bucket, not its region's."""
+    if rule is None or not (own := _lowest(rule_limits(rule))):
+        return False
+    return own.bytes_per_second < _rate_of(_lowest(region_limits(rule.region)))
 
 
 def bounds_now(limits: Mapping[str, Limit]) -> tuple[ActiveLimit, ...]:
@@ -208,6 +231,17 @@ class Meter:
 
         names = [bound.name for bound in bounds]
         recent_rates.raise_own_peaks(names if size_bytes else ())
+        return self._change(names, change)
+
+    def give_back(self, tickets: Tickets, traffic: Traffic, size_bytes: int) -> None:
+        """Cancel a reservation whose bytes will not be sent, so that nobody waits for them."""
+
+        def change(levels: LimitStates) -> tuple[LimitStates, Tickets]:
+            return bandwidth_shares.return_bytes(levels, tickets, traffic, size_bytes), {}
+
+        self._change(list(tickets), change)
+
+    def _change(self, names: Sequence[str], change: throttle_state.Change) -> Tickets:
         with self._lock:
             shared = self._in_store(lambda store: store.change(names, change))
             if shared is not None:
@@ -274,6 +308,7 @@ class Flow:
 
     Attributes:
         on_piece: Is called with the size of each piece of a body that was sent.
+        on_check: Is called about once a second while bodies are sent or wait for a limit.
     """
 
     def __init__(
@@ -285,16 +320,23 @@ class Flow:
         urgency = PriorityClass.NORMAL if rule is None else rule.priority_class
         self._traffic = Traffic.CHANGES if is_small else Traffic(urgency.value)
         self.on_piece: Callable[[int], None] = lambda _size_bytes: None
+        self.on_check: Callable[[], None] = lambda: None
         self._paced_bytes = 0
         self._counting = threading.Lock()
+        self._checked_at = clock.monotonic()
+        self._has_stopped = False
+        self._was_enabled = rule is not None and _enabled_rule(rule) is not None
 
     def pacing(self) -> Pacing:
         """Return the callbacks with which the code that transfers bodies obeys this flow."""
+        rate_now = partial(lowest_limit, self.lane, [self._rule])
+        was_unlimited = rate_now() == math.inf
         return Pacing(
             paced=self._paced_until,
-            bytes_per_second=lambda: lowest_limit(self.lane, [self._rule]),
+            bytes_per_second=rate_now,
             name=f"{self._traffic} {self._rule.name if self._rule else ''}",
-            must_end=self.must_end,
+            # Under a new limit it begins again, to leave the connections of unlimited transfers.
+            must_end=lambda: self.must_end() or (was_unlimited and rate_now() < math.inf),
         )
 
     def paced(self, chunks: Iterable[bytes], *, is_whole: bool = False) -> Iterator[bytes]:
@@ -311,6 +353,8 @@ class Flow:
                 bounds = active_limits(self.lane, self._rule)
                 piece = chunk[start : start + _chunk_size_bytes(bounds)]
                 waited_seconds = self._wait(bounds, len(piece), must_end)
+                if waited_seconds is None:
+                    continue
                 yield piece
                 with self._counting:
                     self._paced_bytes += len(piece)
@@ -343,45 +387,58 @@ class Flow:
         if self._rule is not None:
             _count_for_rule(self._rule, size_bytes)
 
-    def debt_seconds(self) -> float:
-        """Return how long to wait until the bytes sent so far are within the limits."""
-        return meter.debt_seconds(active_limits(self.lane, self._rule), self._traffic)
+    def present_debt(self) -> Tickets:
+        """Return the tickets that are paid when the bytes sent so far are within the limits."""
+        return meter.take(active_limits(self.lane, self._rule), self._traffic, 0)
+
+    def seconds_until_paid(self, tickets: Tickets) -> float:
+        """Return how long tickets have to wait under the limits that apply now."""
+        return meter.wait_seconds(active_limits(self.lane, self._rule), self._traffic, tickets)
 
     def wait_for_budget(self) -> None:
         """Wait until the sent bytes are within the limits, or raise `TransferInterrupted`."""
         began = clock.monotonic()
         # Only for the present debt: the bodies of other batches make new debts all the time.
-        tickets = meter.take(active_limits(self.lane, self._rule), self._traffic, 0)
-        while seconds := meter.wait_seconds(
-            active_limits(self.lane, self._rule), self._traffic, tickets
-        ):
+        tickets = self.present_debt()
+        while seconds := self.seconds_until_paid(tickets):
             if self.must_end():
                 raise TransferInterrupted
+            self._check_for_pause()
             peer_threads.release_database()
             clock.sleep(min(seconds, WAIT_SECONDS_MAX))
         lane_counters.count_sent(self.lane.pk, 0, clock.monotonic() - began)
 
     def _wait(
         self, bounds: Sequence[ActiveLimit], size_bytes: int, must_end: Callable[[], bool]
-    ) -> float:
+    ) -> float | None:
         """Reserve `size_bytes`, wait until they may be sent, and return the seconds waited.
 
+        Returns None, with nothing reserved, if a limit has fallen so far that the piece is too big.
+
         Raises:
-            TransferInterrupted: `must_end` became true, or the wait exceeded `PAUSE_SECONDS_MAX`.
+            TransferInterrupted: `must_end` became true, the transfer was paused, or the wait
+                exceeded `PAUSE_SECONDS_MAX`.
         """
-        if must_end():
+        if self._has_stopped or must_end():
             raise TransferInterrupted
         tickets = meter.take(bounds, self._traffic, size_bytes)
         if not tickets:
             return 0.0
         began = clock.monotonic()
-        while seconds := meter.wait_seconds(bounds, self._traffic, tickets):
-            peer_threads.release_database()
-            clock.sleep(min(seconds, WAIT_SECONDS_MAX))
-            if must_end() or clock.monotonic() - began > PAUSE_SECONDS_MAX:
-                raise TransferInterrupted
-            # An operator may have lifted a limit.
-            bounds = active_limits(self.lane, self._rule)
+        try:
+            while seconds := meter.wait_seconds(bounds, self._traffic, tickets):
+                peer_threads.release_database()
+                clock.sleep(min(seconds, WAIT_SECONDS_MAX))
+                if must_end() or clock.monotonic() - began > PAUSE_SECONDS_MAX:
+                    raise TransferInterrupted
+                self._check_for_pause()
+                bounds = active_limits(self.lane, self._rule)
+                if size_bytes > OVERSIZE_FACTOR * _chunk_size_bytes(bounds):
+                    meter.give_back(tickets, self._traffic, size_bytes)
+                    return None
+        except TransferInterrupted:
+            meter.give_back(tickets, self._traffic, size_bytes)
+            raise
         return clock.monotonic() - began
 
     def checkpoint(self) -> None:
@@ -390,12 +447,24 @@ class Flow:
             # A large body may take hours, but the destination is answering.
             counters = lane_counters.take_row_updates(self.lane)
             lanes.update(self.lane, last_success_at=clock.utcnow(), **counters)
-            if self._is_stopped():
-                raise TransferInterrupted
+        self._check_for_pause()
+
+    def _check_for_pause(self) -> None:
+        """Raise `TransferInterrupted` in every thread of this flow, once it has been paused."""
+        if not self._has_stopped and clock.monotonic() - self._checked_at >= REFRESH_SECONDS:
+            self._checked_at = clock.monotonic()
+            self.on_check()
+            if self._is_switched_off() or self._is_stopped():
+                self._has_stopped = True
+        if self._has_stopped:
+            raise TransferInterrupted
+
+    def _is_switched_off(self) -> bool:
+        return self._was_enabled and self._rule is not None and _enabled_rule(self._rule) is None
 
     def _is_stopped(self) -> bool:
-        """Return whether the lane or the rule is paused; the flows of jobs override this."""
-        return is_paused(self.lane.pk, self._rule.name if self._rule else "")
+        """Return whether the lane, its region or the rule is paused; other flows override this."""
+        return is_paused(self.lane, self._rule.name if self._rule else "")
 
 
 _current: ContextVar[Flow | None] = ContextVar("flow", default=None)
@@ -447,9 +516,26 @@ def _paused_rule(name: str) -> QuerySet[BucketReplicationConfig, Any]:
     return BucketReplicationConfig.objects.filter(name=name, is_paused=True).values_list("pk")
 
 
-def is_paused(lane_id: int, rule_name: str) -> bool:
-    """Return whether an operator has paused a lane or a rule."""
-    return not _running_lane(lane_id) or bool(rule_name and _paused_rule(rule_name))
+@prepared_for_arguments
+def _paused_region(name: str) -> QuerySet[ReplicationRegion, Any]:
+    return ReplicationRegion.objects.filter(name=name, is_enabled=False).values_list("pk")
+
+
+def is_region_paused(lane: Lane) -> bool:
+    is_to_region = lane.destination_kind == DestinationKind.REGION
+    return is_to_region and bool(_paused_region(lane.destination))
+
+
+def is_paused(lane: Lane, rule_name: str) -> bool:
+    """Return whether an operator has paused a lane, its region or a rule."""
+    is_rule_paused = bool(rule_name and _paused_rule(rule_name))
+    return is_rule_paused or not _running_lane(lane.pk) or is_region_paused(lane)
+
+
+def was_paused_since(rule: Rule) -> bool:
+    """Return whether a later revision of a rule has paused it."""
+    latest = latest_revision(rule)
+    return latest is not rule and latest.is_paused
 
 
 def active_limits(lane: Lane, rule: Rule | None) -> tuple[ActiveLimit, ...]:

@@ -1,9 +1,15 @@
-"""Starts the region-wide jobs that are due, and runs each on one node at a time."""
+"""Starts the region-wide jobs that are due, and runs each on one node at a time.
+
+The jobs of one `JobGroup` take turns, and the worker runs the groups side by side. So a job waits
+neither for another region nor for the bandwidth limit of another bucket.
+"""
 
 import logging
 import math
-from collections import Counter
-from collections.abc import Callable, Iterator
+import zlib
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import dataclass
+from functools import cache, partial
 
 from django.conf import settings
 from django.db.models import Exists, F, OuterRef, QuerySet
@@ -17,7 +23,7 @@ from replication.jobs.turns import TURN_SECONDS_MAX, Turn, run_jobs
 from replication.log.core.circuit_breaker import Outcome, Permission
 from replication.log.errors import ControlError
 from replication.log.senders import Sender
-from replication.log.sending import link_breakers
+from replication.log.sending import link_breakers, throttling
 from replication.log.sending.worker_wakeup import notifier
 from replication.log.status import member_progress, rule_index, selectors
 from replication.models import (
@@ -45,8 +51,10 @@ from rs3gw.common.prepared_query import prepared, prepared_exists, prepared_for_
 logger = logging.getLogger(__name__)
 PROBE_INTERVAL_SECONDS = 30.0
 RECOUNT_RETRY_SECONDS = 10.0
-# For each region in one round.
+# For each group in one round.
 FAILED_TURNS_MAX = 3
+# The jobs under limits of rules or buckets are spread over so many groups for each region.
+LIMITED_GROUPS = 32
 _probed_at: dict[str, float] = process_state.resettable({})
 _has_running_jobs = prepared_exists(CopyJob.objects.filter(state=JobState.RUNNING))
 _has_rules = prepared_exists(BucketReplicationConfig.objects.all())
@@ -59,17 +67,28 @@ _RULE_SAVED_AFTER = (
 )
 
 
-def run_job_round() -> bool:
-    """Start due jobs and run this node's; return whether the next round should follow at once."""
+@dataclass(frozen=True, slots=True, order=True)
+class JobGroup:
+    """Jobs for one region, or for none; `number` is 0 unless a rule or bucket limits them."""
+
+    region: str
+    number: int = 0
+
+
+def run_job_round(run: Callable[[JobGroup], bool] | None = None) -> bool:
+    """Start due jobs and run this node's; return whether the next round should follow at once.
+
+    Args:
+        run: Is called for each group in place of `run_group`, to leave it to another thread.
+    """
     if not member_progress.is_active_member():
         return False
     *_, has_more_recounts, _, should_repeat = run_steps(
         held_deletes.apply_decisions,
-        start_due_resyncs,
         start_shared_rule_backfills,
         _start_recounts,
         start_due_comparisons,
-        _run_local_jobs,
+        lambda: any(run_steps(*(partial(run or run_group, one) for one in _local_groups()))),
     )
     return bool(should_repeat or has_more_recounts)
 
@@ -78,31 +97,66 @@ def _start_recounts() -> bool:
     return is_assigned_to_this_node("receipts") and recounts.start_due()
 
 
-def _run_local_jobs() -> bool:
-    """Give turns to this node's jobs. Thousands of new rules must not keep other jobs waiting."""
-    if not _has_running_jobs():
-        return False
-    running = CopyJob.objects.filter(state=JobState.RUNNING)
+def _local_groups() -> list[JobGroup]:
+    """Return the groups with a job of this node, and those of regions whose lanes have stopped."""
+    groups = {JobGroup(to) for kind, to in _stopped_lanes() if kind == DestinationKind.REGION}
+    if _has_running_jobs():
+        limited = cache(_limited_buckets)
+        running = CopyJob.objects.filter(state=JobState.RUNNING)
+        for name, node, region, bucket in running.values_list("name", "node", "region", "bucket"):
+            group = JobGroup(region, _group_number(bucket, limited(region)))
+            if group not in groups and is_assigned_to_this_node(name, node):
+                groups.add(group)
+    return sorted(groups)
+
+
+def _limited_buckets(region: str) -> set[str]:
+    rules = rule_index.rules_to_region(region).ranked
+    return {rule.bucket for rule in rules if throttling.has_own_limit(rule)}
+
+
+def _group_number(bucket: str, limited: Collection[str]) -> int:
+    """Return the group of a bucket's jobs; a job for all buckets ("") meets every limit."""
+    is_limited = bucket in limited if bucket else bool(limited)
+    return 1 + zlib.crc32(bucket.encode()) % LIMITED_GROUPS if is_limited else 0
+
+
+def run_group(group: JobGroup) -> bool:
+    """Give turns to this node's jobs of a group; return whether more can follow at once.
+
+    Thousands of new rules must not keep other jobs waiting.
+    """
+    if not group.number:
+        start_due_resyncs(group.region)
+    limited = _limited_buckets(group.region)
+
+    def is_mine(name: str, node: str, bucket: str) -> bool:
+        is_in_group = _group_number(bucket, limited) == group.number
+        return is_in_group and is_assigned_to_this_node(name, node)
+
+    running = CopyJob.objects.filter(state=JobState.RUNNING, region=group.region)
     running = running.order_by(F("worked_at").asc(nulls_first=True), "name")
     others = running.exclude(kind=CopyKind.BACKFILL)
-    is_cut_off = run_jobs(job for job in others if is_assigned_to_this_node(job.name, job.node))
-    return _run_backfills(running.filter(kind=CopyKind.BACKFILL)) or is_cut_off
+    is_cut_off = run_jobs(job for job in others if is_mine(job.name, job.node, job.bucket))
+    return _run_backfills(running.filter(kind=CopyKind.BACKFILL), is_mine) or is_cut_off
 
 
-def _run_backfills(waiting_longest: QuerySet[CopyJob]) -> bool:
+def _run_backfills(
+    waiting_longest: QuerySet[CopyJob], is_mine: Callable[[str, str, str], bool]
+) -> bool:
     """Run copy jobs of rules for one turn's time; return whether more can follow at once."""
     ends_at = clock.monotonic() + TURN_SECONDS_MAX
-    failures: Counter[str] = Counter()
+    failures = 0
     is_cut_off = False
-    for pk, name, node, region in waiting_longest.values_list("pk", "name", "node", "region"):
+    for pk, name, node, bucket in waiting_longest.values_list("pk", "name", "node", "bucket"):
         # Each turn is logged for all members, so an outage must not cost a turn for each job.
-        if failures[region] >= FAILED_TURNS_MAX or not is_assigned_to_this_node(name, node):
+        if failures >= FAILED_TURNS_MAX or not is_mine(name, node, bucket):
             continue
         if clock.monotonic() >= ends_at or stopping.is_stopping():
             return True
         for job in CopyJob.objects.filter(pk=pk):
             is_cut_off |= run_jobs([job])
-            failures[region] += job.state == JobState.RUNNING and bool(job.last_error)
+            failures += job.state == JobState.RUNNING and bool(job.last_error)
     return is_cut_off
 
 
@@ -187,13 +241,13 @@ def _regions_to_compare() -> QuerySet[ReplicationRegion, str]:
     return due.order_by("name").values_list("name", flat=True)
 
 
-def start_due_resyncs() -> None:
+def start_due_resyncs(name: str) -> None:
     """Copy what a region missed while its lanes were stopped, once the region answers.
 
     The lanes go on with the next change that the log still holds. Every node's index has what was
     deleted from the log before.
     """
-    for name in sorted({to for kind, to in _stopped_lanes() if kind == DestinationKind.REGION}):
+    if (DestinationKind.REGION, name) in _stopped_lanes():
         now = clock.monotonic()
         if now - _probed_at.get(name, float("-inf")) >= PROBE_INTERVAL_SECONDS:
             _probed_at[name] = now

@@ -24,7 +24,7 @@ from replication.log.sending.batches_in_flight import (
     client_for_overlap,
     count_for_batch,
 )
-from replication.models import CopyJob, CopyKind, DestinationKind, Lane
+from replication.models import CopyJob, CopyKind, DestinationKind, JobState, Lane
 from replication.regions.copying import remote_index, resending
 from replication.regions.s3_endpoints.parallel_transfers import window_of
 from rs3gw.bodies.errors import TransferInterrupted
@@ -41,10 +41,17 @@ _WALKING_KINDS = (CopyKind.BACKFILL, CopyKind.RESYNC, CopyKind.VERIFY)
 
 
 class _JobFlow(throttling.Flow):
-    """Flow control of a job. It ignores pauses of lanes and rules: jobs are paused separately."""
+    """Flow control of a job. It stops when the job, its region or its rule is paused."""
+
+    job_id: int | None = None
 
     def _is_stopped(self) -> bool:
-        return False
+        halted = CopyJob.objects.filter(pk=self.job_id).exclude(state=JobState.RUNNING)
+        return (
+            (self._rule is not None and throttling.was_paused_since(self._rule))
+            or throttling.is_region_paused(self.lane)
+            or halted.exists()
+        )
 
 
 def send_events(
@@ -95,6 +102,7 @@ class _Attempt:
         region = self._turn.job.region
         lane = _lane_to(region, parcels)
         limit = throttling.lowest_limit(lane, (one.rule for one in parcels)) if lane else math.inf
+        rules = _rules_of(parcels)
         if remote_index.is_rs3gw(sender):
             divided = batches(parcels, client_for_overlap(sender), limit)
         else:
@@ -104,8 +112,14 @@ class _Attempt:
                 in_flight.wait_for_room(batch, limit)
                 if self.bucket_refusal:
                     return
+                if lane and _is_plan_outdated(lane, rules, limit):
+                    raise TransferInterrupted
                 send = _wait_for_limits(
-                    lane, sender, batch, lambda: self._turn.is_over() or in_flight.has_failed
+                    lane,
+                    sender,
+                    batch,
+                    lambda: self._turn.is_over() or in_flight.has_failed,
+                    self._turn.job.pk,
                 )
                 is_last = batch[-1] is parcels[-1]
                 in_flight.start(batch, send, partial(self._record, batch), is_last=is_last)
@@ -133,6 +147,15 @@ class _Attempt:
                 self.again.append(parcel)
         if not self.bucket_refusal and _is_bucket_refused(turn, batch, failed):
             self.bucket_refusal = failed[batch[-1].event.key]
+
+
+def _is_plan_outdated(lane: Lane, rules: Sequence[Rule], limit: float) -> bool:
+    """Return whether a pause or a much lower limit has come since the batches were planned."""
+    return (
+        2 * throttling.lowest_limit(lane, rules) < limit
+        or any(map(throttling.was_paused_since, rules))
+        or throttling.is_region_paused(lane)
+    )
 
 
 def _is_bucket_refused(
@@ -216,13 +239,18 @@ def _lane_to(region: str, parcels: Sequence[OutgoingEvent]) -> Lane | None:
 
 
 def _wait_for_limits(
-    lane: Lane | None, sender: Sender, batch: Sequence[OutgoingEvent], is_over: Callable[[], bool]
+    lane: Lane | None,
+    sender: Sender,
+    batch: Sequence[OutgoingEvent],
+    is_over: Callable[[], bool],
+    job_id: int | None = None,
 ) -> Send:
     """Wait until a batch may be sent, and return the function that sends it."""
     send = partial(sender.send, batch)
     if lane is None:
         return send
     flow = _JobFlow(lane, _limiting_rule(batch), is_over)
+    flow.job_id = job_id
     flow.wait_for_budget()
     return partial(flow.send, send)
 

@@ -7,13 +7,16 @@ writes to the same bucket. The recheck makes the copy converge.
 import logging
 from collections.abc import Sequence
 from datetime import timedelta
+from functools import partial
 
 from cluster.errors import PeerError
 from replication.core.rules import Rule, object_properties, sort_by_priority
 from replication.log.core.circuit_breaker import Permission
-from replication.log.sending import link_breakers
+from replication.log.sending import link_breakers, throttling
 from replication.models import (
     BucketReplicationConfig,
+    DestinationKind,
+    Lane,
     RegionKind,
     ReplicationRegion,
     UnconfirmedKey,
@@ -22,7 +25,8 @@ from replication.regions.s3_endpoints.endpoint_connection import Connection, con
 from replication.regions.s3_endpoints.errors import result_for_error, translate_errors
 from replication.regions.s3_endpoints.key_sync import KeyUpdate, SyncCertainty, sync_key
 from replication.regions.s3_endpoints.outgoing import event_for_version
-from rs3gw.common import clock
+from rs3gw.bodies.errors import TransferInterrupted
+from rs3gw.common import clock, stopping
 from rs3gw.storage import selectors
 
 logger = logging.getLogger(__name__)
@@ -78,8 +82,8 @@ def recheck_due_keys() -> int:
         if rows and link_breakers.get(link).permission(clock.now()) is Permission.SEND:
             try:
                 confirmed += _recheck(region, rows)
-            except PeerError as error:
-                logger.info("%s keys at %s wait: %s", len(rows), region.name, error.message)
+            except (PeerError, TransferInterrupted) as error:
+                logger.info("%s keys at %s wait: %s", len(rows), region.name, error)
     return confirmed
 
 
@@ -108,9 +112,14 @@ def _recheck_key(
     if update is None:
         row.delete()
         return SyncCertainty.SURE
+    sync = partial(sync_key, connection, update, lambda: clock.monotonic() > deadline)
+    lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION)
+    if lane := lanes.filter(destination=connection.region).first():
+        # A recheck may upload the object, which counts against the bandwidth limits.
+        sync = partial(throttling.Flow(lane, update.rule, stopping.is_stopping).send, sync)
     try:
         with translate_errors(connection.address):
-            _, certainty = sync_key(connection, update, lambda: clock.monotonic() > deadline)
+            _, certainty = sync()
     except Exception as error:
         result = result_for_error(error)
         if result is None:

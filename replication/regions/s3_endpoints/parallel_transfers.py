@@ -13,7 +13,13 @@ from django.db import connection
 
 from cluster.errors import PeerError
 from cluster.rpc.peer_threads import background_context, release_database
-from replication.regions.core.endpoint_window import TRANSFERS_MIN, EndpointWindow, counted_bytes
+from replication.log.sending import throttling
+from replication.regions.core.endpoint_window import (
+    SLOW_SECONDS,
+    TRANSFERS_MIN,
+    EndpointWindow,
+    counted_bytes,
+)
 from rs3gw.common import clock, process_state
 from rs3gw.common.database import release_connections
 
@@ -129,8 +135,10 @@ class _Run[Item, Result]:
             self.errors.append(error)
             if isinstance(error, PeerError) and error is self.errors[0]:
                 self._window.record_failure(self._in_flight)
+        limit = throttling.current_pacing().bytes_per_second()
         with self._changed:
-            if not self.errors:
+            # Time spent waiting for a limit says nothing about the line, which others use too.
+            if not self.errors and self._bytes_in_flight <= limit * SLOW_SECONDS:
                 seconds = clock.monotonic() - started
                 self._window.record_success(size_bytes, seconds, self._bytes_in_flight)
             self._in_flight -= 1

@@ -16,11 +16,12 @@ from rs3gw.common.background_tasks.declarations import Declaration
 from rs3gw.common.database import release_connections
 
 logger = logging.getLogger(__name__)
-# Twice what the settings allow. Threads start on demand.
-THREADS_MAX = 256
+# A last resort: the tasks that step aside limit their own number, for each destination.
+ASIDE_MAX = 1024
+# Those, and twice what the settings allow. Threads start on demand.
+THREADS_MAX = ASIDE_MAX + 256
 _threads = ThreadPoolExecutor(THREADS_MAX, thread_name_prefix="task")
 _hanging: set[Future[Any]] = process_state.resettable(set())
-ASIDE_MAX = 32
 _aside: set[Future[Any]] = process_state.resettable(set())
 _is_aside: ContextVar[Future[Any] | None] = ContextVar("is_aside", default=None)
 

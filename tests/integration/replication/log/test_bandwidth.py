@@ -10,7 +10,6 @@ from replication.log.core.bandwidth_shares import ActiveLimit, Traffic
 from replication.log.errors import ControlError
 from replication.log.sending import limit_overview, throttling
 from replication.log.sending.throttling import Meter
-from replication.log.status import lane_counters
 from replication.log.writes import bandwidth_limits
 from replication.manager import AdvancedReplicationManager
 from replication.models import BandwidthLimit, Lane, LaneState
@@ -113,7 +112,7 @@ def test_rule_with_invalid_schedule_is_rejected(rule):
 
 def test_pausing_lane_interrupts_its_transfers_but_not_copy_jobs(lane, monkeypatch):
     Lane.objects.update(state=LaneState.PAUSED)
-    monkeypatch.setattr(lane_counters, "is_flush_due", lambda _: True)
+    monkeypatch.setattr(throttling, "REFRESH_SECONDS", 0)
     with pytest.raises(TransferInterrupted):
         seconds_for(lane, None, KIB)
 

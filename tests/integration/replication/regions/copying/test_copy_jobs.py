@@ -214,7 +214,7 @@ def missed_change(regions, west, old, finish):
 
 
 def test_region_marked_for_resync_gets_resync_job(regions, missed_change, finish):
-    job_scheduler.start_due_resyncs()
+    job_scheduler.start_due_resyncs(WEST)
     assert set(Lane.objects.values_list("state", flat=True)) == {"running"}
     assert finish("resync:eu-west-1").sent_objects == 1
     with regions.at(WEST):
@@ -225,7 +225,7 @@ def test_pause_of_a_lane_does_not_drop_the_copy_that_it_needs(missed_change, fin
     operator_actions.pause_lane(Lane.objects.get())
     assert Lane.objects.get().state == "paused"
     operator_actions.resume_lane(Lane.objects.get())
-    job_scheduler.start_due_resyncs()
+    job_scheduler.start_due_resyncs(WEST)
     assert finish("resync:eu-west-1").sent_objects == 1
 
 

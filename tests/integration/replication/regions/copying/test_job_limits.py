@@ -8,8 +8,9 @@ from replication.core.filters import ReplicationFilter
 from replication.core.job_state import JobSpec
 from replication.jobs import controls
 from replication.log.sending import lanes, throttling
-from replication.log.writes import bandwidth_limits
-from replication.models import CopyKind
+from replication.log.writes import bandwidth_limits, bucket_writes
+from replication.models import CopyJob, CopyKind
+from replication.regions.copying import job_scheduler
 from replication.regions.rules import rule_writes
 from tests.integration.replication.regions.region_pair import WEST, put, texts
 
@@ -58,3 +59,17 @@ def test_first_copy_keeps_its_limit_before_the_region_has_lanes(west, old, finis
     rule_writes.save_rule(name="out", bucket="photos", region=west, **options)
     assert finish("backfill:out").sent_objects == 6
     assert counted["rule/out"] >= SIZE_BYTES
+
+
+def test_job_under_a_limit_runs_apart_from_other_jobs(regions, west, old):
+    put(bucket_writes.create_bucket(name="films"), "film")
+    rule_writes.save_rule(name="slow", bucket="films", region=west, bandwidth_bytes_per_second=RATE)
+    rule_writes.save_rule(name="fast", bucket="photos", region=west)
+    groups = []
+    job_scheduler.run_job_round(groups.append)
+    unlimited, limited = groups
+    job_scheduler.run_group(unlimited)
+    assert dict(CopyJob.objects.values_list("rule", "state")) == {"fast": "done", "slow": "running"}
+    job_scheduler.run_group(limited)
+    with regions.at(WEST):
+        assert set(texts("films")) == {"film"}

@@ -57,7 +57,7 @@ def test_halted_transfer_is_retried_without_marking_region_failed(far, monkeypat
     far.put("large", os.urandom(20 * MIB))
     drain_all()
     monkeypatch.setattr(throttling, "is_paused", lambda *_: True)
-    monkeypatch.setattr(lane_counters, "is_flush_due", lambda _: True)
+    monkeypatch.setattr(throttling, "REFRESH_SECONDS", 0)
     [waiting] = large_transfers.due_streams()
     far.send()
     assert far.head("large") is None
