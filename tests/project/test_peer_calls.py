@@ -66,7 +66,6 @@ def test_only_the_rpc_package_sends_requests_to_peers():
     )
     sending = files_with(r"(?<!connection)(?<!requests)\.request\(")
 
-    # The transport pings a peer whose answer names no level.
     assert with_clients & sending == {"cluster/rpc/calls.py"}
 
 

@@ -31,12 +31,12 @@ from http import HTTPStatus
 
 import click
 
-from cluster.core import announced_levels
 from rs3gw.command_line import invocation
 from rs3gw.command_line.client import RemoteError
 from rs3gw.command_line.node_owned import address_kinds
 from rs3gw.command_line.node_owned.address_kinds import Address, Node
 from rs3gw.command_line.node_routes import AtNode
+from rs3gw.common.releases import OLDEST_NEIGHBOUR
 
 NODES = "/api/cluster/nodes"
 # The value of `--node` that means all nodes of the region.
@@ -137,11 +137,11 @@ def _read_region() -> Region:
             raise
         return Region(())
     for node in response["nodes"]:
-        level = node.get("level", 0)
-        if node["is_self"] and announced_levels.is_too_old(level) and not invocation.is_local():
+        is_too_old = node.get("level", 0) < OLDEST_NEIGHBOUR
+        if node["is_self"] and is_too_old and not invocation.is_local():
             raise RemoteError(
-                f"{node['node_id']} {announced_levels.describe_too_old(level)}. Upgrade it, or "
-                "use the command of its own release. Nothing was changed."
+                f"{node['node_id']} runs a release before {OLDEST_NEIGHBOUR.release}, which is too "
+                "old for this command. Upgrade it, or use the command of its own release."
             )
     return Region(response["nodes"], response.get("is_proxied", False))
 

@@ -149,7 +149,7 @@ def test_node_that_is_too_old_gets_no_action_that_it_could_take_for_its_own(regi
     region.older = {"b"}
     status, text = run(f"{NODE_B} disks add /mnt/2 --node c")
     assert (status, region.changes) == (1, [])
-    assert "b runs 0.5.0, which is too old" in text
+    assert f"b runs a release before {OLDEST_NEIGHBOUR.release}" in text
 
 
 @pytest.mark.parametrize(("fault", "status"), [("", 0), ("paused", 1)])
