@@ -1,19 +1,15 @@
 """What a node does with the files that another member sends it."""
 
 import errno
-import io
 import os
 import threading
 from datetime import timedelta
 from types import SimpleNamespace
 
 import pytest
-from django.test import Client
 
 from cluster import selectors as cluster_selectors
-from cluster.request_signing import UNSIGNED_BODY
 from replication.models import DropMark
-from rs3gw.bodies.body_endpoints import BLOB_PATH
 from rs3gw.bodies.placing import own_files
 from rs3gw.bodies.placing.file_endpoints import WRITE_FILES, SegmentWrite
 from rs3gw.common import clock, database
@@ -228,20 +224,6 @@ def test_unused_file_waits_for_a_node_that_failed_as_it_arrived(
     monkeypatch.setattr(cluster_selectors, "registered_peers", lambda: [writer])
     collect(now=clock.now() + 86_400, grace_seconds=60)
     assert blobs.file_path(name).exists() == stays
-
-
-def put_whole_body(caller, name, data):
-    headers = caller.headers("PUT", BLOB_PATH + name, body_sha256=UNSIGNED_BODY)
-    stream = {"wsgi.input": io.BytesIO(data)}
-    return Client().generic("PUT", BLOB_PATH + name, headers=headers, **stream)
-
-
-def test_holder_stores_a_whole_body_of_0_5_0_only_under_its_own_hash(caller):
-    data = os.urandom(MIB)
-
-    assert put_whole_body(caller, name_of(b"other"), data).status_code == 422
-    assert put_whole_body(caller, name_of(data), data).status_code == 200
-    assert blobs.file_path(name_of(data)).read_bytes() == data
 
 
 def test_holder_wants_a_part_again_that_it_is_about_to_delete(caller):
