@@ -38,7 +38,6 @@ from rs3gw.common.web.admin import (
 from rs3gw.common.web.limited_filters import LimitedRelatedFilter
 from rs3gw.common.web.pages import respond
 from rs3gw.common.web.results import passed_over, show_result
-from rs3gw.storage.conflicts import read_entry
 from rs3gw.storage.models import ConflictRecord, ConflictState
 
 TONES = {ConflictState.OPEN: "warn", ConflictState.AUTO: "off", ConflictState.RESOLVED: "ok"}
@@ -57,7 +56,7 @@ def _format_pairs(values: Mapping[str, str]) -> str:
     return ", ".join(f"{name}={value}" for name, value in sorted(values.items()))
 
 
-# The compared properties: label, name in `describe_value`, and formatter.
+# The compared properties: label, name in `describe_values`, and formatter.
 COMPARED_FIELDS: tuple[tuple[str, str, Callable[[Any], str]], ...] = (
     ("Size", "size_bytes", format_bytes),
     ("ETag", "etag", str),
@@ -73,7 +72,7 @@ def writes_side_by_side(record: ConflictRecord) -> list[dict[str, Any]]:
     Each write gets a `label` (its region or node) and `facts`, its properties, with a flag for
     those in which the writes differ.
     """
-    writes = [resolving.describe_value(record, value) for value in record.values.all()]
+    writes = resolving.describe_values(record)
     regions = {write["region"] for write in writes}
     origin = "region" if len(regions) == len(writes) else "node"
     arrived = [write for write in writes if write["is_here"]]
@@ -110,13 +109,9 @@ def undo_write_name(record: ConflictRecord) -> str:
         or resolving.can_undo(record)
     ):
         return ""
-    former = record.values.filter(actor=record.winner_actor, seq=record.winner_seq).first()
-    before = read_entry(former) if former else None
     now = next((e for e in local_versions(record.bucket, record.key) if e.is_latest), None)
-    if before is None or now is None:
-        return ""
-    is_back = (before.etag, before.headers.metadata) == (now.etag, now.headers.metadata)
-    return f"{now.actor}.{now.seq}" if is_back else ""
+    is_back = resolving.kept_write(record) == resolving.winning_write(record)
+    return f"{now.actor}.{now.seq}" if now is not None and is_back else ""
 
 
 def served_versions(record: ConflictRecord) -> list[dict[str, str]]:
@@ -207,8 +202,11 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="Readers see", ordering="strategy")
     def chosen(self, record: ConflictRecord) -> str:
-        if record.reason and not record.is_standing:
-            return "a later change"
+        if not record.is_standing:
+            sides = writes_side_by_side(record) if record.settled_by else []
+            if kept := next((side for side in sides if side["is_kept"]), None):
+                return f"the {'delete' if kept['is_delete'] else 'version'} of {kept['label']}"
+            return "what was decided" if resolving.can_undo(record) else "a later change"
         if resolving.has_expiry(record):
             return "a client's write, not the expiry"
         return STRATEGIES.get(record.strategy, record.strategy)
@@ -232,6 +230,7 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
             "strategy": self.chosen(record),
             "tone": TONES[ConflictState(record.state)],
             "sides": writes,
+            "kept": next((side for side in writes if side["is_kept"]), None),
             "may_decide": self.has_decide_permission(request),
             "can_undo": resolving.can_undo(record),
             "is_undone": bool(undo_write_name(record)),

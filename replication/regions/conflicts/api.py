@@ -34,7 +34,12 @@ class ConflictValueSerializer(Serializer):
     """One of the writes of a conflict."""
 
     write = serializers.CharField(help_text="Name of the write in this conflict.")
-    is_shown = serializers.BooleanField(help_text="Whether readers see, or saw, this write.")
+    is_shown = serializers.BooleanField(
+        help_text="Whether readers see this write, or saw it before the conflict ended."
+    )
+    is_kept = serializers.BooleanField(
+        help_text="Whether readers see this write since a person has decided."
+    )
     is_here = serializers.BooleanField(help_text="Whether the write arrived on this node.")
     is_delete = serializers.BooleanField()
     written_at = serializers.DateTimeField()
@@ -78,7 +83,7 @@ class ConflictSerializer(ModelSerializer):
     @extend_schema_field(ConflictValueSerializer(many=True))
     def get_writes(self, record: ConflictRecord) -> list[dict[str, Any]]:
         """Return its writes, the earliest first."""
-        return [resolving.describe_value(record, value) for value in record.values.all()]
+        return resolving.describe_values(record)
 
 
 class KeepSerializer(Serializer):

@@ -124,6 +124,31 @@ def winning_write(record: ConflictRecord) -> str:
     return f"{record.winner_actor}.{record.winner_seq}"
 
 
+def kept_write(record: ConflictRecord) -> str:
+    """Return the name of the write that readers see after a person's decision; "" for none.
+
+    A decision writes the chosen value anew, so the value is recognised by its content.
+    """
+    if record.is_standing or not record.settled_by:
+        return ""
+    now = selectors.find_version(record.bucket, record.key)
+    entries = {str(value): conflicts.read_entry(value) for value in record.values.all()}
+    alike = {n: e for n, e in entries.items() if e is not None and _content(e) == _content(now)}
+
+    def likeness(name: str) -> tuple[bool, bool, bool]:
+        theirs, ours = alike[name].headers, (now or alike[name]).headers
+        return theirs == ours, theirs.tags == ours.tags, name == winning_write(record)
+
+    return max(alike, key=likeness, default="")
+
+
+def _content(entry: Entry | None) -> tuple[object, ...]:
+    """Return what only a new write changes of an object; () for a delete."""
+    if entry is None or is_delete(entry):
+        return ()
+    return entry.etag, entry.size_bytes, entry.headers.content_type, entry.headers.metadata
+
+
 def choose_conflict_value(record: ConflictRecord, wanted: str) -> ConflictValue:
     """Return the write of a conflict that a name or a rule such as `largest` means.
 
@@ -147,8 +172,13 @@ def read_value(value: ConflictValue) -> Entry:
     return entry
 
 
-def describe_value(record: ConflictRecord, value: ConflictValue) -> dict[str, Any]:
-    """Describe a write of a conflict for the admin and the REST API."""
+def describe_values(record: ConflictRecord) -> list[dict[str, Any]]:
+    """Describe the writes of a conflict for the admin and the REST API, the earliest first."""
+    kept = kept_write(record)
+    return [_describe(record, one) | {"is_kept": str(one) == kept} for one in record.values.all()]
+
+
+def _describe(record: ConflictRecord, value: ConflictValue) -> dict[str, Any]:
     entry = conflicts.read_entry(value)
     headers = None if entry is None else entry.headers
     return {

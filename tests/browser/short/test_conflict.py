@@ -71,6 +71,8 @@ def test_bulk_conflict_resolution_is_applied_and_undone(conflicts, open_page):
     page.locator(".messagelist", has_text="1 more decided by the rule").wait_for()
     assert ConflictRecord.objects.filter(is_standing=True).count() == 1
     shoot(page, "conflict-decided")
+    expect(page.locator(".side", has_text="Kept: readers see this")).to_contain_text("us-east-1")
+    assert violations_in_both_schemes(page) == []
     kept = selectors.find_entry(conflicts, "important/q3/figures.txt")
     assert kept.headers.tags == {"tier": "premium"}
     page.get_by_role("button", name="Undo the decision").click()

@@ -109,6 +109,29 @@ def test_conflict_page_shows_differences_and_resolves(console, conflict, bucket)
     assert selectors.find_entry(bucket, "k").headers.metadata == {"colour": "red"}
 
 
+def test_kept_write_is_marked_until_the_key_changes(console, api, conflict, bucket, put_object):
+    record = conflict()
+
+    def marks():
+        writes = api.get(f"/api/conflicts/{record.identity}/").json()["writes"]
+        return [write["is_kept"] for write in writes]
+
+    assert marks() == [False, False]
+    earlier = {"write": str(record.values.first()), "standing": "True"}
+    page = console.post(f"{PAGE}{record.pk}/keep/", earlier, follow=True).text
+    kept, rejected = page.split('<section class="card side')[1:]
+    assert "Kept: readers see this" in kept and "Readers saw this before" in rejected
+    assert " checked" not in rejected
+    assert marks() == [True, False]
+    assert "the version of node-1" in console.get(PAGE).text
+    console.post(f"{PAGE}{record.pk}/undo/")
+    assert marks() == [False, True]
+    put_object(bucket, "k", b"newer")
+    assert marks() == [False, False]
+    listed = console.get(PAGE).text
+    assert "a later change" in listed and "the latest write" not in listed
+
+
 def test_keep_both_resolution_can_be_applied_to_conflicts_under_prefix(console, conflict, bucket):
     records = [conflict(key) for key in ("a/1", "a/2", "b/3")]
     path = f"{PAGE}{records[0].pk}/"
