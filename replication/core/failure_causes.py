@@ -39,6 +39,7 @@ class Cause(StrEnum):
     KEY_BUSY = "key_busy"
     REFUSED = "refused"
     NO_BUCKET = "no_bucket"
+    NOT_ENCRYPTED = "not_encrypted"
     NOT_OURS = "not_ours"
     NOT_STORED = "not_stored"
     NO_REQUEST = "no_request"
@@ -203,6 +204,13 @@ CATALOGUE: dict[Cause, Advice] = {
         "Correct the rule if it asks for something that the destination does not have, such as a "
         "storage class. Then try again, or skip the change.",
         Page.RULES,
+        shows_message=True,
+    ),
+    Cause.NOT_ENCRYPTED: Advice(
+        "{it} would store the encrypted object as plain text",
+        "Enable server-side encryption there and try again, or copy such objects to a destination "
+        "that has it.",
+        Page.DESTINATION,
         shows_message=True,
     ),
     Cause.NO_BUCKET: Advice(

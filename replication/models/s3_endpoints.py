@@ -50,9 +50,9 @@ class UnconfirmedKey(models.Model):
 class ForeignUpload(models.Model):
     """A multipart upload that this node has begun at a region and not completed.
 
-    `bucket` and `key` are those there; `identity` names the version that is sent. Once all parts
-    are there, `etag` is the entity tag that the object will have, if that can be known.
-    `has_sha256` says that each part is sent with its SHA-256.
+    `bucket` and `key` are those there; `identity` names the version that is sent and, after a `#`,
+    how it is split. Once all parts are there, `etag` is the entity tag that the object will have,
+    if that can be known. `has_sha256` says that each part is sent with its SHA-256.
     """
 
     region = models.CharField(max_length=63)

@@ -7,6 +7,7 @@ import contextlib
 import os
 from collections.abc import Callable, Sequence
 from email.utils import parsedate_to_datetime
+from functools import partial
 from typing import Any
 
 from botocore.exceptions import ClientError
@@ -19,6 +20,7 @@ from replication.regions.s3_endpoints.endpoint_client import EndpointConfig, ope
 from replication.regions.s3_endpoints.endpoint_connection import Connection
 from replication.regions.s3_endpoints.errors import ignoring, translate_errors
 from replication.regions.s3_endpoints.feature_detection import (
+    ASK_FOR_ENCRYPTION,
     CANARY,
     CANARY_KEY,
     CheckFailed,
@@ -29,7 +31,7 @@ from replication.regions.s3_endpoints.reader import md5_of
 from rs3gw.common import clock, units
 from rs3gw.common.s3_client.error_responses import code_of, is_absent
 from rs3gw.common.s3_client.object_versions import has_default_retention
-from rs3gw.storage.core.capabilities import METADATA_BYTES
+from rs3gw.storage.core.capabilities import METADATA_BYTES, PARTS_MAX
 
 __all__ = ["CANARY_KEY", "check_region"]
 CANARY_BYTES = 2 * 2**20
@@ -71,7 +73,9 @@ class BucketChecks(FeatureTests):
                 with contextlib.suppress(Exception):
                     self._client.delete_bucket(Bucket=self._bucket)
         if self.found:
-            self._connection.features.learn(**self.found)
+            # The endpoint may have been changed, and the next refusal shows the limits again.
+            unlimited = {"parts_max": PARTS_MAX, "part_bytes_min": 0, "part_bytes_max": None}
+            self._connection.features.learn(**self.found, **unlimited)
         return self.checks
 
     def _keeps_test_objects(self) -> bool:
@@ -99,7 +103,8 @@ class BucketChecks(FeatureTests):
         if has_parts and self._is_first:
             title, found = "Parts of different sizes", "accepted unchanged"
             self._try("uneven_parts", title, self.uneven_parts, EVEN_PARTS, found)
-        self._try("encryption", "Server-side encryption", self._encryption, NO_ENCRYPTION)
+        encrypt = partial(self._encryption, has_parts=has_parts)
+        self._try("encryption", "Server-side encryption", encrypt, NO_ENCRYPTION, "AES256")
 
     def _check_with_aborted_uploads(self) -> None:
         def write() -> str:
@@ -114,11 +119,7 @@ class BucketChecks(FeatureTests):
             if not self.found.get("tags", True):
                 raise CheckFailed("the endpoint refuses objects with tags")
 
-        def encrypt() -> None:
-            write_probes.write_and_abort(
-                self._client, self._bucket, CANARY, ServerSideEncryption="AES256"
-            )
-
+        encrypt = partial(self.encryption, ASK_FOR_ENCRYPTION, has_parts=False, may_store=False)
         if self._try("write", "Write an object", write, NEEDED):
             self._try("read", "Read objects", read, NEEDED, "allowed")
             self._try("tags", "Object tags", tags, NO_TAGS, "accepted")
@@ -199,9 +200,10 @@ class BucketChecks(FeatureTests):
         is_kept = whole.endswith("-1")
         return "parts keep their boundaries" if is_kept else "multipart ETags differ from S3's"
 
-    def _encryption(self) -> str:
-        self._client.put_object(**self.named("sealed"), Body=CANARY, ServerSideEncryption="AES256")
-        return "AES256"
+    def _encryption(self, *, has_parts: bool) -> None:
+        self.encryption(ASK_FOR_ENCRYPTION, has_parts=False)
+        if has_parts:
+            self.encryption(ASK_FOR_ENCRYPTION, has_parts=True)
 
     def _versioning(self) -> str:
         if self._has_made_bucket:

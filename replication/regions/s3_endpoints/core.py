@@ -12,8 +12,10 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
+from itertools import accumulate
 
 from replication.core.index_digest import Item
+from rs3gw.storage.core.capabilities import Capabilities
 from rs3gw.storage.core.objects import PartInfo
 
 # Reserved: user metadata of this name is replaced on the way.
@@ -25,8 +27,9 @@ SIDECAR_KEY = re.compile(r"rs3gw-source/[0-9a-f]{64}")
 FORMAT = "1"
 # Larger bodies are sent as multipart uploads, which survive a restart.
 SINGLE_BYTES_MAX = 64 * 2**20
-PIECE_BYTES_MIN = 16 * 2**20
-PIECES_MAX = 10_000
+PIECE_BYTES = 16 * 2**20
+S3_PART_BYTES_MIN = 5 * 2**20
+_AS_AMAZON = Capabilities()
 MS_PER_SECOND = 1000
 
 
@@ -162,26 +165,43 @@ class Piece:
 
 
 def plan_parts(
-    size_bytes: int, parts: tuple[PartInfo, ...], *, may_be_uneven: bool = True
+    size_bytes: int, parts: tuple[PartInfo, ...], known: Capabilities = _AS_AMAZON
 ) -> tuple[Piece, ...]:
     """Return the parts in which a body is uploaded; none if it is sent in one request.
 
-    An object that was uploaded in `parts` keeps their boundaries and numbers, and so its ETag,
-    unless they are uneven and the destination does not accept that.
+    An object that was uploaded in `parts` keeps their boundaries, and so its ETag, if the
+    destination accepts them. Otherwise it is split anew, into parts of one size.
     """
-    start, pieces = 0, []
-    if parts and (may_be_uneven or _are_parts_equal_size([part.size_bytes for part in parts])):
-        for part in parts:
-            pieces.append(Piece(part.number, start, part.size_bytes, part.etag))
-            start += part.size_bytes
-        return tuple(pieces)
-    if size_bytes <= SINGLE_BYTES_MAX:
+    if parts and accepts_parts(known, parts):
+        has_room = parts[-1].number <= known.parts_max
+        starts = accumulate((part.size_bytes for part in parts), initial=0)
+        return tuple(
+            Piece(part.number if has_room else number, start, part.size_bytes, part.etag)
+            for number, (part, start) in enumerate(zip(parts, starts, strict=False), start=1)
+        )
+    request_bytes_max = known.part_bytes_max or size_bytes
+    if size_bytes <= min(SINGLE_BYTES_MAX, request_bytes_max):
         return ()
-    piece_bytes = max(PIECE_BYTES_MIN, -(-size_bytes // PIECES_MAX))
-    starts = range(0, size_bytes, piece_bytes)
+    # The real limits lie somewhere beyond the sizes that were refused, so keep away from those.
+    wanted_bytes = max(PIECE_BYTES, 2 * known.part_bytes_min)
+    if known.part_bytes_max:
+        below_refused = max(S3_PART_BYTES_MIN, (known.part_bytes_max + 1) // 2)
+        wanted_bytes = min(wanted_bytes, below_refused)
+    piece_bytes = max(wanted_bytes, known.part_bytes_min, -(-size_bytes // known.parts_max))
     return tuple(
         Piece(number, start, min(piece_bytes, size_bytes - start))
-        for number, start in enumerate(starts, start=1)
+        for number, start in enumerate(range(0, size_bytes, piece_bytes), start=1)
+    )
+
+
+def accepts_parts(known: Capabilities, parts: Sequence[PartInfo]) -> bool:
+    """Return whether a destination takes an upload with the boundaries of these parts."""
+    sizes = [part.size_bytes for part in parts]
+    return not sizes or (
+        len(sizes) <= known.parts_max
+        and all(size >= known.part_bytes_min for size in sizes[:-1])
+        and (known.part_bytes_max is None or max(sizes) <= known.part_bytes_max)
+        and (known.uneven_parts or _are_parts_equal_size(sizes))
     )
 
 

@@ -9,17 +9,19 @@ import hashlib
 import secrets
 import threading
 from collections import defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any
 
 from botocore.exceptions import ClientError
 
 from cluster.rpc.peer_threads import release_database
+from replication.regions.s3_endpoints.core import S3_PART_BYTES_MIN
 from replication.regions.s3_endpoints.errors import ignoring, is_refusal, is_unsupported
 from replication.regions.s3_endpoints.reader import md5_of
 from replication.regions.s3_endpoints.write_probes import write_and_abort
 from rs3gw.common import clock, process_state
+from rs3gw.common.s3_client.error_responses import status_of
 from rs3gw.common.s3_client.multipart_upload import MultipartUpload
 from rs3gw.common.s3_client.object_versions import has_default_retention
 from rs3gw.storage import endpoint_features
@@ -32,13 +34,22 @@ CANARY = b"canary"
 METADATA_NAME = "rs3gw-canary"
 # More than Amazon S3 allows, and enough for any object here with its copy mark.
 LONG_METADATA_BYTES = 3000
-PART_BYTES = 5 * 2**20
 # With this encryption, Amazon S3 makes entity tags that are the MD5 of what was sent.
 PLAIN_ENCRYPTION = "AES256"
+ASK_FOR_ENCRYPTION = {"ServerSideEncryption": PLAIN_ENCRYPTION}
 # Detection is not repeated within this time, even if requests keep failing.
 PAUSE_SECONDS = 60.0
 _detection_locks: defaultdict[str, threading.Lock] = defaultdict(threading.Lock)
 _detected_at: dict[tuple[str, str, bool], float] = process_state.resettable({})
+
+# The tests of encryption that an endpoint has passed. Each copy's own response is checked too.
+_proven_encryptions: set[tuple[object, ...]] = process_state.resettable(set())
+
+
+def confirms_encryption(asked: Mapping[str, str], answer: Mapping[str, Any]) -> bool:
+    """Return whether a response says that an object is encrypted as the arguments `asked` for."""
+    wanted, reported = asked["ServerSideEncryption"], str(answer.get("ServerSideEncryption") or "")
+    return bool(reported) if wanted == PLAIN_ENCRYPTION else reported.startswith(wanted)
 
 
 class CheckFailed(Exception):
@@ -169,8 +180,28 @@ class FeatureTests:
         )
         return [tag.strip('"'), part, is_whole_plain] != [md5, md5, True]
 
+    def encryption(
+        self, asked: Mapping[str, str], *, has_parts: bool, may_store: bool = True
+    ) -> None:
+        """Ask for encryption. Some endpoints ignore that, so only their response proves it."""
+        name = "sealed-parts" if has_parts else "sealed"
+        answer: Mapping[str, Any] = {}
+        if not may_store:
+            answer = write_and_abort(self._client, self._bucket, CANARY, **asked)
+        elif has_parts:
+            self._upload([CANARY], name, **asked)
+        else:
+            answer = self._client.put_object(**self.named(name), Body=CANARY, **asked)
+        if may_store and not confirms_encryption(asked, answer):
+            answer = self._client.head_object(**self.named(name))
+        if not confirms_encryption(asked, answer):
+            what = "objects in parts" if has_parts else "objects"
+            raise CheckFailed(
+                f"the endpoint takes {what}, but does not confirm that it encrypts them"
+            )
+
     def uneven_parts(self) -> None:
-        bodies = [bytes(size) for size in (PART_BYTES, PART_BYTES + 1, 1)]
+        bodies = [bytes(size) for size in (S3_PART_BYTES_MIN, S3_PART_BYTES_MIN + 1, 1)]
         self.found["uneven_parts"] = self._accepts(self._upload, bodies=bodies, name="uneven")
         if not self.found["uneven_parts"]:
             raise CheckFailed("all parts but the last must have the same size")
@@ -206,6 +237,8 @@ class KnownCapabilities:
         self.known: Capabilities = endpoint_features.read(endpoint)
         self._has_md5_tags: set[tuple[str, str]] = set()
         self._testing_etags = threading.Lock()
+        self._ignores_encryption: dict[tuple[object, ...], bool] = {}
+        self._testing_encryption = threading.Lock()
 
     def learn(self, **detected: Any) -> None:
         """Store capabilities that a response has revealed."""
@@ -254,6 +287,37 @@ class KnownCapabilities:
                 # Not even a plain object can be written, so this says nothing about features.
                 return False
         return self.known != seen
+
+    def ignores_encryption(self, bucket: str, asked: Mapping[str, str], *, has_parts: bool) -> bool:
+        """Return whether a test object is stored without the encryption that is `asked` for.
+
+        A failed test is repeated for each connection. If the test object is refused, the result
+        is False, and the response to the real object decides.
+        """
+        test = (self._endpoint, bucket, has_parts, *asked.values())
+        if test in _proven_encryptions:
+            return False
+        release_database()
+        with self._testing_encryption:
+            if test not in self._ignores_encryption:
+                tests, is_ignored = FeatureTests(self._client, bucket), False
+                try:
+                    with ignoring(is_refusal), ignoring(lambda error: status_of(error) == 403):
+                        may_store = not self.keeps_test_objects(bucket)
+                        tests.encryption(asked, has_parts=has_parts, may_store=may_store)
+                        _proven_encryptions.add(test)
+                except CheckFailed:
+                    is_ignored = True
+                finally:
+                    tests.clean_up()
+                self._ignores_encryption[test] = is_ignored
+            return self._ignores_encryption[test]
+
+    def doubt_encryption(self) -> None:
+        """Test encryption again before the next object, because one was stored without it."""
+        _proven_encryptions.clear()
+        with self._testing_encryption:
+            self._ignores_encryption.clear()
 
     def has_opaque_etags(self, bucket: str, encryption: str = "") -> bool:
         """Return whether the ETags in a bucket are not MD5 sums; test that if it is unknown."""

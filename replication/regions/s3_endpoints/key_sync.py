@@ -336,11 +336,13 @@ def destination_state(
 
 
 def _is_intact(remote: RemoteKey, head: RemoteObject, entry: Entry, rule: Rule) -> bool:
-    """Return whether a copy has the bytes that were sent; True for a copy of another version."""
+    """Return whether a copy has the bytes and encryption that were sent, or another version."""
     identity = head.mark.identity
     written = entry.as_written()
     if identity is None or (identity.actor, identity.seq) != (written.actor, written.seq):
         return True
+    if entry.headers.encryption and not head.encryption:
+        return False
     sent = resumable_uploads.unconfirmed_content(remote, identity) or head.mark.content
     sent = sent or expected_content(entry, rule, identity.shape)
     if not describe_mismatch(sent, head.content):

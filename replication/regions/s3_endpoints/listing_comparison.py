@@ -28,6 +28,7 @@ from replication.regions.s3_endpoints.core import (
 )
 from replication.regions.s3_endpoints.endpoint_connection import Connection, RemoteKey
 from replication.regions.s3_endpoints.errors import ignoring, is_bucket_missing, translate_errors
+from replication.regions.s3_endpoints.feature_detection import ASK_FOR_ENCRYPTION
 from replication.regions.s3_endpoints.key_sync import (
     destination_state,
     has_tags,
@@ -209,7 +210,9 @@ def _compare_expected(
     if source is None:
         return set(), []
     expected = list(_expected_keys(source, originals))
-    unclear = [one for one in expected if not one.is_confirmed_by(listing)]
+    unclear = [
+        one for one in expected if not one.is_confirmed_by(listing) or _may_be_plain(copy, one)
+    ]
     keys = [one.key for one in unclear if one.key in listing.objects or not listing.covers(one.key)]
     heads = _head_all(copy, keys)
     lacking: set[Item] = set()
@@ -223,6 +226,15 @@ def _compare_expected(
             older.append(Item(one.key, one.newest.item.version_id, there.actor, there.seq, "live"))
     intact = [one for one in expected if one.newest.item not in lacking]
     return lacking | _missing_tag_changes(copy, source, intact), older
+
+
+def _may_be_plain(copy: Copy, one: _ExpectedKey) -> bool:
+    """Return whether the copy of an encrypted object may be plain text, which no listing shows."""
+    if not one.entry.headers.encryption:
+        return False
+    features, has_parts = copy.connection.features, bool(one.entry.parts)
+    with translate_errors(copy.connection.address):
+        return features.ignores_encryption(copy.bucket, ASK_FOR_ENCRYPTION, has_parts=has_parts)
 
 
 def _expected_keys(source: Bucket, originals: Sequence[Original]) -> Iterator[_ExpectedKey]:

@@ -13,7 +13,13 @@ from replication.core.failure_causes import Cause
 from replication.core.rules import Rule
 from replication.log import entry_conversion
 from replication.log.errors import EventRefused
-from replication.regions.s3_endpoints.core import Piece, SourceIdentity, location_hash, plan_parts
+from replication.regions.s3_endpoints.core import (
+    Piece,
+    SourceIdentity,
+    accepts_parts,
+    location_hash,
+    plan_parts,
+)
 from replication.regions.transforms import body_transforms
 from replication.regions.transforms.core.event_rewriting import body_steps, bucket_mapping
 from rs3gw.bodies.body_reads import open_body
@@ -91,8 +97,10 @@ def prepare_version(
     return OutgoingVersion(
         identity=replace(copy_identity(entry, rule), place=location_hash(incarnation, copy.key)),
         entry=copy,
-        pieces=plan_parts(copy.size_bytes, copy.parts, may_be_uneven=known.uneven_parts),
-        is_unchanged=not body_steps(rule) and has_local_etag(entry),
+        pieces=plan_parts(copy.size_bytes, copy.parts, known),
+        is_unchanged=not body_steps(rule)
+        and has_local_etag(entry)
+        and accepts_parts(known, copy.parts),
     )
 
 
@@ -117,7 +125,7 @@ def has_local_etag(entry: Entry) -> bool:
 
 def needs_preparation(entry: Entry, rule: Rule, known: Capabilities) -> bool:
     """Return whether a version must be prepared before its key is claimed."""
-    pieces = plan_parts(entry.size_bytes, entry.parts, may_be_uneven=known.uneven_parts)
+    pieces = plan_parts(entry.size_bytes, entry.parts, known)
     return bool(body_steps(rule) or pieces)
 
 

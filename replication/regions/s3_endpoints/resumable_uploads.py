@@ -3,12 +3,14 @@
 The destination lists the parts that have arrived, and this node stores the upload id and each
 part's ETag. So no part is sent twice, whichever side restarts.
 
-An object counts as sent when the region's response, or a HEAD request, confirms its bytes.
+An object counts as sent when the region's response, or a HEAD request, confirms its bytes,
+and its encryption if it is encrypted here.
 """
 
 import base64
 import contextlib
-from collections.abc import Callable, Mapping
+import zlib
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from email.header import Header
 from email.utils import parsedate_to_datetime
@@ -17,22 +19,26 @@ from urllib.parse import urlencode
 
 from botocore.exceptions import ClientError
 
+from replication.core.failure_causes import Cause
 from replication.core.rules import Rule
 from replication.log.core.circuit_breaker import Outcome
-from replication.log.errors import DestinationRefused, NotStored
+from replication.log.errors import DestinationRefused, EventRefused, NotStored
 from replication.models import ForeignPart, ForeignUpload
-from replication.regions.s3_endpoints import copy_marks
+from replication.regions.s3_endpoints import copy_marks, part_limits
 from replication.regions.s3_endpoints.copy_marks import CopyMark, response_etag
-from replication.regions.s3_endpoints.core import Piece, SourceIdentity, parse_identity
+from replication.regions.s3_endpoints.core import Piece, SourceIdentity, parse_identity, plan_parts
 from replication.regions.s3_endpoints.endpoint_connection import RemoteKey
-from replication.regions.s3_endpoints.errors import UploadUnfinished, is_refusal
-from replication.regions.s3_endpoints.feature_detection import PLAIN_ENCRYPTION
+from replication.regions.s3_endpoints.errors import UploadUnfinished
+from replication.regions.s3_endpoints.feature_detection import (
+    ASK_FOR_ENCRYPTION,
+    PLAIN_ENCRYPTION,
+    confirms_encryption,
+)
 from replication.regions.s3_endpoints.outgoing import OutgoingVersion
 from replication.regions.s3_endpoints.reader import RangeReader, md5_of, sha256_of
 from rs3gw.common.crypto import named_keys
 from rs3gw.common.s3_client.error_responses import is_upload_missing
 from rs3gw.common.s3_client.multipart_upload import MultipartUpload, Part, checksum_argument
-from rs3gw.storage.core.capabilities import Capabilities
 from rs3gw.storage.core.checksums import multipart_etag
 from rs3gw.storage.core.upload_check import Content, describe_mismatch, hashes_match
 
@@ -109,6 +115,50 @@ def _check_content(remote: RemoteKey, sent: Content, answer: Mapping[str, Any]) 
     return reported
 
 
+def _encryption_arguments(prepared: OutgoingVersion, rule: Rule) -> Mapping[str, str]:
+    """What is encrypted here is encrypted there too, with a key of the endpoint."""
+    encryption = prepared.headers.encryption
+    if rule.replica_key and named_keys.protects(encryption):
+        return {"ServerSideEncryption": named_keys.ALGORITHM, "SSEKMSKeyId": rule.replica_key}
+    return ASK_FOR_ENCRYPTION if encryption else {}
+
+
+def _require_encryption(remote: RemoteKey, prepared: OutgoingVersion, rule: Rule) -> None:
+    """Raise `EventRefused` before an encrypted object is sent to be stored as plain text."""
+    asked, has_parts = _encryption_arguments(prepared, rule), bool(prepared.pieces)
+    if asked and remote.features.ignores_encryption(remote.bucket, asked, has_parts=has_parts):
+        abort(remote)
+        raise EventRefused(
+            f"{remote.connection.address} does not confirm {asked['ServerSideEncryption']} "
+            f"for a test object in {remote.bucket}, so this object was not sent.",
+            Cause.NOT_ENCRYPTED,
+        )
+
+
+def _confirm_encrypted(
+    remote: RemoteKey, prepared: OutgoingVersion, rule: Rule, answer: Mapping[str, Any]
+) -> None:
+    """Remove a new copy and raise `EventRefused`, unless the endpoint says that it is encrypted."""
+    asked = _encryption_arguments(prepared, rule)
+    if not asked or confirms_encryption(asked, answer):
+        return
+    answer = {**answer, **remote.client.head_object(**remote.named())}
+    if confirms_encryption(asked, answer):
+        return
+    remote.features.doubt_encryption()
+    _upload_rows(remote).delete()
+    version = {"VersionId": answer["VersionId"]} if answer.get("VersionId") else {}
+    outcome = "That copy could not be removed: delete it there."
+    with contextlib.suppress(ClientError):
+        remote.client.delete_object(**remote.named(), **version)
+        outcome = "That copy was removed."
+    raise EventRefused(
+        f"{remote.connection.address} stored {remote.bucket}/{remote.key} without confirming "
+        f"{asked['ServerSideEncryption']}. {outcome}",
+        Cause.NOT_ENCRYPTED,
+    )
+
+
 def _put_arguments(
     remote: RemoteKey, prepared: OutgoingVersion, rule: Rule, mark: CopyMark
 ) -> dict[str, Any]:
@@ -119,11 +169,7 @@ def _put_arguments(
         texts["StorageClass"] = headers.storage_class
     if remote.features.known.tags:
         texts["Tagging"] = urlencode(headers.tags)
-    if rule.replica_key and named_keys.protects(headers.encryption):
-        texts |= {"ServerSideEncryption": named_keys.ALGORITHM, "SSEKMSKeyId": rule.replica_key}
-    elif headers.encryption:
-        # What is encrypted here is encrypted there too, with a key of the endpoint.
-        texts["ServerSideEncryption"] = PLAIN_ENCRYPTION
+    texts |= _encryption_arguments(prepared, rule)
     arguments: dict[str, Any] = {name: text for name, text in texts.items() if text}
     with contextlib.suppress(ValueError, TypeError):
         arguments["Expires"] = parsedate_to_datetime(headers.expires)
@@ -167,7 +213,10 @@ def put_single_part(remote: RemoteKey, prepared: OutgoingVersion, rule: Rule) ->
             ContentLength=size_bytes,
         )
 
-    answer = remote.features.retry_with_detection(remote.bucket, send)
+    _require_encryption(remote, prepared, rule)
+    with _splitting_anew(remote, prepared):
+        answer = remote.features.retry_with_detection(remote.bucket, send)
+    _confirm_encrypted(remote, prepared, rule, answer)
     _confirm_stored(remote, Content(etag=md5, size_bytes=size_bytes, sha256=sha256), answer)
     _write_sidecar(remote, prepared, mark, answer)
     return size_bytes
@@ -202,11 +251,15 @@ def upload_parts(
         Unfinished: `is_over()` was true after a part, and others are left.
         NotStored: The endpoint stored other bytes for a part.
     """
+    _require_encryption(remote, prepared, rule)
     resumed = _resume_upload(remote, prepared)
     upload, listed = resumed or (_begin_upload(remote, prepared, rule), {})
     parts = {part.number: part for part in upload.parts.all()}
     arrived = {n for n, part in parts.items() if part.etag.strip('"') == (listed.get(n) or None)}
     missing = [piece for piece in prepared.pieces if piece.number not in arrived]
+    if missing and missing[-1].number > part_limits.USUAL_PARTS_MAX:
+        # If the endpoint takes no such number, it says so before all other parts were sent.
+        missing.insert(0, missing.pop())
 
     def send(piece: Piece) -> int:
         if piece is not missing[0] and is_over():
@@ -216,8 +269,11 @@ def upload_parts(
         parts[piece.number] = recovered or _upload_part(remote, prepared, upload, piece)
         return 0 if recovered else piece.size_bytes
 
-    sent = remote.connection.uploads().run(send, missing, lambda p: p.size_bytes, are_parts=True)
-    return sum(sent), lambda: _complete_upload(remote, prepared, upload, parts)
+    with _splitting_anew(remote, prepared):
+        sent = remote.connection.uploads().run(
+            send, missing, lambda p: p.size_bytes, are_parts=True
+        )
+    return sum(sent), lambda: _complete_upload(remote, prepared, rule, upload, parts)
 
 
 def _recover_part(
@@ -256,6 +312,7 @@ def _remote_upload(remote: RemoteKey, upload: ForeignUpload) -> MultipartUpload:
 def _complete_upload(
     remote: RemoteKey,
     prepared: OutgoingVersion,
+    rule: Rule,
     upload: ForeignUpload,
     parts: Mapping[int, ForeignPart],
 ) -> None:
@@ -271,16 +328,11 @@ def _complete_upload(
     upload.etag = multipart_etag([part.md5 for part in chosen]) if is_plain else ""
     upload.save(update_fields=["etag"])
     listed = [Part(number=part.number, etag=part.etag, sha256=part.sha256) for part in chosen]
-    seen = remote.features.known
-    try:
+    with _splitting_anew(remote, prepared):
         answer = _remote_upload(remote, upload).complete(listed)
-    except ClientError as error:
-        if is_refusal(error) and _requires_even_parts(remote, prepared, seen):
-            abort(remote)
-            raise UploadUnfinished("the endpoint requires parts of equal size") from None
-        raise
     if answer is None:
         answer = _head_if_completed(remote, prepared, upload)
+    _confirm_encrypted(remote, prepared, rule, answer)
     try:
         _confirm_stored(
             remote, Content(etag=upload.etag, size_bytes=prepared.entry.size_bytes), answer
@@ -315,12 +367,25 @@ def _head_if_completed(
     raise DestinationRefused(text, Outcome.FAILED)
 
 
-def _requires_even_parts(remote: RemoteKey, prepared: OutgoingVersion, seen: Capabilities) -> bool:
-    """Return whether an upload was refused because its parts have different sizes."""
-    if len({piece.size_bytes for piece in prepared.pieces[:-1]}) <= 1 or not seen.uneven_parts:
-        return False
-    remote.features.redetect(remote.bucket, seen, has_parts=True)
-    return not remote.features.known.uneven_parts
+@contextlib.contextmanager
+def _splitting_anew(remote: RemoteKey, prepared: OutgoingVersion) -> Iterator[None]:
+    """Turn a refusal that other parts avoid into `UploadUnfinished`; the next turn sends those."""
+    try:
+        yield
+    except ClientError as error:
+        if not part_limits.learn_from_refusal(remote, prepared, error):
+            raise
+        abort(remote)
+        raise UploadUnfinished(
+            "the endpoint needs other parts, so the object is split anew"
+        ) from None
+
+
+def _layout(prepared: OutgoingVersion) -> str:
+    """Return a hash of the parts' boundaries; "" unless the endpoint's limits have changed them."""
+    if prepared.pieces == plan_parts(prepared.entry.size_bytes, prepared.entry.parts):
+        return ""
+    return f"{zlib.crc32(repr([(p.number, p.start) for p in prepared.pieces]).encode()):x}"
 
 
 def _upload_rows(remote: RemoteKey) -> Any:
@@ -344,7 +409,7 @@ def _begin_upload(remote: RemoteKey, prepared: OutgoingVersion, rule: Rule) -> F
         bucket=remote.bucket,
         key=remote.key,
         defaults={
-            "identity": prepared.identity.to_text(),
+            "identity": f"{prepared.identity.to_text()}#{_layout(prepared)}",
             "upload_id": upload_id,
             "has_sha256": has_sha256,
         },
@@ -364,7 +429,9 @@ def _resume_upload(
     upload = _upload_rows(remote).first()
     if upload is None:
         return None
-    if not prepared.identity.is_same_copy(parse_identity(upload.identity)):
+    # A part of another layout may have the same number and size, but other bytes.
+    is_same_layout = upload.identity.partition("#")[2] == _layout(prepared)
+    if not is_same_layout or not prepared.identity.is_same_copy(parse_identity(upload.identity)):
         abort(remote)
         return None
     try:

@@ -2,15 +2,16 @@
 
 import contextlib
 import secrets
+from bisect import bisect_left
 from typing import Any
 
 from botocore.exceptions import ClientError
 
 from cluster.errors import PeerUnreachable
-from replication.regions.s3_endpoints.errors import ignoring
+from replication.regions.s3_endpoints.errors import ignoring, is_refusal
 from replication.regions.s3_endpoints.reader import md5_of, sha256_of
 from rs3gw.common.s3_client.error_responses import status_of
-from rs3gw.common.s3_client.multipart_upload import MultipartUpload
+from rs3gw.common.s3_client.multipart_upload import MultipartUpload, Response
 from rs3gw.common.s3_client.object_versions import is_delete_refused
 
 CANARY_KEY = "rs3gw-canary"
@@ -49,15 +50,34 @@ def may_abort_uploads(client: Any, bucket: str) -> bool:
     return True
 
 
-def write_and_abort(client: Any, bucket: str, data: bytes, **arguments: str) -> None:
+def write_and_abort(client: Any, bucket: str, data: bytes, **arguments: str) -> Response:
     """Upload a part and abort: that needs the rights of a write, but makes no object to lock.
 
-    `arguments` are those of CreateMultipartUpload.
+    `arguments` are those of CreateMultipartUpload. Returns both responses as one.
     """
-    upload = MultipartUpload.begin(client, _new_location(bucket), **arguments)
+    location = _new_location(bucket)
+    begun = client.create_multipart_upload(**location, **arguments)
+    upload = MultipartUpload(client, location, str(begun["UploadId"]))
     sha256 = sha256_of(data) if "ChecksumAlgorithm" in arguments else ""
     try:
-        upload.put_part(1, data, md5=md5_of(data), sha256=sha256)
+        return {**begun, **upload.put_part(1, data, md5=md5_of(data), sha256=sha256)}
+    finally:
+        with ignoring(is_delete_refused):
+            upload.abort()
+
+
+def highest_part_number(client: Any, bucket: str, wanted: int) -> int:
+    """Return the highest part number up to `wanted` that the endpoint takes; 0 if it takes none."""
+    upload, data = MultipartUpload.begin(client, _new_location(bucket)), b"part"
+
+    def is_refused(number: int) -> bool:
+        with ignoring(is_refusal):
+            upload.put_part(number, data, md5=md5_of(data))
+            return False
+        return True
+
+    try:
+        return bisect_left(range(1, wanted), True, key=is_refused) if is_refused(wanted) else wanted
     finally:
         with ignoring(is_delete_refused):
             upload.abort()

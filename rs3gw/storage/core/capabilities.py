@@ -5,6 +5,7 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 METADATA_BYTES = 2048
+PARTS_MAX = 10_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -16,6 +17,9 @@ class Capabilities:
         sha256: The header `x-amz-checksum-sha256`, which it compares with what it receives.
         versioning: Requests about versions of objects.
         uneven_parts: Parts of different sizes in one upload.
+        parts_max: The highest number that a part may have.
+        part_bytes_min: All smaller parts but an upload's last count as refused; 0 if none was.
+        part_bytes_max: All larger requests count as refused; None if none was.
         metadata_bytes: How many bytes of metadata an object may have, at least.
         keeps_metadata_case: Whether metadata names come back in lower case, as they were written.
         location: The location that CreateBucket needs there; "" for nothing, None for the region
@@ -29,6 +33,9 @@ class Capabilities:
     sha256: bool = True
     versioning: bool = True
     uneven_parts: bool = True
+    parts_max: int = PARTS_MAX
+    part_bytes_min: int = 0
+    part_bytes_max: int | None = None
     metadata_bytes: int = METADATA_BYTES
     keeps_metadata_case: bool = True
     location: str | None = None
@@ -56,6 +63,12 @@ class Capabilities:
             ),
             "Uploads are cut into parts of one size, so objects that were uploaded with other "
             "part sizes get a different entity tag.": not self.uneven_parts,
+            f"An upload has at most {self.parts_max:,} parts. Objects with more are split anew, "
+            "and get a different entity tag.": self.parts_max < PARTS_MAX,
+            "The endpoint has refused parts as too small or too large. Objects with such parts are "
+            "split anew, and get a different entity tag.": bool(
+                self.part_bytes_min or self.part_bytes_max
+            ),
             f"An object has at most {METADATA_BYTES:,} bytes of metadata. Where no room is left, "
             "the note about its source is stored in a separate object below rs3gw-source/.": (
                 self.metadata_bytes <= METADATA_BYTES

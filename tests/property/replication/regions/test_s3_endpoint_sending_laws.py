@@ -8,7 +8,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from replication.regions.s3_endpoints.core import (
-    PIECES_MAX,
     DestinationState,
     SourceIdentity,
     Step,
@@ -17,6 +16,7 @@ from replication.regions.s3_endpoints.core import (
     plan_parts,
 )
 from rs3gw.common.allowed_addresses import refusal_reason
+from rs3gw.storage.core.capabilities import Capabilities
 
 numbers = st.integers(0, 2**63 - 1)
 words = st.text("0123456789abcdef", max_size=64)
@@ -55,10 +55,12 @@ def test_same_version_is_never_sent_twice(identity, revision):
         )
 
 
-@given(st.integers(0, 5 * 2**40))
-def test_multipart_plan_covers_body_contiguously_and_in_order(size_bytes):
-    pieces = plan_parts(size_bytes, ())
-    assert len(pieces) <= PIECES_MAX
+@given(st.integers(0, 5 * 2**40), st.integers(1, 10_000), st.none() | st.integers(5 * 2**20, 2**33))
+def test_multipart_plan_covers_body_contiguously_and_in_order(size_bytes, parts_max, bytes_max):
+    pieces = plan_parts(size_bytes, (), Capabilities(parts_max=parts_max, part_bytes_max=bytes_max))
+    assert len(pieces) <= parts_max
+    if bytes_max and size_bytes <= parts_max * bytes_max:
+        assert max((piece.size_bytes for piece in pieces), default=size_bytes) <= bytes_max
     end = 0
     for number, piece in enumerate(pieces, start=1):
         assert (piece.number, piece.start) == (number, end)

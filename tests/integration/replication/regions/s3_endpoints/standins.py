@@ -20,7 +20,7 @@ from xml.sax.saxutils import escape
 from botocore import xform_name
 
 KIB, MIB = 1024, 2**20
-PART_BYTES_MIN = 5 * MIB
+ENCRYPTION = "x-amz-server-side-encryption"
 NAMESPACE = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
 
 
@@ -38,6 +38,9 @@ class Provider:
         location: Where buckets must be said to lie when they are made; "" for nowhere.
         has_capital_names: Whether metadata names come back as `Some-Name`.
         encrypts: What its answers call the encryption; entity tags are no MD5 with `aws:kms`.
+        ignores_encryption: The requests in which it ignores a wish for encryption.
+        parts_max: The highest part number.
+        part_bytes: The least size of all parts but the last, and the largest of any body.
         has_part_tags: Whether an object in parts has the MD5 of their MD5s as its tag.
         has_odd_part_tags: Whether parts have entity tags that are no MD5, unlike whole objects.
         checks_md5: Whether it compares bodies with the hash that comes with them.
@@ -52,6 +55,9 @@ class Provider:
     location: str = ""
     has_capital_names: bool = False
     encrypts: str = ""
+    ignores_encryption: tuple[str, ...] = ()
+    parts_max: int = 10_000
+    part_bytes: tuple[int, int] = (5 * MIB, 5 * 2**30)
     has_part_tags: bool = True
     has_odd_part_tags: bool = False
     checks_md5: bool = True
@@ -291,6 +297,9 @@ class _Handler(BaseHTTPRequestHandler):
             for name, text in found.items()
             if name.startswith(wanted) and name not in ("content-length", "content-md5")
         }
+        operation = "CreateMultipartUpload" if "uploads" in self.query else "PutObject"
+        if ENCRYPTION in found and operation not in provider.ignores_encryption:
+            kept[ENCRYPTION] = provider.encrypts or found[ENCRYPTION]
         own = {name[11:]: text for name, text in kept.items() if name.startswith("x-amz-meta-")}
         size_bytes = sum(len(name) + len(text) for name, text in own.items())
         if size_bytes > provider.metadata_bytes_max:
@@ -303,6 +312,8 @@ class _Handler(BaseHTTPRequestHandler):
     def _received(self, key: str) -> tuple[bytes, dict[str, str]]:
         """Return what is stored of a body, and the headers that confirm it."""
         here = self.server_side
+        if len(self.body) > here.provider.part_bytes[1]:
+            raise Refused(400, "EntityTooLarge")
         wanted = self.headers.get("Content-MD5")
         if here.provider.checks_md5 and wanted:
             found = base64.b64encode(hashlib.md5(self.body).digest()).decode()
@@ -330,6 +341,7 @@ class _Handler(BaseHTTPRequestHandler):
                 sha256=answer.get("x-amz-checksum-sha256", ""),
             ),
         )
+        answer |= _encryption_of(headers)
         return 200, {**answer, "ETag": f'"{tag}"', **_version_of(made)}, b""
 
     def _found(self, bucket: str, key: str) -> Stored:
@@ -422,8 +434,11 @@ class _Handler(BaseHTTPRequestHandler):
         return found
 
     def on_upload_part(self, bucket: str, key: str) -> tuple[int, dict[str, str], bytes]:
-        upload = self._upload(bucket, key)
+        upload, parts_max = self._upload(bucket, key), self.server_side.provider.parts_max
+        if int(self.query["partNumber"]) > parts_max:
+            raise Refused(400, "InvalidArgument", f"Part number must be between 1 and {parts_max}")
         body, answer = self._received(key)
+        answer |= _encryption_of(upload.headers)
         tag = self.server_side.tag_of(body)
         if self.server_side.provider.has_odd_part_tags:
             tag = tag[::-1]
@@ -453,7 +468,7 @@ class _Handler(BaseHTTPRequestHandler):
         if not parts or [tag for _, tag in parts] != tags:
             raise Refused(400, "InvalidPart", "A part was not found, or has another entity tag.")
         sizes = [len(body) for body, _ in parts]
-        if any(size < PART_BYTES_MIN for size in sizes[:-1]):
+        if any(size < here.provider.part_bytes[0] for size in sizes[:-1]):
             raise Refused(400, "EntityTooSmall")
         if here.provider.has_equal_parts and (
             len(set(sizes[:-1])) > 1 or sizes[-1] > max(sizes[:-1], default=sizes[-1])
@@ -573,6 +588,10 @@ def _plain(element: ElementTree.Element) -> str:
 
 def _xml(text: str) -> tuple[int, dict[str, str], bytes]:
     return 200, {"Content-Type": "application/xml"}, text.encode()
+
+
+def _encryption_of(headers: Mapping[str, str]) -> dict[str, str]:
+    return {ENCRYPTION: headers[ENCRYPTION]} if ENCRYPTION in headers else {}
 
 
 def _version_of(stored: Stored) -> dict[str, str]:

@@ -18,7 +18,7 @@ MIB = 2**20
 @pytest.fixture
 def small_pieces(monkeypatch):
     monkeypatch.setattr(core, "SINGLE_BYTES_MAX", 6 * MIB)
-    monkeypatch.setattr(core, "PIECE_BYTES_MIN", 5 * MIB)
+    monkeypatch.setattr(core, "PIECE_BYTES", 5 * MIB)
 
 
 def test_multipart_replica_keeps_part_boundaries_and_etag(far):

@@ -62,7 +62,7 @@ def test_large_and_transformed_uploads_are_verified(connect, monkeypatch, kind):
     far.send()
     if kind == "cut here":
         monkeypatch.setattr(core, "SINGLE_BYTES_MAX", 6 * MIB)
-        monkeypatch.setattr(core, "PIECE_BYTES_MIN", 5 * MIB)
+        monkeypatch.setattr(core, "PIECE_BYTES", 5 * MIB)
         far.put("k", WHOLE)
     elif "parts" in kind:
         put_in_parts(far, "k", PARTS)
