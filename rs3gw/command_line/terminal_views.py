@@ -206,17 +206,10 @@ def _policy(policy: Response) -> Iterator[str]:
 
 def _conflict(conflict: Response) -> Iterator[str]:
     """Yield the details of a conflict, and the table of the concurrent writes to its key."""
-    yield from details(conflict, ("bucket", "key", "state", "reason", "error", "settled_by"))
-    fields = (
-        "write",
-        "is_shown",
-        "is_kept",
-        "is_delete",
-        "written_at",
-        "region",
-        "size_bytes",
-        "etag",
+    yield from details(
+        conflict, ("bucket", "key", "state", "reason", "error", "settled_by", "kept_write")
     )
+    fields = ("write", "is_shown", "is_delete", "written_at", "region", "size_bytes", "etag")
     yield from table(conflict["writes"], fields)
 
 

@@ -56,7 +56,7 @@ def _format_pairs(values: Mapping[str, str]) -> str:
     return ", ".join(f"{name}={value}" for name, value in sorted(values.items()))
 
 
-# The compared properties: label, name in `describe_values`, and formatter.
+# The compared properties: label, name in `describe_value`, and formatter.
 COMPARED_FIELDS: tuple[tuple[str, str, Callable[[Any], str]], ...] = (
     ("Size", "size_bytes", format_bytes),
     ("ETag", "etag", str),
@@ -69,15 +69,17 @@ COMPARED_FIELDS: tuple[tuple[str, str, Callable[[Any], str]], ...] = (
 def writes_side_by_side(record: ConflictRecord) -> list[dict[str, Any]]:
     """Return a conflict's writes for the template, the earliest first.
 
-    Each write gets a `label` (its region or node) and `facts`, its properties, with a flag for
-    those in which the writes differ.
+    Each write gets a `label` (its region or node), `is_kept` and `facts`: its properties, with a
+    flag for those in which the writes differ.
     """
-    writes = resolving.describe_values(record)
+    writes = [resolving.describe_value(record, value) for value in record.values.all()]
+    kept = resolving.kept_write(record)
     regions = {write["region"] for write in writes}
     origin = "region" if len(regions) == len(writes) else "node"
     arrived = [write for write in writes if write["is_here"]]
     for number, write in enumerate(writes, 1):
         write["label"] = write[origin] or f"write {number}"
+        write["is_kept"] = write["write"] == kept
         write["facts"] = [
             {
                 "label": label,

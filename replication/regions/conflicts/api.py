@@ -37,9 +37,6 @@ class ConflictValueSerializer(Serializer):
     is_shown = serializers.BooleanField(
         help_text="Whether readers see this write, or saw it before the conflict ended."
     )
-    is_kept = serializers.BooleanField(
-        help_text="Whether readers see this write since a person has decided."
-    )
     is_here = serializers.BooleanField(help_text="Whether the write arrived on this node.")
     is_delete = serializers.BooleanField()
     written_at = serializers.DateTimeField()
@@ -59,7 +56,7 @@ class ConflictSerializer(ModelSerializer):
     bucket = serializers.CharField(source="bucket.name", read_only=True)
     writes = serializers.SerializerMethodField()
     kept_write = serializers.CharField(
-        required=False, help_text="Only in the answer of `keep`: the write that was chosen."
+        required=False, help_text="The write that a person has kept, while the key holds it."
     )
 
     class Meta:
@@ -83,7 +80,13 @@ class ConflictSerializer(ModelSerializer):
     @extend_schema_field(ConflictValueSerializer(many=True))
     def get_writes(self, record: ConflictRecord) -> list[dict[str, Any]]:
         """Return its writes, the earliest first."""
-        return resolving.describe_values(record)
+        return [resolving.describe_value(record, value) for value in record.values.all()]
+
+    def to_representation(self, instance: ConflictRecord) -> dict[str, Any]:
+        data = super().to_representation(instance)
+        if "kept_write" not in data and (kept := resolving.kept_write(instance)):
+            data["kept_write"] = kept
+        return data
 
 
 class KeepSerializer(Serializer):

@@ -172,13 +172,8 @@ def read_value(value: ConflictValue) -> Entry:
     return entry
 
 
-def describe_values(record: ConflictRecord) -> list[dict[str, Any]]:
-    """Describe the writes of a conflict for the admin and the REST API, the earliest first."""
-    kept = kept_write(record)
-    return [_describe(record, one) | {"is_kept": str(one) == kept} for one in record.values.all()]
-
-
-def _describe(record: ConflictRecord, value: ConflictValue) -> dict[str, Any]:
+def describe_value(record: ConflictRecord, value: ConflictValue) -> dict[str, Any]:
+    """Describe a write of a conflict for the admin and the REST API."""
     entry = conflicts.read_entry(value)
     headers = None if entry is None else entry.headers
     return {

@@ -113,8 +113,8 @@ def test_kept_write_is_marked_until_the_key_changes(console, api, conflict, buck
     record = conflict()
 
     def marks():
-        writes = api.get(f"/api/conflicts/{record.identity}/").json()["writes"]
-        return [write["is_kept"] for write in writes]
+        told = api.get(f"/api/conflicts/{record.identity}/").json()
+        return [write["write"] == told.get("kept_write") for write in told["writes"]]
 
     assert marks() == [False, False]
     earlier = {"write": str(record.values.first()), "standing": "True"}
