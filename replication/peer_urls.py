@@ -17,7 +17,7 @@ from replication.regions.lost_bodies import body_answers
 from replication.regions.mirrors import missed_deletions, progress, region_catch_up, state_exchange
 from replication.regions.read_through import allowed_buckets, read_answers
 from replication.regions.sharing import share_comparison
-from replication.regions.sync_status import freshness, region_watch, statement_answers
+from replication.regions.sync_status import freshness, region_watch, statement_answers, undelivered
 from replication.repair import peer_views as repair
 from replication.repair.anti_entropy import index_fingerprint
 from replication.repair.healing import majority_writes, unreadable_bodies
@@ -67,7 +67,7 @@ urlpatterns = [
     *routes(corrected_versions.handle_corrections_query),
     *routes(region_watch.handle_probe, index_fingerprint.handle_request),
     *routes(share_comparison.handle_summary_request, share_comparison.handle_resend_request),
-    *routes(region_traffic.handle_member_request),
+    *routes(region_traffic.handle_member_request, undelivered.handle_member_request),
     *routes(freshness.handle_region_request, freshness.handle_member_request),
     *routes(
         allowed_buckets.handle_region_offer,

@@ -102,6 +102,7 @@ from replication.regions.sync_status import (
     region_reports,
     region_statements,
     region_watch,
+    rule_statuses,
     sync_report,
     topology,
     version_status,
@@ -341,6 +342,7 @@ def _confirm_node() -> None:
 def _connect_log() -> None:
     """Connect the log with the regions and the repairs above it."""
     region_hooks.regions_sharing_settings.connect(pairing_keys.sharing_regions)
+    region_hooks.silence_of.connect(rule_statuses.silence_of)
     region_hooks.mark_if_mirrored.connect(outgoing_settings.marked)
     region_hooks.shared_event_filter.connect(pairing_keys.shared_event_filter)
     region_hooks.start_resync.connect(partial(start_resync, author=""))

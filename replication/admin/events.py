@@ -34,12 +34,14 @@ from replication.log.sending import operator_actions, stopped_lanes
 from replication.log.status import failures
 from replication.log.status.failures import Failure
 from replication.models import Delivery
+from replication.regions.sync_status import rule_statuses
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.pages import page, respond
 from rs3gw.common.web.results import passed_over, show_result
 
 # The most failed changes that the list of one group shows.
 PAGE_ROWS = 50
+RULES_MAX = 20
 # The fields that identify a group of failures. `kind` is the kind of the destination.
 GROUP_FIELDS = ("cause", "kind", "destination", "state")
 # Label and target of the link to the page where an operator can fix a cause.
@@ -90,7 +92,10 @@ def _failures_page(request: HttpRequest, nodes: NodeValues[list[Failure]]) -> Ht
         }
         for node_id, failure in found
     ]
+    may_see_rules = request.user.has_perm("replication.view_bucketreplicationconfig")
+    rules = rule_statuses.unfinished() if may_see_rules else []
     context = {"title": "Events", "nodes": nodes, "groups": groups, "view": "failures"}
+    context |= {"rules": rules[:RULES_MAX], "more_rules": len(rules) - RULES_MAX}
     return respond(request, "replication/events.html", context, live=("failures",))
 
 

@@ -55,6 +55,8 @@ regions_sharing_settings: Slot[[], Sequence[str]] = Slot()
 shared_event_filter: Slot[[str], Callable[[ReplicationEvent], bool]] = Slot()
 # Returns those of the given bodies that belong to a version which the named region may read.
 bodies_shared_with: Slot[[str, Collection[Body]], Collection[Body]] = Slot()
+# Returns why this node cannot reach a paired region; "" if it can.
+silence_of: Slot[[str], str] = Slot()
 # Starts a job that copies everything to a region again.
 start_resync: Slot[[str], object] = Slot()
 # Returns a function of a bucket and its own write hold, which gives the hold that is in effect.

@@ -192,6 +192,12 @@ OPERATIONS: Sequence[Operation] = (
         takes=rule_flags.TAKES,
         switches=f"{rule_flags.SWITCHES} leave_mirror",
     ),
+    Operation(
+        "rules undelivered", "GET", "/api/rules/{name}/undelivered/",
+        "List what a rule has not delivered, and why.",
+        takes="start limit",
+        columns="key version_id change size_bytes age_seconds cause",
+    ),
     Operation("rules delete", "DELETE", "/api/rules/{name}/", "Delete a rule; copies stay."),
     *_post_operations("rules", "/api/rules/{name}/", _PAUSE),
     Operation(

@@ -123,15 +123,20 @@ def _rules(response: Response) -> Iterator[str]:
     ]
     fields = ("name", "bucket", "to", "state", "limit", "waiting")
     yield from table(rows, fields) if rows else ["There are no rules."]
+    for rule in rows:
+        if reason := rule.get("status", {}).get("reason"):
+            yield format_cell(f"{rule['name']}: {reason}")
     yield from rule_warnings(response)
 
 
 def _rule_state(rule: Response) -> str:
-    """Return the word for a rule's state: "off", "no effect", "paused" or "on"."""
+    """Return the word for a rule's state: "off", "no effect", or else that of its status."""
     if not rule["is_enabled"]:
         return "off"
     if rule.get("effect") == "none":
         return "no effect"
+    if "status" in rule:
+        return str(rule["status"]["label"]).lower()
     return "paused" if rule["is_paused"] else "on"
 
 
@@ -171,15 +176,28 @@ def rule_warnings(response: Response) -> Iterator[str]:
 def _rule(rule: Response) -> Iterator[str]:
     """Yield the fields, the progress and the warnings of one replication rule."""
     first = (
-        "name bucket region destination_bucket is_enabled is_paused effect waiting refusal "
-        "priority delete_markers version_deletes read_through storage_class limit progress "
+        "name bucket region destination_bucket is_enabled is_paused effect state cause waiting "
+        "refusal priority delete_markers version_deletes read_through storage_class limit progress "
         "filter schedule transforms"
     )
     fields = first.split()
     fields += [name for name in rule_flags.SHOWN if name not in fields]
     shown = {**rule, "limit": _limit(rule), "progress": _rule_progress(rule.get("progress", {}))}
+    shown |= {"state": _rule_state(rule), "cause": rule.get("status", {}).get("reason", "")}
     yield from details(shown, fields)
     yield from (f"Warning: {format_cell(text)}" for text in rule.get("warnings", ()))
+
+
+def _undelivered(page: Response) -> Iterator[str]:
+    """Yield a rule's status, one page of what it has not delivered, and what is not listed."""
+    status = page["status"]
+    amount = f"Not delivered: {status['objects']:,}, {format_bytes(status['size_bytes'])}."
+    yield format_cell(f"{status['label']}. {amount} {status['reason']}".strip())
+    fields = ("key", "version_id", "change", "size_bytes", "age_seconds", "cause")
+    yield from table(page["results"], fields) if page["results"] else ()
+    yield from map(format_cell, page["notes"])
+    if page["next_start"]:
+        yield f"There are more. Continue with --start {format_cell(page['next_start'])}"
 
 
 def _alerts(response: Response) -> Iterator[str]:
@@ -344,6 +362,7 @@ VIEWS: Mapping[str, View] = {
     "buckets unreturned-writes": _unreturned,
     "rules": _rules,
     "rules show": _rule,
+    "rules undelivered": _undelivered,
     "held-changes": _list("id region state description", "No change waits for approval."),
     "held-deletes": _list(
         "name state held kept_bytes kept_until undone problem", "No deletes are held."

@@ -29,7 +29,7 @@ from rs3gw.backup_status import backup_metrics
 from rs3gw.common import node_confirmation
 from rs3gw.common.slots import Slot
 from rs3gw.common.sqlite import lock_holds
-from rs3gw.monitoring import disk_metrics, process_metrics, task_metrics
+from rs3gw.monitoring import disk_metrics, process_metrics, rule_metrics, task_metrics
 from rs3gw.monitoring.link_and_node_states import link_facts
 from rs3gw.notifications import status as notifications
 from rs3gw.storage import quota_usage
@@ -54,6 +54,7 @@ class NodeCollector(Collector):
         yield from _peer_metrics()
         yield from _replication_metrics(replication.summarise_lanes(statuses))
         yield from _link_metrics(statuses)
+        yield from rule_metrics.collect()
         yield from _conflict_metrics()
         yield from _maintenance_metrics(statuses)
         yield from _healing_metrics()

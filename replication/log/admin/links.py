@@ -6,7 +6,7 @@ again when a probe succeeds. An operator can force the breaker open or closed fo
 separate from that, and acts on the link's lanes, the queues of changes for its destination.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 from django import forms
@@ -14,13 +14,17 @@ from django.contrib import admin, messages
 from django.contrib.admin.helpers import ActionForm
 from django.db.models import QuerySet
 from django.http import HttpRequest
+from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
+from cluster import selectors as cluster_selectors
+from cluster.core.node import NodeState
+from replication.log import region_hooks
 from replication.log.admin.estimate_columns import AdminWithEstimates
 from replication.log.core.circuit_breaker import BreakerState, Outcome
 from replication.log.sending import link_breakers, operator_actions, stopped_lanes
-from replication.log.status import failures
-from replication.models import Lane, LaneState, LinkState, LinkTraffic, PeerLink
+from replication.log.status import failures, selectors
+from replication.models import DestinationKind, Lane, LaneState, LinkState, LinkTraffic, PeerLink
 from rs3gw.common import clock
 from rs3gw.common.web.admin import badge, state_badge, truncated_cell
 from rs3gw.common.web.results import show_result
@@ -58,7 +62,6 @@ class PeerLinkAdmin(AdminWithEstimates):
         "round_trip",
         "backlog_left",
         "first_copy",
-        "why",
         "since",
         "next_probe",
         "forced",
@@ -76,7 +79,6 @@ class PeerLinkAdmin(AdminWithEstimates):
         "round_trip",
         "backlog_left",
         "first_copy",
-        "why",
         "reason",
         "since",
         "openings",
@@ -93,19 +95,10 @@ class PeerLinkAdmin(AdminWithEstimates):
 
     @admin.display(description="State", ordering="state")
     def status(self, link: PeerLink) -> SafeString:
-        """Return a badge for a link's state. A forced or paused state hides that of the breaker."""
-        wanted = link_breakers.breaker_from_row(link).forced(clock.now())
-        if wanted is not None:
-            return badge("Forced off" if wanted is BreakerState.OPEN else "Forced on", "info")
+        """Return a badge for a link's state, and below it the cause of a failure."""
         lanes = _lanes_of([link]) if link.traffic == LinkTraffic.DATA else []
-        if any(lane.state == LaneState.PAUSED for lane in lanes):
-            return badge("Paused", "info")
-        return state_badge(link, "state", TONES)
-
-    @admin.display(description="Why")
-    def why(self, link: PeerLink) -> SafeString | str:
-        cause = CAUSES.get(Outcome(link.cause), "") if link.cause else ""
-        return truncated_cell(": ".join(part for part in (cause, link.reason) if part))
+        why = _why_failing(link, lanes)
+        return format_html("{}{}", _chip(link, lanes, why), truncated_cell(why) if why else "")
 
     @admin.display(description="Next probe")
     def next_probe(self, link: PeerLink) -> Any:
@@ -166,6 +159,36 @@ class PeerLinkAdmin(AdminWithEstimates):
             operator_actions.force_link(link, is_open=is_open, seconds=minutes * 60, author=author)
         done = f"Links forced {'off' if is_open else 'on'} for {minutes} minutes: {len(queryset)}."
         show_result(request, done, [] if is_open else _why_stopped(queryset))
+
+
+def _why_failing(link: PeerLink, lanes: Sequence[Lane]) -> str:
+    """Return why a link does not work. Its breaker opens only after several failures."""
+    if link.state != LinkState.CLOSED:
+        cause = CAUSES.get(Outcome(link.cause), "") if link.cause else ""
+        return ": ".join(part for part in (cause, link.reason) if part)
+    if link.kind == DestinationKind.REGION:
+        return stopped_lanes.last_error(lanes) or region_hooks.silence_of(link.destination)
+    node = cluster_selectors.member(link.destination)
+    is_down = node is not None and node.state == NodeState.FAILED
+    return f"{link.destination} does not answer." if is_down else stopped_lanes.last_error(lanes)
+
+
+def _chip(link: PeerLink, lanes: Sequence[Lane], why_failing: str) -> SafeString:
+    """A forced or stopped state hides that of the breaker."""
+    wanted = link_breakers.breaker_from_row(link).forced(clock.now())
+    if wanted is not None:
+        return badge("Forced off" if wanted is BreakerState.OPEN else "Forced on", "info")
+    states = {lane.state for lane in lanes}
+    region = (
+        selectors.find_region(link.destination) if link.kind == DestinationKind.REGION else None
+    )
+    if LaneState.PAUSED in states or (region is not None and not region.is_enabled):
+        return badge("Paused", "info")
+    if stopped := states - {LaneState.RUNNING}:
+        return badge(LaneState(min(stopped)).label, "warn")
+    if why_failing and link.state == LinkState.CLOSED:
+        return badge("Failing", "bad")
+    return state_badge(link, "state", TONES)
 
 
 def _ends(links: Iterable[PeerLink]) -> list[tuple[str, str]]:

@@ -44,6 +44,13 @@ def reasons(lanes: Iterable[Lane]) -> list[str]:
     return sorted(found)
 
 
+def last_error(lanes: Iterable[Lane]) -> str:
+    """Return the newest error of those lanes that fail now; "" if none does."""
+    failing = [lane for lane in lanes if lane.attempts and lane.last_error]
+    failing.sort(key=lambda lane: lane.last_error_at.timestamp() if lane.last_error_at else 0.0)
+    return failing[-1].last_error if failing else ""
+
+
 def reasons_for(kind: str, *destinations: str) -> list[str]:
     return reasons(Lane.objects.filter(destination_kind=kind, destination__in=destinations))
 

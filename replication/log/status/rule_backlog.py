@@ -1,11 +1,12 @@
 """The backlog of each rule, for the statistics of links, rules, targets and alerts.
 
 A lane passes every event of the log, but only those that a rule selects are waiting. The oldest
-events are judged like the lane judges them; later ones by bucket and key prefix, in the database.
+events are judged like the lane judges them; later ones by bucket and key prefix, in the database,
+and by the share that the rule has selected of the oldest.
 """
 
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cache
@@ -26,6 +27,8 @@ from django.db.models import (
 )
 from django.db.models.lookups import Exact
 
+from replication.core.events import ReplicationEvent
+from replication.core.filters import ReplicationFilter
 from replication.core.rule_options import OnExit
 from replication.core.rules import Rule, choose_removal_rule, choose_rule
 from replication.log import bucket_owners, event_log, region_hooks
@@ -72,7 +75,6 @@ class BacklogCounter:
         starts = defaultdict(lambda: lane.cursor, paused_at or {})
         position = min([lane.cursor, *starts.values()])
         enabled = self._rules.get(lane.destination, rule_index.NO_RULES)
-        own_region = settings.RS3GW_REGION
         cases = self._cases(enabled, lane, paused_at or {})
         is_shared = None
         if lane.destination in self._sharing:
@@ -82,25 +84,30 @@ class BacklogCounter:
             return {}
         log = ReplicationEventRecord.objects.filter(shard=lane.shard, position__gt=position)
         likely = log.annotate(rule=Case(*cases)).filter(rule__isnull=False)
-        dates = dict(
-            likely.order_by("position").values_list("pk", "created_at")[:EVALUATED_EVENTS_MAX]
-        )
+        oldest = likely.order_by("position").values_list("pk", "rule", "created_at")
+        first = {pk: (name, date) for pk, name, date in oldest[:EVALUATED_EVENTS_MAX]}
         unsent: dict[str, RuleBacklog] = defaultdict(RuleBacklog)
-        for entry in event_log.read_rows(list(dates)):
+        samples: dict[str, RuleBacklog] = defaultdict(RuleBacklog)
+        hits: dict[str, dict[str, RuleBacklog]] = defaultdict(lambda: defaultdict(RuleBacklog))
+        for entry in event_log.read_rows(list(first)):
             event, position = entry.event, max(position, entry.position)
-            rules = bucket_owners.rules_for_event(event, enabled.by_bucket.get(event.bucket, ()))
-            event = region_hooks.mark_if_mirrored(event, rules)
-            rule = choose_rule(rules, event, own_region=own_region)
-            rule = rule or choose_removal_rule(rules, event, own_region=own_region)
+            guess, date = first[entry.row_id]
+            one = RuleBacklog(1, event.body_size_bytes, date)
+            samples[guess] += one
+            rule = sending_rule(event, enabled.by_bucket.get(event.bucket, ()))
             name = rule.name if rule else SHARED_SETTINGS
             if (rule or (is_shared and is_shared(event))) and entry.position > starts[name]:
-                unsent[name] += RuleBacklog(1, event.body_size_bytes, dates[entry.row_id])
-        if len(dates) == EVALUATED_EVENTS_MAX:
+                unsent[name] += one
+                hits[guess][name] += one
+        if len(first) == EVALUATED_EVENTS_MAX:
             later = likely.filter(position__gt=position).values_list("rule")
-            for name, *sums in later.annotate(
+            for guess, *sums in later.annotate(
                 Count("pk"), Sum("body_size_bytes"), Min("created_at")
             ):
-                unsent[name] += RuleBacklog(*sums)
+                rest, rivals = RuleBacklog(*sums), _rivals(enabled, guess)
+                shares = extrapolate(rest, samples[guess], hits[guess], rivals) or {guess: rest}
+                for name, share in shares.items():
+                    unsent[name] += share
         return {
             name: _clamp_age_to_rule_start(enabled.by_name.get(name), lane, backlog)
             for name, backlog in unsent.items()
@@ -120,12 +127,51 @@ class BacklogCounter:
             lookup = [When(others, position__gt=lane.cursor, then=_rule_lookup(lane.destination))]
         return lookup + [
             When(
-                _candidate_events_filter(rule),
+                candidate_events_filter(rule),
                 position__gt=paused_at.get(rule.name, lane.cursor),
                 then=Value(rule.name),
             )
             for rule in ranked
         ]
+
+
+def sending_rule(event: ReplicationEvent, ranked: Sequence[Rule]) -> Rule | None:
+    """Return the rule for which a lane sends an event, given its bucket's rules to one region."""
+    rules, own_region = bucket_owners.rules_for_event(event, ranked), settings.RS3GW_REGION
+    event = region_hooks.mark_if_mirrored(event, rules)
+    rule = choose_rule(rules, event, own_region=own_region)
+    return rule or choose_removal_rule(rules, event, own_region=own_region)
+
+
+def _rivals(enabled: RegionRules, name: str) -> Sequence[Rule]:
+    """Return the rules that may select the events which SQL gives to a rule; none if it is sure."""
+    rule = enabled.by_name.get(name)
+    if rule is None or rule.filter == ReplicationFilter.prefix(rule.filter.key_prefix):
+        return ()
+    ranked = enabled.by_bucket[rule.bucket]
+    return ranked[ranked.index(rule) :]
+
+
+def extrapolate(
+    total: RuleBacklog, sample: RuleBacklog, hits: Mapping[str, RuleBacklog], rules: Sequence[Rule]
+) -> dict[str, RuleBacklog]:
+    """Divide unread events among rules, by what each has selected of a sample.
+
+    Each rule gets at least one change, because nothing proves that it has none.
+    """
+
+    def share(of_total: int, of_rule: int, of_sample: int) -> int:
+        return of_total * of_rule // of_sample if of_sample else of_total
+
+    own = {rule.name: hits.get(rule.name, RuleBacklog()) for rule in rules}
+    return {
+        name: RuleBacklog(
+            max(1, share(total.changes, hit.changes, sample.changes)),
+            share(total.size_bytes, hit.size_bytes, sample.size_bytes),
+            total.since,
+        )
+        for name, hit in own.items()
+    }
 
 
 def _clamp_age_to_rule_start(rule: Rule | None, lane: Lane, unsent: RuleBacklog) -> RuleBacklog:
@@ -139,7 +185,7 @@ def _clamp_age_to_rule_start(rule: Rule | None, lane: Lane, unsent: RuleBacklog)
 
 
 def _rule_lookup(region: str) -> Subquery:
-    """Return `_candidate_events_filter` for all rules without a prefix, as one subquery."""
+    """Return `candidate_events_filter` for all rules without a prefix, as one subquery."""
     origin = OuterRef("origin_region")
     rules = BucketReplicationConfig.objects.filter(
         Q(Exact(origin, Value(settings.RS3GW_REGION)))
@@ -152,7 +198,8 @@ def _rule_lookup(region: str) -> Subquery:
     return Subquery(rules.order_by("-priority", "name").values("name")[:1])
 
 
-def _candidate_events_filter(rule: Rule) -> Q:
+def candidate_events_filter(rule: Rule) -> Q:
+    """Return a condition that all events meet which a rule sends, and few others."""
     prefix = rule.filter.fixed_prefix() if rule.on_exit == OnExit.KEEP else ""
     origin = (
         ~Q(origin_region=rule.region) if rule.forwards else Q(origin_region=settings.RS3GW_REGION)

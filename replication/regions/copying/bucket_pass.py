@@ -18,6 +18,7 @@ from replication.regions.copying.differing_spans import SpanSearch
 from replication.regions.copying.job_sender import send_events
 from replication.regions.copying.local_versions import Dot, Selection
 from replication.regions.copying.remote_index import SumsUnusable
+from replication.regions.copying.selected_totals import counts_only_selected
 from replication.regions.copying.unfinished_passes import SCHEDULED, SavedPass
 from replication.regions.copying.unsendable_gaps import BODIES
 from replication.repair.anti_entropy.index_queries import KEYS_MAX
@@ -127,6 +128,9 @@ class BucketPass:
             self._turn.save()
             if not self._should_continue():
                 return False
+        if counts_only_selected(job, self._selection):
+            versions = max(job.total_objects, job.tally["objects"])
+            size_bytes = max(job.total_bytes, job.tally["bytes"])
         self._count_done(versions - job.tally["objects"], size_bytes - job.tally["bytes"])
         return True
 

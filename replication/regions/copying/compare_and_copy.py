@@ -32,6 +32,7 @@ from replication.regions.copying import (
     receipt_tally,
     remote_index,
     resending,
+    selected_totals,
     unsendable_gaps,
 )
 from replication.regions.copying.job_sender import send_events
@@ -158,6 +159,8 @@ def _compare_next_page(
     result = replace(result, differences=[*gaps, *result.differences])
     _note_differences(turn, selection, result.differences)
     _add_to_tally(job, result, repaired, failed)
+    if selected_totals.counts_only_selected(job, selection):
+        done = selected_totals.selected(done, result.expected)
     return PageResult(
         until=result.until,
         objects=len(done),

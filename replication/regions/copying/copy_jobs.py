@@ -21,11 +21,13 @@ from replication.regions.copying import (
     mirror_digests,
     refill_rules,
     remote_index,
+    selected_totals,
     unsendable_gaps,
 )
 from replication.regions.copying.bucket_pass import BucketPass
 from replication.regions.copying.job_sender import send_events
 from replication.regions.copying.local_versions import Selection
+from replication.regions.copying.selected_totals import counts_only_selected
 from replication.regions.copying.unfinished_passes import SCHEDULED
 from rs3gw.common import clock
 from rs3gw.common.crypto import named_keys
@@ -46,7 +48,10 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
         send_events(turn, sender, local_versions.bucket_setup_events(selections[0]))
         turn.finish("It starts again when the former copies have been removed.")
         return
-    if not job.total_objects:
+    if not job.total_objects and selections and counts_only_selected(job, selections[0]):
+        job.total_objects, job.total_bytes = selected_totals.count(selections[0])
+        turn.save()
+    elif not job.total_objects:
         job.total_objects, job.total_bytes = usage.versions_and_bytes(
             one.bucket.pk for one in selections
         )

@@ -48,6 +48,7 @@ class Statement:
         unreadable: By bucket, the hashes of bodies that it cannot read; none if they are too many.
         unsent: Buckets of its mirror that it has not completely copied to this region.
         importing: Those of `unsent` that lack objects there, which an import has not copied yet.
+        held_deletes: By bucket, the deletes from here that wait for a decision there.
         received_count: How many buckets had come from there when it was asked.
         obstacle: Why it does not send everything to this region; "" if it does.
     """
@@ -59,6 +60,7 @@ class Statement:
     unreadable: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     unsent: tuple[str, ...] = ()
     importing: tuple[str, ...] = ()
+    held_deletes: Mapping[str, int] = field(default_factory=dict)
     received_count: int = 0
     obstacle: str = ""
 

@@ -1,18 +1,16 @@
 """What the list of rules and a bucket's page say about each rule."""
 
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
-from replication.log.core.owner_periods import BucketStatus
-from replication.log.sending import stopped_lanes
+from replication.log import bucket_owners
+from replication.log.core.owner_periods import BucketStatus, ownership_status
 from replication.models import BucketReplicationConfig
-from replication.regions.copying.coverage import Coverage, incomplete_rules
-from replication.regions.rules import effect_lookup, progress_lookup
+from replication.regions.rules import effect_lookup
 from replication.regions.rules.core.rule_effects import Cause, Effect
-from replication.regions.rules.core.rule_progress import RuleProgress
 from replication.regions.rules.core.rule_wording import describe_filter, describe_limit
-from replication.regions.sync_status import bucket_arrival
-from replication.regions.sync_status.rule_states import RuleState, states_by_rule_id
+from replication.regions.sync_status import rule_statuses
+from replication.regions.sync_status.core.rule_status import RuleStatus, State
 
 # Each is compared with the other rules of its bucket, which may be a thousand.
 RULES_PER_PAGE = 50
@@ -33,9 +31,7 @@ class RuleSummary:
     label: str
     tone: str
     reasons: list[str]
-    problem: str
-    lag_seconds: float
-    progress: RuleProgress
+    status: RuleStatus
 
 
 def summarize(rules: Iterable[BucketReplicationConfig]) -> list[RuleSummary]:
@@ -43,27 +39,13 @@ def summarize(rules: Iterable[BucketReplicationConfig]) -> list[RuleSummary]:
     parsed = {row: row.to_rule() for row in rules}
     if not parsed:
         return []
-    states, effects = states_by_rule_id(parsed), effect_lookup.effects(list(parsed.values()))
-    # This node may have sent everything while another node, or a job, has not.
-    regions = {row.region.name for row in parsed if row.is_enabled}
-    lags = {region: bucket_arrival.longest_lags(region) for region in regions}
-    incomplete = {rule.name: coverage for rule, coverage in incomplete_rules()}
-    behind = {row.region.name for row in parsed if row.region.is_enabled and states[row.pk].waiting}
-    stopped = {region: " ".join(stopped_lanes.reasons_for_rules(region)) for region in behind}
-    progress = progress_lookup.by_rule_name(list(parsed))
+    effects = effect_lookup.effects(list(parsed.values()))
+    statuses = rule_statuses.of_rules(parsed.values())
+    owners = bucket_owners.current_owners(row.bucket for row in parsed)
     summaries = []
     for row, rule in parsed.items():
-        state, effect = states[row.pk], effects[rule.name]
-        # Count what waits on all nodes, so that every node shows the same status for the rule.
-        state = replace(
-            state,
-            waiting=max(state.waiting, progress[rule.name].changes_waiting),
-            parked=max(state.parked, progress[rule.name].changes_parked),
-        )
-        lag_seconds = 0.0 if effect.is_none else lags[rule.region].get(rule.target_bucket)
-        stop = stopped.get(rule.region, "") if state.waiting else ""
-        coverage = incomplete.get(rule.name)
-        label, tone = _chip(row, state, effect, coverage, lag_seconds, is_stopped=bool(stop))
+        status, effect = statuses[rule.name], effects[rule.name]
+        label, tone = _chip(status, effect, ownership_status(row.owner, owners.get(row.bucket)))
         which = describe_filter(rule.filter) or "all objects"
         is_in_label = effect.has(Cause.OFF, Cause.NO_BUCKET)
         summaries.append(
@@ -74,40 +56,18 @@ def summarize(rules: Iterable[BucketReplicationConfig]) -> list[RuleSummary]:
                 label=label,
                 tone=tone,
                 reasons=[] if is_in_label else [one.reason for one in effect.shortfalls],
-                problem=state.problem or stop,
-                lag_seconds=state.lag_seconds or lag_seconds or 0.0,
-                progress=progress[rule.name],
+                status=status,
             )
         )
     return summaries
 
 
-def _chip(
-    rule: BucketReplicationConfig,
-    state: RuleState,
-    effect: Effect,
-    coverage: Coverage | None,
-    bucket_lag_seconds: float | None,
-    *,
-    is_stopped: bool,
-) -> tuple[str, str]:
-    missing = _BUCKET_LABELS.get(state.bucket_status, "")
-    need = "change needs" if state.parked == 1 else "changes need"
-    copies_existing = rule.is_mirror or not rule.since_hlc
-    is_unconfirmed = bucket_lag_seconds is None or (coverage is not None and copies_existing)
-    chips: list[tuple[object, str, str]] = [
-        (missing, missing, "off"),
-        (not rule.is_enabled, "Off", "off"),
-        (effect.is_none, "No effect", "warn"),
-        (not rule.region.is_enabled, "Region is paused", "warn"),
-        (rule.is_paused, f"Paused, {state.waiting:,} waiting", "warn"),
-        (state.parked, f"{state.parked:,} {need} you", "bad"),
-        (state.problem, "Failing", "bad"),
-        (is_stopped, f"Stopped, {state.waiting:,} waiting", "warn"),
-        (state.waiting, f"Copying, {state.waiting:,} waiting", "ok"),
-        (bucket_lag_seconds, "Changes are waiting", "info"),
-        (coverage in (Coverage.LOST, Coverage.WITH_GAPS), "Objects are missing", "bad"),
-        (is_unconfirmed, "Not confirmed yet", "info"),
-        (effect.shortfalls, "Applies in part", "info"),
-    ]
-    return next(((label, tone) for holds, label, tone in chips if holds), ("Up to date", "ok"))
+def _chip(status: RuleStatus, effect: Effect, bucket: BucketStatus) -> tuple[str, str]:
+    """Return the chip of a rule's status, unless the rule does less than it says."""
+    if bucket in _BUCKET_LABELS:
+        return _BUCKET_LABELS[bucket], "off"
+    if effect.is_none and status.state is not State.OFF:
+        return "No effect", "warn"
+    if effect.shortfalls and status.state is State.ARRIVED:
+        return "Applies in part", "info"
+    return status.label, status.tone

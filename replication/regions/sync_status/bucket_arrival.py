@@ -5,7 +5,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from replication.log.status import rule_index
-from replication.regions.sync_status import freshness, remote_copies
+from replication.regions.sync_status import remote_copies, rule_statuses
+from replication.regions.sync_status.core.rule_status import RuleStatus, State
 from rs3gw.storage.models import Bucket
 
 _CHIPS = {
@@ -37,36 +38,28 @@ class BucketArrival:
 
 def by_bucket(buckets: Sequence[Bucket]) -> dict[str, list[BucketArrival]]:
     """Return the copies of each bucket that has rules. It asks all nodes for their backlog."""
+    routes = [
+        (bucket, region, [rule for rule in rules if rule.owner in ("", bucket.owner)])
+        for region, index in sorted(rule_index.enabled_rules().items())
+        for bucket in buckets
+        if (rules := index.by_bucket.get(bucket.name)) and bucket.writes_held_for != region
+    ]
+    statuses = rule_statuses.of_rules(rule for _, _, rules in routes for rule in rules)
     found = defaultdict(list)
-    for region, index in sorted(rule_index.enabled_rules().items()):
-        targets = {
-            bucket.name: rule.target_bucket
-            for bucket in buckets
-            for rule in index.by_bucket.get(bucket.name, ())
-            if rule.owner in ("", bucket.owner) and bucket.writes_held_for != region
-        }
-        if targets:
-            copies, lags = remote_copies.summary(region), longest_lags(region)
-            for name, target in targets.items():
-                lag = lags.get(target)
-                found[name].append(BucketArrival(region, _state(name, copies, lag), lag))
+    for bucket, region, rules in routes:
+        if own := [statuses[rule.name] for rule in rules]:
+            state = _state(own, is_partial=remote_copies.is_copied_in_part(bucket, rules))
+            lag = max(one.oldest_seconds for one in own)
+            is_known = state != "unconfirmed" and not any(one.progress.unknown for one in own)
+            found[bucket.name].append(BucketArrival(region, state, lag if is_known else None))
     return dict(found)
 
 
-def longest_lags(region: str) -> dict[str, float | None]:
-    """Return the longest wait on any node, by destination bucket; None where it is unknown."""
-    longest: dict[str, float | None] = {}
-    for target, lag, _ in freshness.lags_of_all_nodes(region):
-        known = longest.get(target, 0.0)
-        longest[target] = None if lag is None or known is None else max(lag, known)
-    return longest
-
-
-def _state(name: str, copies: remote_copies.RemoteCopies, lag: float | None) -> str:
-    if name in copies.missing or name in copies.lacking:
+def _state(statuses: Sequence[RuleStatus], *, is_partial: bool) -> str:
+    if any(one.state is State.FAILED for one in statuses):
         return "failed"
-    if lag:
+    if any(one.progress.changes_waiting or one.held_deletes for one in statuses):
         return "behind"
-    if lag is None or name in copies.under_way or name in copies.not_needed:
+    if not all(one.is_finished for one in statuses):
         return "unconfirmed"
-    return "partial" if name in copies.partial else "complete"
+    return "partial" if is_partial else "complete"

@@ -200,7 +200,8 @@ def link_statuses(
     compared, obstacles = _last_comparisons(incomplete), _out_of_sync_reasons(watch, incomplete)
     limits, refusals = _evidence_age_limits(), _refusals()
     by_destination: dict[Link, list[selectors.LaneStatus]] = {
-        (REGION, name): [] for name in (*watch.contacts, *region_pauses.current_pauses())
+        (REGION, name): []
+        for name in (*watch.contacts, *region_pauses.current_pauses(), *rule_index.enabled_rules())
     }
     for status in selectors.lanes_overview() if lanes is None else lanes:
         key = str(status.lane.destination_kind), status.lane.destination
@@ -250,19 +251,13 @@ def _out_of_sync_reasons(
             found[REGION, name].append(f"This node's worker has not checked {name} recently.")
         elif watch.is_awaited(name):
             found[REGION, name].append(f"Waiting for the first answer of {name}.")
-    enabled = rule_index.enabled_rules()
-    for name in {*watch.contacts, *enabled}:
-        rules = enabled.get(name, rule_index.NO_RULES).ranked
-        found[REGION, name] += _copy_obstacles(name, rules, incomplete)
+    for name in {*watch.contacts, *rule_index.enabled_rules()}:
+        found[REGION, name] += _copy_obstacles(name, incomplete)
     return found
 
 
-def _copy_obstacles(region: str, rules: Sequence[Rule], incomplete: Incomplete) -> Iterator[str]:
-    """Yield what keeps the copies in either direction from being complete."""
-    if count := sum(r.region == region and one is Coverage.NOT_COPIED for r, one in incomplete):
-        yield f"Rules whose existing objects are not all copied: {count:,}."
-    if paused := [one.name for one in rules if one.is_paused]:
-        yield f"Paused rules: {_listed(paused)}."
+def _copy_obstacles(region: str, incomplete: Incomplete) -> Iterator[str]:
+    """Yield what keeps the copies in either direction from being complete, besides rules."""
     if problem := mirror_notices.catch_up_problem(region):
         yield problem
     elif coverage.is_mirror_behind(region):

@@ -16,17 +16,17 @@ from cluster import selectors as cluster_selectors
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import call_many
 from replication.log.sending import link_breakers
+from replication.log.status import node_backlog
 from replication.models import BucketReplicationConfig, Lane, LaneState, ReplicationRegion
 from replication.regions.read_through import region_requests
 from replication.regions.read_through.read_answers import being_copied_predicate
 from replication.regions.region_endpoints import NODE_LAG, REGION_LAG, LagQuery, RuleLag
-from replication.regions.sync_status import rule_states
 from rs3gw.common import clock, process_state, shared_state
 from rs3gw.common.errors import SealError
 
 REFRESH_INTERVAL_SECONDS = 2.0
 WAIT_SECONDS = 0.5
-_LAG_FIELDS = ("name", "bucket", "owner", "region", "destination_bucket", "rpo_seconds")
+_LAG_FIELDS = ("name", "bucket", "destination_bucket", "rpo_seconds")
 # By bucket: the monotonic time up to which all writes have arrived (or None), and the target.
 Report = Mapping[str, tuple[float | None, float]]
 _reports: dict[str, Report] = process_state.resettable(shared_state.in_supervisor(__name__, {}))
@@ -93,10 +93,10 @@ def _store_lags(asked_at: float, region: str, lags: list[RuleLag]) -> None:
 def _local_lags(region: str) -> list[RuleLag]:
     """Return for each rule to a region how long its oldest change has waited on this node."""
     rules = BucketReplicationConfig.in_effect.filter(region__name=region, is_enabled=True)
-    rules = rules.prefetch_related("region").only(*_LAG_FIELDS)
+    rules = rules.only(*_LAG_FIELDS)
     if not rules:
         return []
-    states = rule_states.states_by_rule_id(rules)
+    unsent = node_backlog.by_rule()
     lanes = Lane.objects.filter(destination_kind="region", destination=region)
     lane_states = set(lanes.values_list("state", flat=True))
     is_known = bool(lane_states) and LaneState.RESYNC not in lane_states
@@ -104,7 +104,7 @@ def _local_lags(region: str) -> list[RuleLag]:
     return [
         (
             row.destination_bucket or row.bucket,
-            states[row.pk].lag_seconds
+            unsent[row.name].seconds
             if is_known and not is_being_copied(row.bucket, row.name)
             else None,
             row.rpo_seconds or settings.RS3GW_LAG_TARGET_SECONDS,
@@ -120,10 +120,6 @@ def handle_member_request(_: Caller, query: LagQuery) -> list[RuleLag]:
 
 @region_requests.serve_encrypted(REGION_LAG)
 def handle_region_request(region: str, _: dict[str, Any]) -> list[RuleLag]:
-    return lags_of_all_nodes(region)
-
-
-def lags_of_all_nodes(region: str) -> list[RuleLag]:
     """Return how long the oldest change of each rule to a region has waited, on each node."""
     lags, peers = _local_lags(region), cluster_selectors.registered_peers()
     members = link_breakers.usable_members(node for node in peers if node.is_routable)

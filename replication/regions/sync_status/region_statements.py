@@ -28,7 +28,14 @@ from replication.regions.agreed import mirror_terms, receipts
 from replication.regions.agreed.bucket_reads import bucket_marks
 from replication.regions.copying import coverage, job_scheduler
 from replication.regions.core.drill_names import DRILL_PREFIX
-from replication.regions.core.receipt_values import EVERY, Receipt, Statement, bounded, is_listed
+from replication.regions.core.receipt_values import (
+    EVERY,
+    NAMES_MAX,
+    Receipt,
+    Statement,
+    bounded,
+    is_listed,
+)
 from replication.regions.sending import region_routes
 from replication.regions.sync_status import region_watch
 from replication.regions.sync_status.core.region_contact import ContactState
@@ -206,10 +213,12 @@ def _ask_about_buckets(peer: Peer, question: _Question) -> Statement:
     """
     names, unknown, deleted = list(question.buckets), list[str](), list[str]()
     lost: dict[str, tuple[str, ...]] = {}
+    held: dict[str, int] = {}
     for start in range(0, len(names), BUCKETS_MAX):
         page = dict(enumerate(names[start : start + BUCKETS_MAX]))
         query = StatementQuery(buckets=[question.buckets[name] for name in page.values()])
         answer = call(peer, STATEMENT, query)
+        held |= {page[index]: count for index, count in answer.get("held", ()) if index in page}
         unknown += [page[index] for index in page.keys() & answer["unknown"]]
         deleted += [page[index] for index in page.keys() & answer["deleted"]]
         for index, hashes in answer["unreadable"]:
@@ -218,6 +227,7 @@ def _ask_about_buckets(peer: Peer, question: _Question) -> Statement:
     _void_receipts(question, [one for one in unknown if not is_listed(one, question.last.absent)])
     return replace(
         question.blank,
+        held_deletes=dict(sorted(held.items())[:NAMES_MAX]),
         absent=bounded([*unknown, *deleted]),
         unreadable={name: lost.get(name, ()) for name in bounded(lost)},
     )

@@ -8,6 +8,7 @@ same name, and a mirror is an agreement to keep a copy of everything.
 """
 
 import hashlib
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import NotRequired, TypedDict
 from uuid import UUID
@@ -19,6 +20,7 @@ from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, se
 from cluster.rpc import Endpoint, json_of
 from replication.log.status import member_progress, rule_index
 from replication.log.status.selectors import frontiers
+from replication.models import DeleteHold, HoldState
 from replication.regions.agreed import lost_changes, mirror_terms, region_identity
 from replication.regions.agreed.bucket_reads import bucket_marks
 from replication.regions.copying import copy_answers, coverage
@@ -26,12 +28,18 @@ from replication.regions.core.receipt_values import bounded
 from replication.regions.gate import destination_buckets
 from replication.repair.healing import unreadable_bodies
 from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES, find_bucket
 
 # The most buckets that one question may name.
 BUCKETS_MAX = 500
+_incoming_holds = prepared(
+    DeleteHold.objects.filter(state=HoldState.HELD, is_outgoing=False).values_list(
+        "region", "bucket", "held"
+    )
+)
 
 
 class AskedBucket(TypedDict):
@@ -64,6 +72,7 @@ class StatementAnswer(TypedDict):
         unsent: The buckets that have not been copied completely to the asking region.
         importing: The mirrored buckets that an import has not filled completely yet.
         unreadable: The buckets that have lost objects, each with hashes of the lost bytes.
+        held: The buckets with deletes that wait for a decision, each with their number.
     """
 
     identity: str
@@ -75,12 +84,13 @@ class StatementAnswer(TypedDict):
     unknown: list[int]
     deleted: list[int]
     unreadable: list[tuple[int, list[str]]]
+    held: NotRequired[list[tuple[int, int]]]
 
 
 #: Answers the caller's buckets that the region `sends` to,
 #: the region's `identity`, the mirror's buckets that are `unsent` to the caller, those of
 #: them that it is still `importing`, and which of up to 500 `buckets` are `unknown`, `deleted` or
-#: `unreadable` here. Those need no new question while `version` stays.
+#: `unreadable` here, or have deletes `held`. Those need no new question while `version` stays.
 STATEMENT = Endpoint(
     "POST",
     "/_cluster/copies/statement",
@@ -173,11 +183,20 @@ def _own_state(region: str) -> tuple[str, object, tuple[str, ...], tuple[str, ..
     is_refilling = mirror is not None and lost_changes.is_refilling_here(mirror)
     return (
         region_identity.own(),
-        (buckets, is_refilling),
+        (buckets, is_refilling, *sorted(held_deletes_from(region).items())),
         bounded(unsent),
         bounded(importing),
         obstacle,
     )
+
+
+def held_deletes_from(region: str) -> Counter[str]:
+    """Return how many deletes of a region wait for a decision here, by bucket."""
+    held: Counter[str] = Counter()
+    for sender, bucket, count in _incoming_holds():
+        if sender == region:
+            held[bucket] += count
+    return held
 
 
 def _add_buckets(
@@ -193,7 +212,7 @@ def _add_buckets(
     """
     rows = Bucket.objects.filter(incarnation__in=[UUID(one["incarnation"]) for one in asked])
     known = {row.incarnation: row.alias_of or row for row in rows.select_related("alias_of")}
-    applied = frontiers()
+    applied, held = frontiers(), held_deletes_from(region)
     for index, one in enumerate(asked):
         found = bucket = known.get(UUID(one["incarnation"]))
         if bucket is None or bucket.state not in SERVED_STATES:
@@ -207,6 +226,8 @@ def _add_buckets(
             region, bucket, one["incarnation"]
         ):
             answer["unreadable"].append((index, lost[bucket.pk] if lost else []))
+        if bucket is not None and held[bucket.name]:
+            answer.setdefault("held", []).append((index, held[bucket.name]))
 
 
 def _find_destination(region: str, asked: AskedBucket) -> Bucket | None:

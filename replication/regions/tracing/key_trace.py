@@ -40,7 +40,7 @@ from replication.regions.gate import destination_buckets
 from replication.regions.pauses import region_pauses
 from replication.regions.region_endpoints import TRACE
 from replication.regions.sending import region_routes
-from replication.regions.sync_status import version_status
+from replication.regions.sync_status import statement_answers, version_status
 from replication.regions.tracing.core.key_locations import (
     DeliveryPhase,
     DeliveryStatus,
@@ -301,7 +301,9 @@ def handle_region_query(region: str, query: Mapping[str, object]) -> dict[str, o
         )
     else:
         entry = _newest_written_by_region(region, bucket, key, version_id)
-    return {"served": None if entry is None else json_codec.encode(served_version_of(entry))}
+    served = None if entry is None else json_codec.encode(served_version_of(entry))
+    is_holding = statement_answers.held_deletes_from(region)[bucket.name] > 0
+    return {"served": served, **({"holds_deletes": True} if is_holding else {})}
 
 
 def _newest_written_by_region(
@@ -372,7 +374,9 @@ def trace(question: TraceQuery) -> dict[str, Any]:
         "members": [
             _location_json(answer) | _body_counts(answer, reports, entry) for answer in members
         ],
-        "regions": [_location_json(answer) for answer in regions],
+        "regions": [
+            _location_json(answer) | {"holds_deletes": answer.holds_deletes} for answer in regions
+        ],
         "events": sorted(events, key=lambda event: str(event.get("written_at"))),
     }
     return report | {"headline": summarise(report).headline}
@@ -414,7 +418,9 @@ def _parse_report(name: str, report: Json | str) -> KeyReport:
     try:
         served = report["served"]
         return KeyReport(
-            name=name, served=None if served is None else json_codec.decode(ServedVersion, served)
+            name=name,
+            served=None if served is None else json_codec.decode(ServedVersion, served),
+            holds_deletes=report.get("holds_deletes") is True,
         )
     except ValueError, TypeError, KeyError, AttributeError:
         return KeyReport(name=name, problem=UNREADABLE)

@@ -13,6 +13,7 @@ The command sends its requests to one URL. The node that responds there, the *an
 forwards them to the other nodes.
 """
 
+import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
@@ -24,6 +25,7 @@ from rs3gw.command_line.node_owned import node_answers, node_choice
 from rs3gw.command_line.node_owned.node_answers import Answer
 
 PATH = "/api/cluster/sync"
+_AGE = re.compile(r", (and|the oldest) is [^.]*(\.\d[^.]*)? old\.$")
 # The timeout of the second request to a node that did not answer the request for all nodes in time.
 SLOW_NODE_SECONDS = 10
 # A link has these fields:
@@ -141,9 +143,12 @@ def _attributed_sentences(links_by_node: Mapping[str, Link], field: str) -> Iter
     # leaves out only a placeholder link.
     senders = {node for node, link in links_by_node.items() if node != link["destination"]}
     nodes_by_text: dict[str, list[str]] = defaultdict(list)
+    first_texts: dict[str, str] = {}
     for node, link in links_by_node.items():
         for text in link[field]:
-            nodes_by_text[text].append(node)
+            # Every node reports the whole backlog for a region, each at a slightly different time.
+            key = _AGE.sub("", text) if link["kind"] == "region" else text
+            nodes_by_text[first_texts.setdefault(key, text)].append(node)
     for text, nodes in nodes_by_text.items():
         reporting_senders = senders.intersection(nodes)
         is_from_all_senders = len(senders) > 1 and reporting_senders == senders

@@ -445,6 +445,27 @@ RULES_PAUSED = Condition(
     unit=Unit.COUNT,
     is_of_region=True,
 )
+RULES_NOT_ARRIVED = Condition(
+    id="rules_not_arrived",
+    tone="warn",
+    sentence="Rules that are not up to date: {value}",
+    advice="`rs3gw rules` shows the cause for each.",
+    title="Rules are not up to date",
+    unit=Unit.COUNT,
+    is_of_region=True,
+    why_no_alert="It shows only until another finding, which has an alert, names the cause.",
+)
+DELETES_HELD_THERE = Condition(
+    id="deletes_held_there",
+    tone="warn",
+    sentence="Deletes that wait for a decision in {about}: {value}",
+    advice="An admin of that region releases or rejects them, under Held deletes.",
+    title="Another region holds deletes from here",
+    subject=Subject.REGION,
+    unit=Unit.COUNT,
+    is_of_region=True,
+    why_no_alert="The region that holds them alerts.",
+)
 DRILL_FAILED = Condition(
     id="drill_failed",
     tone="warn",

@@ -32,7 +32,7 @@ from rs3gw.common.web.buttons import Button
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import TONES_WORST_FIRST, Finding
 from rs3gw.conditions.core.finding_lists import is_covered, values_at, worst_first
-from rs3gw.conditions.findings import refusals, region_findings, rehearsal_findings
+from rs3gw.conditions.findings import refusals, region_findings, rehearsal_findings, rule_findings
 from rs3gw.conditions.findings.cluster_findings import cluster_findings
 from rs3gw.conditions.findings.core.headline_and_findings import (
     format_past_time,
@@ -120,6 +120,8 @@ def assess() -> Assessment:
     all_clear = region_findings.all_clear_finding(
         facts.copies, facts.links, has_regions=bool(facts.regions)
     )
+    if not problems and facts.regions:
+        problems = [one.found_by(node) for one in rule_findings.unfinished_rule_findings()]
     headline = overview_headline(problems, facts.nodes, facts.links, all_clear).found_by(node)
     return Assessment(
         headline=headline,
@@ -185,6 +187,7 @@ def stored_findings(facts: Facts) -> list[Finding]:
         *list_problems(facts.nodes, links, facts.at),
         *cluster_findings(facts.nodes),
         *decision_findings(),
+        *(rule_findings.held_delete_findings() if facts.regions else ()),
         *refusals.incoming_refusal_findings(),
         *(region_findings.missing_copy_findings(facts.copies) if facts.regions else ()),
         *risk_findings(links, facts.jobs),

@@ -34,7 +34,7 @@ from replication.models import (
 )
 from replication.regions.connections import region_writes
 from replication.regions.rules import rule_writes
-from replication.regions.sync_status import rule_states, topology
+from replication.regions.sync_status import rule_statuses, topology
 from rs3gw.common import clock, process_state
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.tasks import measure_buckets
@@ -397,4 +397,4 @@ def test_objects_older_than_rule_do_not_count_as_replication_lag(api, region, bu
         lane=lane, event=event, state="retry", stream="large", created_at=clock.utcnow()
     )
     assert api.get("/api/overview").json()["level"] == "ok"
-    assert rule_states.states_by_rule_id([rule])[rule.pk].lag_seconds < 60
+    assert rule_statuses.of_rule(rule.to_rule()).oldest_seconds < 60

@@ -45,7 +45,8 @@ from replication.regions.grants.admin import grants_table
 from replication.regions.openings.admin import incoming_context
 from replication.regions.sending import address_file
 from replication.regions.sharing import share_agreements
-from replication.regions.sync_status.rule_states import states_by_rule_id
+from replication.regions.sync_status import rule_statuses
+from replication.regions.sync_status.core.rule_status import Cause
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, secret_page, table, truncated_cell
 from rs3gw.common.web.form_fields import PastedKeyField
 from rs3gw.storage.models import EndpointCapabilities
@@ -199,6 +200,16 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
         may_add = request.user.has_perm("replication.add_bucketreplicationconfig")
         return [*columns, "add_rule"] if may_add else columns
 
+    def get_changelist_instance(self, request: HttpRequest) -> Any:
+        """Find each region's worst rule."""
+        page = super().get_changelist_instance(request)
+        worst = {
+            rule.region: (rule, one) for rule, one in reversed(rule_statuses.of_enabled_rules())
+        }
+        for region in page.result_list:
+            region.worst_rule = worst.get(region.name)
+        return page
+
     @admin.display(description="Rules")
     def add_rule(self, region: ReplicationRegion) -> SafeString:
         return format_html('<a href="{}">Add a rule</a>', _add_rule_url(region))
@@ -209,8 +220,15 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
             return badge("Incomplete: no pairing key yet", "warn")
         if not region.is_enabled:
             return badge("Paused", "info")
-        enabled = badge("Enabled", "ok")
-        return format_html("{} shared by {}", enabled, region.home) if region.home else enabled
+        chip, why = badge("Enabled", "off"), rule_statuses.silence_of(region.name)
+        rule, worst = getattr(region, "worst_rule", None) or (None, None)
+        if why:
+            chip = badge("No answer", "bad")
+        elif rule and worst:
+            chip = badge("Copying" if worst.cause is Cause.COPYING else worst.label, worst.tone)
+            why = "" if worst.is_finished else f"Rule {rule.name}. {worst.reason}"
+        home = f" shared by {region.home}" if region.home else ""
+        return format_html("{}{}{}", chip, home, truncated_cell(why) if why else "")
 
     @admin.display(description="Endpoints")
     def addresses(self, region: ReplicationRegion) -> SafeString | str:
@@ -228,14 +246,17 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
         ]
         return table(["Address", "State"], rows, "None yet.")
 
-    @admin.display(description="Connection")
+    @admin.display(description="Last test")
     def tested(self, region: ReplicationRegion) -> SafeString | str:
         """Return the verdict and the time of the last connection test."""
         test = getattr(region, "last_test", None)
         if test is None:
             return "not tested from this node"
         moment = f"{test.tested_at:%Y-%m-%d %H:%M} UTC"
-        return format_html("{} {}", badge(*VERDICTS[overall_verdict(test)]), moment)
+        verdict = overall_verdict(test)
+        # A test says nothing about the time since.
+        label, tone = ("Passed", "off") if verdict is Verdict.OK else VERDICTS[verdict]
+        return format_html("{} {}", badge(label, tone), moment)
 
     @admin.display(description="Limits of the endpoint")
     def limits(self, region: ReplicationRegion) -> SafeString:
@@ -394,8 +415,8 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
         """List the region's rules and their backlogs on the confirmation page."""
         region = self.get_object(request, object_id)
         rules = BucketReplicationConfig.objects.filter(region=region).select_related("region")
-        by_id = states_by_rule_id(rules) if rules else {}
-        rows = [(rule, by_id[rule.pk]) for rule in rules]
+        statuses = rule_statuses.of_rules(rule.to_rule() for rule in rules)
+        rows = [(rule, statuses[rule.name]) for rule in rules]
         return super().delete_view(request, object_id, {"rules": rows, **(extra_context or {})})
 
     def delete_model(self, request: HttpRequest, obj: Any) -> None:

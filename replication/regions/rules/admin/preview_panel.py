@@ -12,15 +12,13 @@ from django.views.decorators.http import require_POST
 from replication.core.rules import OnDeselect, Rule
 from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig, ReplicationRegion
-from replication.regions.rules import effect_lookup, mirror_exit, progress_lookup
+from replication.regions.rules import effect_lookup, mirror_exit
 from replication.regions.rules.admin import mirror_offer
 from replication.regions.rules.admin.filter_field import FilterWidget, editors_context
 from replication.regions.rules.core.filter_conditions import Conditions
 from replication.regions.rules.core.rule_effects import Cause
-from replication.regions.rules.core.rule_progress import describe_progress
 from replication.regions.rules.core.rule_wording import SINCE
 from replication.regions.rules.rule_draft import parse_tags, preview_draft
-from replication.regions.sync_status.rule_states import states_by_rule_id
 from rs3gw.common import clock, hlc
 from rs3gw.common.web.admin import AdminMixin
 from rs3gw.common.web.pages import respond
@@ -69,13 +67,9 @@ class RulePreviewMixin(AdminMixin):
         """Add what keeps the saved rule from working, and the offer to leave a mirror."""
         saved = self.get_object(request, context.get("object_id") or "0")
         if saved is not None:
-            context["refusal"] = states_by_rule_id([saved])[saved.pk].refusal
             effect = effect_lookup.effect(saved.to_rule())
             # The offer explains a mirror.
             context["shortfalls"] = [] if effect.has(Cause.MIRROR) else effect.warnings()
-        if saved is not None and saved.is_enabled:
-            context["progress"] = progress_lookup.by_rule_name([saved])[saved.name]
-            context["progress_text"] = describe_progress(context["progress"])
         form = context["adminform"].form
         values = form.data if form.is_bound else form.initial
         chosen = values.get("bucket"), values.get("region")

@@ -33,8 +33,10 @@ from replication.regions.rules.admin import mirror_offer, rule_obstacles
 from replication.regions.rules.admin.preview_panel import RulePreviewMixin
 from replication.regions.rules.admin.revision_pages import RuleHistoryMixin
 from replication.regions.rules.admin.rule_form import FIELDSETS, RuleForm
+from replication.regions.rules.admin.undelivered_pages import UndeliveredMixin, undelivered_link
 from replication.regions.rules.core.rule_effects import Cause
-from replication.regions.rules.core.rule_progress import describe_progress
+from replication.regions.sync_status.core.rule_progress import describe_progress
+from replication.regions.sync_status.core.rule_status import State
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_duration
 from rs3gw.common.web import row_ids
@@ -93,16 +95,19 @@ class RuleListMixin(AdminMixin):
     def status(self, rule: Any) -> SafeString:
         origin = "mirror" if rule.is_mirror else rule.home and f"shared by {rule.home}"
         summary = rule.summary
-        progress = summary.progress
-        is_shown = rule.is_enabled and (progress.is_copying or progress.rate_bytes_per_second)
+        status, progress = summary.status, summary.status.progress
+        is_shown = progress.is_copying or progress.rate_bytes_per_second
         figures = [describe_progress(progress)] if is_shown else []
-        unknown = progress.unknown if rule.is_enabled else ()
-        why = _small_lines(*figures, *unknown, *summary.reasons, summary.problem)
+        unknown = [] if status.state is State.UNKNOWN else progress.unknown
+        why = _small_lines(status.reason, *figures, *unknown, *summary.reasons)
+        if not status.is_finished:
+            why += undelivered_link(rule)
         return format_html("{} {}{}", badge(summary.label, summary.tone), origin, why)
 
     @admin.display(description="Lag")
     def lag(self, rule: Any) -> str:
-        return format_duration(rule.summary.lag_seconds) if rule.summary.lag_seconds else "–"
+        seconds = rule.summary.status.oldest_seconds
+        return format_duration(seconds) if seconds else "–"
 
     @admin.display(description="Action")
     def pause_button(self, rule: BucketReplicationConfig) -> SafeString | str:
@@ -166,7 +171,7 @@ def _warn_of_shortfalls(request: HttpRequest, rule: BucketReplicationConfig) -> 
 
 @admin.register(BucketReplicationConfig)
 class BucketReplicationConfigAdmin(
-    RulePreviewMixin, RuleHistoryMixin, RuleListMixin, ServiceModelAdmin
+    RulePreviewMixin, RuleHistoryMixin, RuleListMixin, UndeliveredMixin, ServiceModelAdmin
 ):
     form = RuleForm
     nouns = ("rule", "rules")

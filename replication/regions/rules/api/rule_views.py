@@ -1,5 +1,6 @@
 """Rules by REST: which bucket's objects go to which region."""
 
+from collections.abc import Mapping
 from functools import cached_property
 from typing import Any
 
@@ -18,22 +19,26 @@ from replication.core.bandwidth_schedule import BadLimit, parse_schedule
 from replication.core.filters import ReplicationFilter
 from replication.core.rule_options import OPTION_NAMES
 from replication.core.rules import OnDeselect
+from replication.log import bucket_owners
 from replication.log.api.viewsets import NamedViewSet
+from replication.log.core.owner_periods import ownership_status
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.rules import (
     effect_lookup,
     mirror_exit,
-    progress_lookup,
     rule_revisions,
     rule_writes,
     rules_of_teams,
 )
+from replication.regions.rules.api.undelivered_views import RuleStatusSerializer, UndeliveredActions
 from replication.regions.rules.core.rule_effects import Effect
-from replication.regions.rules.core.rule_progress import RuleProgress
 from replication.regions.rules.core.rule_wording import Change
 from replication.regions.rules.destination_checks import key_warnings
+from replication.regions.rules.member_wording import status_for_caller
 from replication.regions.rules.rule_revisions import RuleRevision
-from replication.regions.sync_status.rule_states import RuleState, states_by_rule_id
+from replication.regions.sync_status import rule_statuses
+from replication.regions.sync_status.core.rule_progress import RuleProgress
+from replication.regions.sync_status.core.rule_status import RuleStatus
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import (
     Data,
@@ -48,7 +53,7 @@ from rs3gw.storage.selectors import SERVED_STATES
 
 ProgressSerializer = serializer_of(
     RuleProgress,
-    percent="How much of the bucket needs no more sending; null while a node is `unknown`.",
+    percent="How much needs no more sending; null if that is not known. See `status`.",
     changes_waiting="On all nodes, without the objects that a copy job has left.",
     seconds_left="At the current rate; null while nothing waits or nothing is sent.",
     unknown="A sentence for each node whose figures are missing.",
@@ -83,6 +88,7 @@ class RuleSerializer(ModelSerializer):
         ),
     )
     effect = serializers.SerializerMethodField()
+    status = serializers.SerializerMethodField()
     waiting = serializers.SerializerMethodField()
     progress = serializers.SerializerMethodField()
     refusal = serializers.SerializerMethodField()
@@ -107,6 +113,7 @@ class RuleSerializer(ModelSerializer):
             "copies_existing",
             "left",
             "leave_mirror",
+            "status",
             "waiting",
             "progress",
             "refusal",
@@ -121,16 +128,20 @@ class RuleSerializer(ModelSerializer):
         read_only_fields = ["home", "revision"]
 
     def get_waiting(self, rule: BucketReplicationConfig) -> int:
-        """Return how many changes it still has to send from this node."""
-        return self._states[rule.pk].waiting
+        """Return how many changes all nodes of the region still have to send."""
+        return self._statuses[rule.name].progress.changes_waiting
+
+    @extend_schema_field(RuleStatusSerializer)
+    def get_status(self, rule: BucketReplicationConfig) -> Any:
+        return RuleStatusSerializer(self._statuses[rule.name]).data
 
     @extend_schema_field(ProgressSerializer)
     def get_progress(self, rule: BucketReplicationConfig) -> Any:
-        return ProgressSerializer(self._progress[rule.name]).data
+        return ProgressSerializer(self._statuses[rule.name].progress).data
 
     def get_refusal(self, rule: BucketReplicationConfig) -> str:
         """Return why the destination refuses its changes, and what to do; empty if it does not."""
-        return self._states[rule.pk].refusal
+        return self._statuses[rule.name].refusal
 
     def get_effect(self, rule: BucketReplicationConfig) -> str:
         """Return how far it does what it says: full, partial or none. `warnings` says why."""
@@ -144,19 +155,20 @@ class RuleSerializer(ModelSerializer):
 
     def get_bucket_status(self, rule: BucketReplicationConfig) -> str:
         """Return present, not_created, deleted, or other_owner: then the rule copies nothing."""
-        return self._states[rule.pk].bucket_status.value
+        return ownership_status(rule.owner, self._owners.get(rule.bucket)).value
 
     @cached_property
-    def _states(self) -> dict[int, RuleState]:
-        return states_by_rule_id(self._shown_rules())
+    def _statuses(self) -> dict[str, RuleStatus]:
+        statuses = rule_statuses.of_rules(row.to_rule() for row in self._shown_rules())
+        return {name: status_for_caller(one) for name, one in statuses.items()}
 
     @cached_property
     def _effects(self) -> dict[str, Effect]:
         return effect_lookup.effects([row.to_rule() for row in self._shown_rules()])
 
     @cached_property
-    def _progress(self) -> dict[str, RuleProgress]:
-        return progress_lookup.by_rule_name(list(self._shown_rules()))
+    def _owners(self) -> Mapping[str, str]:
+        return bucket_owners.current_owners(row.bucket for row in self._shown_rules())
 
     def _shown_rules(self) -> Any:
         return self.parent.instance if self.parent else [self.instance]
@@ -191,15 +203,6 @@ class MemberRuleSerializer(RuleSerializer):
 
     def validate_bucket(self, name: str) -> str:
         return name
-
-    def get_refusal(self, rule: BucketReplicationConfig) -> str:
-        return super().get_refusal(rule) and "The destination refuses the copies. Ask an admin."
-
-    @extend_schema_field(ProgressSerializer)
-    def get_progress(self, rule: BucketReplicationConfig) -> Any:
-        progress = super().get_progress(rule)
-        unknown = ["Some of the figures are unknown. Ask an admin."] if progress["unknown"] else []
-        return {**progress, "unknown": unknown}
 
     def save(self, **kwargs: Any) -> Any:
         user = self.context["request"].user
@@ -277,7 +280,7 @@ def _own_rules(request: Request, name: str = "", **_: Any) -> list[str]:
 _STAFF_ONLY = Access(change="replication.change_bucketreplicationconfig")
 
 
-class RuleViewSet(NamedViewSet):
+class RuleViewSet(UndeliveredActions, NamedViewSet):
     """Rules: which bucket's objects go to which region."""
 
     access = Access(

@@ -1,12 +1,19 @@
 """Decides whether a destination is in sync.
 
-It is if it answers, no change waits, and neither a comparison nor a canary found a fault. A check
+It is if it answers, no change waits, all rules to it have arrived, and
+ neither a comparison nor a canary found a fault. A check
 that has not run yet is a note, not a fault: the overview judges the same way.
 """
 
-from dataclasses import dataclass
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 
+from replication.regions.sync_status.core.rule_status import Cause, RuleStatus
 from rs3gw.common.units import format_duration
+
+NAMES_SHOWN = 5
+REASONS_MAX = 10
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -60,6 +67,41 @@ class SyncVerdict:
 def evaluate_sync(evidence: Evidence, limits: EvidenceAgeLimits) -> SyncVerdict:
     reasons = _out_of_sync_reasons(evidence)
     return SyncVerdict(not reasons, tuple(reasons), tuple(_evidence_notes(evidence, limits)))
+
+
+def judge_again(verdict: SyncVerdict, evidence: Evidence) -> SyncVerdict:
+    """Return the verdict for evidence that has grown; its notes stay."""
+    reasons = tuple(_out_of_sync_reasons(evidence))
+    return replace(verdict, is_in_sync=not reasons, reasons=reasons)
+
+
+def add_rules(evidence: Evidence, unfinished: Sequence[tuple[str, RuleStatus]]) -> Evidence:
+    """Add to one node's evidence about a region the statuses of the rules to it, by their names."""
+    names: dict[str, list[str]] = defaultdict(list)
+    for name, status in unfinished:
+        # The figures below say the rest.
+        is_told = status.cause is Cause.COPYING and not status.has_job
+        is_told = is_told or (status.cause is Cause.REFUSED and bool(evidence.refusals))
+        if not is_told and status.reason not in evidence.obstacles:
+            names[status.reason].append(name)
+    sentences = [f"{_rules_named(rules)}: {reason}" for reason, rules in names.items()]
+    progress = [status.progress for _, status in unfinished]
+    unknown = dict.fromkeys(one for some in progress for one in some.unknown)
+    sentences += [one for one in unknown if not any(one in reason for reason in names)]
+    waits = (status.oldest_seconds for _, status in unfinished if status.progress.changes_waiting)
+    return replace(
+        evidence,
+        waiting=max(evidence.waiting, sum(one.changes_waiting for one in progress)),
+        waiting_seconds=max(evidence.waiting_seconds, *waits, 0.0),
+        parked=max(evidence.parked, sum(one.changes_parked for one in progress)),
+        obstacles=(*evidence.obstacles, *sentences[:REASONS_MAX]),
+    )
+
+
+def _rules_named(names: Sequence[str]) -> str:
+    more = f" and {len(names) - NAMES_SHOWN:,} more" if len(names) > NAMES_SHOWN else ""
+    noun = "Rule" if len(names) == 1 else "Rules"
+    return f"{noun} {', '.join(sorted(names)[:NAMES_SHOWN])}{more}"
 
 
 def _out_of_sync_reasons(evidence: Evidence) -> list[str]:

@@ -10,6 +10,8 @@ from replication.core.failure_causes import explain
 from rs3gw.common.hlc import physical_ms
 from rs3gw.common.units import format_duration
 
+DELETE_HELD = "the delete waits for a decision there, under Held deletes"
+
 
 class ServedKind(StrEnum):
     OBJECT = "object"
@@ -53,12 +55,14 @@ class KeyReport:
     Attributes:
         problem: Why there is no answer; "" if there is one.
         can_answer: False for an S3 endpoint.
+        holds_deletes: Whether deletes from here wait for a decision in its bucket.
     """
 
     name: str
     served: ServedVersion | None = None
     problem: str = ""
     can_answer: bool = True
+    holds_deletes: bool = False
 
 
 class DeliveryPhase(StrEnum):
@@ -221,7 +225,21 @@ def _describe_region(
     else:
         before = [other.dot for other in known if other.order_key() < latest.order_key()][:1]
         state = f"has {'the version before this one' if served.dot in before else 'an older one'}"
+    if is_delete_held(latest, served, leg, holds_deletes=answer.holds_deletes):
+        return f"{answer.name} still has it; {DELETE_HELD}."
     return f"{answer.name} {state}; {_missing_reason(leg, latest, now_ms)}."
+
+
+def is_delete_held(
+    latest: ServedVersion,
+    served: ServedVersion | None,
+    leg: DeliveryStatus | None,
+    *,
+    holds_deletes: bool,
+) -> bool:
+    """Return whether a region that serves an older version has got its delete, and holds it."""
+    is_sent = leg is None or leg.state is DeliveryPhase.DELIVERED
+    return holds_deletes and is_sent and served is not None and latest.kind is not ServedKind.OBJECT
 
 
 def _no_response_text(answer: KeyReport) -> str:

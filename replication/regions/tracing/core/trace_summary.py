@@ -7,10 +7,12 @@ from typing import Any
 from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule, mismatch_reason, sort_by_priority
 from replication.regions.tracing.core.key_locations import (
+    DELETE_HELD,
     DeliveryPhase,
     DeliveryStatus,
     ServedKind,
     ServedVersion,
+    is_delete_held,
 )
 from rs3gw.common import json_codec
 
@@ -193,6 +195,10 @@ def _region_state(
         if served.kind is not ServedKind.OBJECT:
             return replace(base, state="Deleted there", tone="info", why="it was deleted there")
         return replace(base, state="Newer version", tone="info", why="it was written elsewhere")
+    if chosen and is_delete_held(
+        newest, served, leg, holds_deletes=bool(place.get("holds_deletes"))
+    ):
+        return replace(base, state="Delete is held", tone="warn", why=DELETE_HELD)
     if leg is None or leg.state is DeliveryPhase.NOT_MEANT:
         return _state_without_delivery(base, place, chosen, candidates)
     return _state_with_delivery(base, place, leg)

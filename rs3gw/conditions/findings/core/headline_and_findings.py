@@ -47,7 +47,8 @@ def overview_headline(
     all_clear: Finding,
 ) -> Finding:
     """Return the headline of the overview: the worst problem, or that there is none."""
-    if refusing := [link for link in links if link.parked and not link.node]:
+    if any(link.parked and not link.node for link in links):
+        refusing = [link for link in links if link.parked]
         problems = worst_first([_parked_changes_finding(refusing), *problems])
     return problems[0] if problems else _healthy_finding(nodes, links, all_clear)
 
@@ -138,12 +139,14 @@ def _blocked_link_finding(link: LinkFacts) -> Finding:
 
 def _parked_changes_finding(links: Sequence[LinkFacts]) -> Finding:
     parked = sum(link.parked for link in links)
+    destinations = list(dict.fromkeys(link.destination for link in links))
+    retry = "Retry those of this node" if any(link.node for link in links) else "Retry all"
     return declared.PARKED.finding(
         f"{format_change_count(parked)} cannot be delivered and "
         f"{'needs' if parked == 1 else 'need'} you",
-        advice=f"Refused by {', '.join(link.destination for link in links)}.",
-        buttons=[retry_parked("Retry all", "all"), Button("Show them", "admin:events")],
-        about=[link.destination for link in links],
+        advice=f"Refused by {', '.join(destinations)}.",
+        buttons=[retry_parked(retry, "all"), Button("Show them", "admin:events")],
+        about=destinations,
         value=parked,
     )
 
@@ -161,11 +164,25 @@ def _link_findings(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> It
         if link.key in explained:
             continue
         explained.add(link.key)
-        finding = _slow_link_finding(link)
+        finding = _slow_link_finding(_of_all_nodes(link, links))
         if link.node:
             detail = f"{link.node} reports this about its own link. {finding.detail}".strip()
             finding = replace(finding, detail=detail, node=link.node)
         yield finding
+
+
+def _of_all_nodes(link: LinkFacts, links: Sequence[LinkFacts]) -> LinkFacts:
+    """Return a link to a region with the backlog of all nodes' links to it."""
+    if link.kind != "region":
+        return link
+    same = [one for one in links if one.key == link.key]
+    return replace(
+        link,
+        waiting=sum(one.waiting for one in same),
+        waiting_bytes=sum(one.waiting_bytes for one in same),
+        lag_seconds=max(one.lag_seconds for one in same),
+        rate_bytes_per_second=sum(one.rate_bytes_per_second for one in same),
+    )
 
 
 def _slow_link_finding(link: LinkFacts) -> Finding:
@@ -223,7 +240,7 @@ def _time_left_text(link: LinkFacts) -> str:
 def _healthy_finding(
     nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], all_clear: Finding
 ) -> Finding:
-    if waiting := max((link.waiting for link in links), default=0):
+    if waiting := max((_of_all_nodes(link, links).waiting for link in links), default=0):
         return replace(all_clear, headline=f"{format_change_count(waiting)} on the way, none late")
     if all_clear.headline:
         return all_clear

@@ -129,7 +129,7 @@ def test_backlog_of_small_objects_does_not_pass_a_rule_limit_in_one_batch(region
         region.put(bucket, f"small-{number}", "x" * 4000)
     drain_all()
     assert 1 <= len(taker.keys) <= 4
-    backlog = region_traffic.read(backlog_of="photos").backlog[RULE]
+    backlog = region_traffic.read(backlog_of="photos").unsent[RULE].waiting
     assert backlog.size_bytes == (20 - len(taker.keys)) * 4000
     bandwidth_limits.lift_limit(scope="rule", name=RULE, seconds=60)
     carry_all()
@@ -138,7 +138,7 @@ def test_backlog_of_small_objects_does_not_pass_a_rule_limit_in_one_batch(region
 
 def test_backlog_shrinks_while_a_large_object_is_sent(region, bucket, taker, monkeypatch):
     def waiting_bytes():
-        return region_traffic.read(backlog_of="photos").backlog[RULE].size_bytes
+        return region_traffic.read(backlog_of="photos").unsent[RULE].waiting.size_bytes
 
     def send(parcels):
         for _ in throttling.throttle_chunks([b"x" * 2**20] * 2):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from replication.regions.rules.core.rule_progress import describe_progress, progress_of
+from replication.regions.sync_status.core.rule_progress import describe_progress, progress_of
 
 MIB = 2**20
 IDLE = {"changes": 0, "parked": 0, "waiting_bytes": 0, "job_bytes": None, "rate": 0.0}
@@ -23,6 +23,6 @@ WAITING = {"changes": 3, "waiting_bytes": 6 * MIB}
     ],
 )
 def test_rule_is_complete_only_when_nothing_is_left_on_any_node(figures, percent, text):
-    progress = progress_of(bucket_bytes=10 * MIB, **IDLE | figures)
+    progress = progress_of(total_bytes=10 * MIB, **IDLE | figures)
     assert progress.percent == percent
     assert describe_progress(progress).startswith(text)

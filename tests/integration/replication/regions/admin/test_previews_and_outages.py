@@ -198,7 +198,7 @@ def test_sync_status_command_explains_why_region_is_not_in_sync(objects, region,
         call_rs3gw("sync_status")
     said = capsys.readouterr().out
     assert said.startswith("eu-west-1: not in sync")
-    assert "existing objects are not all copied: 1." in said
+    assert "Rule out: Existing objects are still being copied." in said
 
 
 def test_edit_that_orphans_replicas_needs_confirmation_with_count(console, objects, region):

@@ -25,7 +25,7 @@ from replication.regions.openings import selectors as incoming
 from replication.regions.openings import services as openings
 from replication.regions.region_endpoints import PERMISSION
 from replication.regions.rules import destination_checks, rule_writes
-from replication.regions.sync_status import canaries, rule_states, version_status
+from replication.regions.sync_status import canaries, rule_statuses, version_status
 from replication.repair import log_and_tombstone_cleanup
 from rs3gw.bodies.body_endpoints import WANTED_BODIES
 from rs3gw.common import clock, process_state
@@ -81,10 +81,7 @@ def in_west(regions, name):
 
 
 def state_of(name):
-    [state] = rule_states.states_by_rule_id(
-        BucketReplicationConfig.objects.filter(name=name)
-    ).values()
-    return state
+    return rule_statuses.of_rule(BucketReplicationConfig.objects.get(name=name).to_rule())
 
 
 def status_of(bucket, key):
@@ -238,7 +235,7 @@ def test_changes_beyond_parked_limit_are_pending_until_backfilled(regions, archi
         put(archive, key)
     send()
     work()
-    assert (state_of("archive").parked, status_of(archive, "a")) == (2, "FAILED")
+    assert (state_of("archive").progress.changes_parked, status_of(archive, "a")) == (2, "FAILED")
 
     open_archive(regions)
     resending.recheck_refused_buckets()
@@ -294,7 +291,7 @@ def test_parked_changes_can_be_skipped_per_bucket(regions, archive, photos):
         cause="locked", kind="region", destination=WEST, bucket="archive", reason="kept", author=""
     )
 
-    assert state_of("archive").parked == 0
+    assert state_of("archive").progress.changes_parked == 0
     assert "Skip the change" in state_of("photos").refusal
 
 
@@ -329,15 +326,18 @@ def test_former_bucket_owners_parked_changes_are_not_counted_for_new_owner(
     put(archive, "a")
     send()
     Delivery.objects.update(cause=cause)
-    parked = state_of("archive").parked
+    parked = state_of("archive").progress.changes_parked
     ReplicationEventRecord.objects.update(created_at=clock.utcnow() - timedelta(minutes=5))
     resending.recheck_refused_buckets()
     pass_archive_to_carol(archive, west)
-    assert (state_of("archive").parked, state_of("of-carol").parked) == (parked, 0)
+    assert (
+        state_of("archive").progress.changes_parked,
+        state_of("of-carol").progress.changes_parked,
+    ) == (parked, 0)
 
     regions.is_down = True
     resending.recheck_refused_buckets()
-    assert (state_of("of-carol").parked, state_of("of-carol").problem) == (0, "")
+    assert (state_of("of-carol").progress.changes_parked, state_of("of-carol").refusal) == (0, "")
     assert rpo_targets.missed_targets() == []
     assert [one.blocker for one in lag_reports.node_reports(WEST)] == [""]
 

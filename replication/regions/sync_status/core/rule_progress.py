@@ -1,14 +1,4 @@
-"""Computes and describes the progress of a replication rule, and estimates the remaining time.
-
-A rule replicates one bucket to another region (a cluster of nodes). Its data is sent in two ways:
-
-- Each new write or delete is a *change*, which waits in a node's log until it is sent. If the other
-  region refuses a change, the change is *parked* until an operator retries it or gives it up.
-- The objects that existed before the rule are sent by a background job, the *copy job*.
-
-`progress_lookup` collects the figures of all nodes, and passes them to `progress_of`. The admin's
-pages and the REST API show the result.
-"""
+"""Computes and describes the progress of a rule, and estimates the remaining time."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -23,8 +13,8 @@ class RuleProgress:
 
     Attributes:
         is_copying: Whether changes are waiting or a copy job is unfinished.
-        percent: The share of the bucket's bytes that needs no more sending; None if the figures
-            of a node are missing, or if `has_gaps` is true.
+        percent: The share of the bytes that needs no more sending; None if the figures
+            of a node are missing, or if the copy is incomplete although nothing is left to send.
         has_gaps: Whether the other region may lack objects that nothing is sending, as after a
             cancelled copy job.
         changes_waiting: The number of unsent changes in the logs of the nodes.
@@ -52,10 +42,11 @@ def progress_of(  # noqa: PLR0913  (its figures come from as many places)
     parked: int,
     waiting_bytes: int,
     job_bytes: int | None,
-    bucket_bytes: int,
+    total_bytes: int,
     rate: float,
     unknown: Sequence[str] = (),
     is_covered: bool = True,
+    has_arrived: bool = True,
 ) -> RuleProgress:
     """Compute a rule's progress from the figures of all nodes.
 
@@ -64,10 +55,11 @@ def progress_of(  # noqa: PLR0913  (its figures come from as many places)
         parked: The number of parked changes.
         waiting_bytes: The size of the waiting changes.
         job_bytes: The bytes that the copy job has left, or None if there is no unfinished job.
-        bucket_bytes: The size of the whole bucket.
+        total_bytes: The size of all that the rule copies.
         rate: The bytes per second that are being sent for the rule.
         unknown: A sentence for each node whose figures are missing.
         is_covered: Whether the objects from before the rule are known to be in the other region.
+        has_arrived: False if anything else is amiss, such as a refusal.
     """
     has_unfinished_job = job_bytes is not None
     # Missing old objects are not a gap while a copy job is still going to send them.
@@ -77,13 +69,15 @@ def progress_of(  # noqa: PLR0913  (its figures come from as many places)
     # those objects twice, so the larger figure is used.
     bytes_left = max(waiting_bytes, job_bytes or 0)
     is_copying = bool(changes) or has_unfinished_job
-    is_finished = not is_copying and not parked
-    total_bytes = max(bucket_bytes, bytes_left)
+    is_finished = has_arrived and not is_copying and not parked
+    total_bytes = max(total_bytes, bytes_left)
     # This is 100 if the work is finished, and otherwise at most 99.
     percent = percent_done(total_bytes - bytes_left, total_bytes, is_over=is_finished)
+    # Nothing is left to measure a wait by, as when the destination holds deletes.
+    is_unmeasured = not (is_finished or is_copying or parked)
     return RuleProgress(
         is_copying=is_copying,
-        percent=None if lacks_figures or has_gaps else percent,
+        percent=None if lacks_figures or has_gaps or is_unmeasured else percent,
         has_gaps=has_gaps,
         changes_waiting=changes,
         changes_parked=parked,
