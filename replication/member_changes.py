@@ -8,13 +8,13 @@ from replication.log.sending import lanes, link_breakers
 from replication.log.sending.lane_routes import PUSH_HEAD_START_SECONDS
 from replication.log.status import selectors
 from replication.log.status.member_progress import Frontiers
-from replication.regions.sync_status import version_status
+from replication.regions.sending import lane_progress
 from replication.repair import eviction, read_repair, writer_ids
 from rs3gw.common.commit_detection import cached_while_quiet
 
 
 def renew_writer_id() -> None:
-    version_status.store_own_progress()
+    lane_progress.store_own_progress()
     writer_ids.renew_writer_id()
 
 

@@ -66,7 +66,12 @@ from replication.regions.agreed import (
 )
 from replication.regions.conflicts import dismissals
 from replication.regions.connections import instance_meetings, last_checks, pairing
-from replication.regions.copying import copy_removal, single_object, unchanged_copies
+from replication.regions.copying import (
+    copy_removal,
+    deleted_delivery,
+    single_object,
+    unchanged_copies,
+)
 from replication.regions.copying.copy_jobs import copy_or_compare
 from replication.regions.copying.job_scheduler import (
     require_rule,
@@ -74,6 +79,7 @@ from replication.regions.copying.job_scheduler import (
     with_region_connection,
 )
 from replication.regions.delete_guard import hold_registers
+from replication.regions.expiry import owed_versions
 from replication.regions.failover import bucket_copies, drills, main_sites, report_exchange
 from replication.regions.gate import (
     arriving_deletes,
@@ -95,7 +101,7 @@ from replication.regions.refusals import refused_buckets
 from replication.regions.refusals import services as refusals
 from replication.regions.region_endpoints import INVITE_SCOPE
 from replication.regions.rules import mirror_exit, rule_draft, rule_writes, rules_of_teams
-from replication.regions.sending import region_routes
+from replication.regions.sending import lane_progress, region_routes
 from replication.regions.sharing import share_agreements
 from replication.regions.standby import held_changes, outgoing_settings
 from replication.regions.sync_status import (
@@ -105,7 +111,6 @@ from replication.regions.sync_status import (
     rule_statuses,
     sync_report,
     topology,
-    version_status,
 )
 from replication.regions.tracing import member_trace
 from replication.repair import eviction, index_repair, returned_members, writer_ids
@@ -295,7 +300,7 @@ def _define_report() -> None:
         join_tokens.SECTION,
         secret_rotation.SECTION,
         member_changes.FRONTIERS_SECTION,
-        version_status.SECTION,
+        lane_progress.SECTION,
         member_findings.SECTION,
         link_reports.SECTION,
         eviction.SECTION,
@@ -348,6 +353,8 @@ def _connect_log() -> None:
     region_hooks.start_resync.connect(partial(start_resync, author=""))
     stream_encoding.accepted_secrets.connect(pairing_keys.accepted_secrets)
     region_hooks.keep_deleted.connect(arriving_deletes.keep_for_member)
+    region_hooks.keep_unsent.connect(owed_versions.keep_unsent)
+    region_hooks.fetch_unsent.connect(owed_versions.fetch_unsent)
     region_hooks.mirror_holds.connect(held_changes.write_hold_lookup)
     majority_writes.is_own_standby.connect(mirror_terms.is_own_standby)
     region_hooks.mirror_reasons.connect(mirror_terms.reason_lookup)
@@ -682,6 +689,10 @@ def _define_jobs() -> None:
         CopyKind.OBJECT: JobHandler(
             work=with_region_connection(single_object.copy_object),
             started_by="Use POST /api/trace/copy/ for one object.",
+        ),
+        CopyKind.DELETED: JobHandler(
+            work=with_region_connection(deleted_delivery.send_deleted),
+            started_by="Such a job starts by itself.",
         ),
         CopyKind.IMPORT: JobHandler(
             work=import_runs.run_import,

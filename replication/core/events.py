@@ -65,6 +65,8 @@ COPIED = "copied"
 PLACED = "placed"
 # Key of a payload: a copy job sends the version although the copy's bucket was deleted with it.
 REFILLS = "refills"
+# Key of a payload: the version is deleted at its source, which has kept it to send it.
+BEFORE_DELETE = "before_delete"
 # Key of a payload: this is no change, but a deleted version that the receiver is to write again.
 RESTORES = "restores"
 # Key of a payload: the region whose delete reached a node that lacked the deleted version.

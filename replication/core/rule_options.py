@@ -175,7 +175,7 @@ class RuleOptions:
     is_enabled: bool = option(
         default=True,
         meaning="Whether the rule is on. While it is off, changes are skipped. When it is turned "
-        "on again, a job copies the objects that the destination lacks.",
+        "on again, a job copies the objects that the destination lacks, and deletes nothing.",
         group=Group.STATE,
         commands=Commands.SHOW,
         label="enabled",
@@ -211,6 +211,14 @@ class RuleOptions:
         commands=Commands.SHOW,
         label="deletes of versions",
         form_label="Copy deletes of versions",
+    )
+    expiries: bool = option(
+        default=False,
+        meaning="What lifecycle rules and history delete here is deleted there too, as far as the "
+        "rule copies deletes.",
+        group=Group.WHICH_CHANGES,
+        since="0.7.0",
+        form_label="Copy expiries",
     )
     # Whether changes to the tags and locks of replicas are copied to the destination too.
     replica_changes: bool = option(
@@ -344,6 +352,16 @@ class RuleOptions:
         flag_help="",
     )
 
+    @property
+    def renames(self) -> tuple[Mapping[str, Any], ...]:
+        """The transforms that change the keys of objects."""
+        return tuple(step for step in self.transforms if step.get("kind") == "prefix")
+
+    @property
+    def shape(self) -> tuple[object, ...]:
+        """What makes a copy differ from its original, apart from its place."""
+        return self.storage_class, *(one for one in self.transforms if one.get("kind") != "prefix")
+
 
 # The declaration of each option, by the option's name.
 OPTIONS: Mapping[str, Option] = {
@@ -367,7 +385,7 @@ def options_from_json(stored: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def stored_options(register: Mapping[str, Any]) -> dict[str, Any]:
+def stored_options(rule_name: str, register: Mapping[str, Any]) -> dict[str, Any]:
     """Return the options in a rule's register as JSON, with defaults for missing options.
 
     A register lacks the options that were unknown to the release that wrote it.
@@ -378,7 +396,18 @@ def stored_options(register: Mapping[str, Any]) -> dict[str, Any]:
     }
     # A rule of 0.5.0 lacks this option, and the default would change what its limit means.
     options["limit_per_node"] = is_limit_per_node(register)
+    if "expiries" not in register:
+        # A rule that was stored without this option copied expiries with its deletes. Those from
+        # PutBucketReplication were never meant to.
+        has_deletes = options["delete_markers"] or options["version_deletes"]
+        is_meant = has_deletes and not is_made_through_s3(rule_name)
+        options["expiries"] = bool(register.get("is_mirror") or is_meant)
     return options
+
+
+def is_made_through_s3(rule_name: str) -> bool:
+    """Return whether PutBucketReplication named a rule; it calls them `BUCKET:ID`."""
+    return ":" in rule_name
 
 
 def is_limit_per_node(register: Mapping[str, Any]) -> bool:

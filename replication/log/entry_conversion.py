@@ -102,6 +102,13 @@ def event_from_entry(
     )
 
 
+def stored_event(entry: Entry, bucket: Bucket) -> ReplicationEvent:
+    """Return the event of an entry, with the region that the entry itself names as its origin."""
+    return event_from_entry(
+        entry, bucket, origin_region=entry.origin_region or settings.RS3GW_REGION
+    )
+
+
 def as_copy(event: ReplicationEvent) -> ReplicationEvent:
     """Mark an event that was made from the index, long after its change.
 

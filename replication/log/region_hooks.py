@@ -12,6 +12,7 @@ from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule
 from replication.log.core.batch_encoding import Batch, ItemResult
 from rs3gw.common.slots import Slot
+from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.models import Bucket
 
@@ -68,6 +69,12 @@ check_new_bucket: Slot[[str], None] = Slot()
 gate: Slot[[Batch, str], Gate] = Slot()
 # Keeps what deletes that are marked `UNKEPT` are about to remove on this node.
 keep_deleted: Slot[[Sequence[ReplicationEvent]], None] = Slot()
+# In the transaction of a delete, given as its entry: keeps the version that it removes, if a
+# destination is still owed that.
+keep_unsent: Slot[[Bucket, Entry], None] = Slot()
+# Before that transaction: fetches the bytes of such versions from storage classes. They are given
+# by key and version id.
+fetch_unsent: Slot[[Bucket, Sequence[tuple[str, str | None]]], None] = Slot()
 # Called after this node has created a bucket.
 bucket_created: Slot[[Bucket], None] = Slot()
 # These raise an error if the acting person may not give a setting this text, or delete a bucket.

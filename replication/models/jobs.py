@@ -312,6 +312,7 @@ class CopyKind(models.TextChoices):
     BACKFILL = "backfill", "Copy the objects of a rule"
     RESYNC = "resync", "Copy what a region missed"
     OBJECT = "object", "Copy one object"
+    DELETED = "deleted", "Copy objects that were deleted before they were sent"
     VERIFY = "verify", "Compare a bucket with its copy"
     LEAVE = "leave", "Remove copies that no rule matches"
     IMPORT = "import", "Import a bucket"

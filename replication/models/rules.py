@@ -9,6 +9,7 @@ from django.db.models import Exists, OuterRef, Q
 from django.db.models.expressions import RawSQL
 
 from replication.core.rule_options import options_from_json
+from replication.core.rule_past import RulePast
 from replication.core.rules import Rule
 from replication.models.log import Lane
 from replication.models.regions import ReplicationRegion
@@ -108,6 +109,7 @@ class BucketReplicationConfig(models.Model):
     revision = models.BigIntegerField(default=0, editable=False)
     selects_since_ms = models.BigIntegerField(default=0, editable=False)
     places_since_ms = models.BigIntegerField(default=0, db_default=0, editable=False)
+    past = models.JSONField(default=dict, db_default={}, editable=False)
 
     objects = RuleQuerySet.as_manager()
     in_effect = RulesInEffect()
@@ -145,6 +147,7 @@ class BucketReplicationConfig(models.Model):
     def to_rule(self) -> Rule:
         values = {field.name: getattr(self, field.name) for field in fields(Rule)}
         values.update(options_from_json(values), region=self.region.name)
+        values["past"] = RulePast.from_json(self.past)
         return Rule(**values)
 
 

@@ -515,6 +515,9 @@ def _apply_unless_protected(
         if isinstance(checked, ItemResult):
             return checked, None
         event = checked
+        if event.kind in entry_conversion.TOMBSTONE_KINDS:
+            delete = entry_conversion.entry_from_event(event, place.bucket)
+            region_hooks.keep_unsent(place.bucket, delete)
     if state.gate and event.kind in SETTING_NAMES and (held := state.gate.protect_setting(event)):
         return held, None
     code, shard = _apply_event(event, state)

@@ -29,10 +29,12 @@ from django.db.models.lookups import Exact
 
 from replication.core.events import ReplicationEvent
 from replication.core.filters import ReplicationFilter
+from replication.core.owed import Form
 from replication.core.rule_options import OnExit
-from replication.core.rules import Rule, choose_removal_rule, choose_rule
+from replication.core.rules import Rule
 from replication.log import bucket_owners, event_log, region_hooks
 from replication.log.status import rule_index
+from replication.log.status.owed_changes import owed_for
 from replication.log.status.rule_index import RegionRules
 from replication.models import BucketReplicationConfig, Lane, ReplicationEventRecord, RulePause
 from rs3gw.common import clock
@@ -137,10 +139,9 @@ class BacklogCounter:
 
 def sending_rule(event: ReplicationEvent, ranked: Sequence[Rule]) -> Rule | None:
     """Return the rule for which a lane sends an event, given its bucket's rules to one region."""
-    rules, own_region = bucket_owners.rules_for_event(event, ranked), settings.RS3GW_REGION
-    event = region_hooks.mark_if_mirrored(event, rules)
-    rule = choose_rule(rules, event, own_region=own_region)
-    return rule or choose_removal_rule(rules, event, own_region=own_region)
+    rules = bucket_owners.rules_for_event(event, ranked)
+    owed = owed_for(rules, region_hooks.mark_if_mirrored(event, rules))
+    return owed.rule if owed and owed.form is not Form.NOTICE else None
 
 
 def _rivals(enabled: RegionRules, name: str) -> Sequence[Rule]:

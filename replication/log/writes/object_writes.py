@@ -23,7 +23,7 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
 from replication.core.events import PARTS_PLACED, UNNOTED, ReplicationEvent
-from replication.log import bucket_state, event_log, notification_hooks, write_holds
+from replication.log import bucket_state, event_log, notification_hooks, region_hooks, write_holds
 from replication.log.core.durability import copy_rule
 from replication.log.entry_conversion import attribute_event, event_from_entry
 from replication.log.errors import WriteIndeterminate
@@ -328,6 +328,8 @@ class DeleteRequest:
             entry.version_id, entry.is_tombstone = self.version_id or NULL_VERSION, True
             was_marker = bool(self.version_id and found and found.is_delete_marker)
             self.result = DeleteResult(self.version_id, was_marker)
+        if found is not None and found.version_id == entry.version_id:
+            region_hooks.keep_unsent(bucket, entry)
         return entry
 
 
@@ -364,6 +366,7 @@ def delete_object(
     """
     delete = DeleteRequest(key, version_id, condition, imported)
     is_alone = not cluster_selectors.registered_peers()
+    region_hooks.fetch_unsent(bucket, [(key, version_id)])
 
     def make(current: Bucket) -> Entry:
         entry = delete.make(current)
@@ -389,6 +392,7 @@ def delete_objects(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> None:
     ):
         delete.result = DeleteResult(delete.version_id)
     pending = [delete for delete in deletes if delete.result is None]
+    region_hooks.fetch_unsent(bucket, [(delete.key, delete.version_id) for delete in pending])
     ordered_keys = []
     for delete in pending:
         by_shard[clock_shards.shard_of(bucket.name, delete.key)].append(delete)

@@ -22,9 +22,9 @@ from replication.regions.core.shares import (
 )
 
 _S3_ACCESS = ("credentials", "signing_region", "addressing", "creates_buckets")
-# These fields are merged apart from the rest of a rule. A node of 0.5.0 does not know the later
-# options, so it merges each of them as a separate field, and all nodes must merge alike.
-_APART = {"is_enabled", "selects_since_ms", *LATER_OPTIONS}
+# These fields are merged apart from the rest of a rule. A node merges each field that it does not
+# know by itself, and all nodes must merge alike, so later fields stay apart for good.
+_APART = {"is_enabled", "selects_since_ms", "past", *LATER_OPTIONS}
 _MERGE = ByField(
     together={
         "state": ("is_enabled", "pause"),

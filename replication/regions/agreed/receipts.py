@@ -1,8 +1,8 @@
-"""Stores the receipts and statements of paired regions, so that every node shows the same."""
+"""Stores the receipts and statements of destinations, so that every node shows the same."""
 
 import hashlib
 import secrets
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from django.db.models import QuerySet
 
@@ -24,8 +24,8 @@ STATEMENTS = registers.Kind("region-statement", Statement, apply=registers.inval
 
 
 @prepared_for_arguments
-def counting_regions() -> QuerySet[ReplicationRegion, str]:
-    """Return the regions that give receipts."""
+def stating_regions() -> QuerySet[ReplicationRegion, str]:
+    """Return the destinations that make statements, which S3 endpoints do not."""
     paired = ReplicationRegion.objects.filter(kind=RegionKind.RS3GW)
     return paired.values_list("name", flat=True)
 
@@ -59,6 +59,17 @@ def save(by_rule: Mapping[str, Receipt | None]) -> None:
         write_registers(RECEIPTS, some, author=AUTHOR)
 
 
+def void(rules: Iterable[str]) -> None:
+    """Make destinations count the objects of these rules again; a job starts by itself."""
+    now_ms = clock.now_ms()
+    save({name: Receipt(at_ms=now_ms, reshaped_ms=read(name).reshaped_ms) for name in rules})
+
+
+def is_outdated(rule: Rule) -> bool:
+    """Return whether some copies of a rule have yet to get the form that an edit has ordered."""
+    return bool(rule.past.reshaped_ms) and read(rule.name).reshaped_ms < rule.past.reshaped_ms
+
+
 @cache.cached
 def last_reset(region: str) -> Reset:
     return RESETS.read(region) or Reset()
@@ -70,7 +81,7 @@ def reset(region: str) -> None:
         BucketReplicationConfig.objects.filter(region__name=region).exists()
         or Bucket.objects.filter(region=region).exists()
     )
-    if has_copies and region in counting_regions():
+    if has_copies:
         value = Reset(id=secrets.token_hex(8), at_ms=clock.now_ms())
         write_register(RESETS, region, value, author=AUTHOR)
 

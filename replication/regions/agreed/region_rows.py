@@ -9,7 +9,7 @@ from django.db.models import QuerySet
 
 from replication.core.pause import Pause
 from replication.core.rule_options import stored_options
-from replication.core.rules import may_widen_selection
+from replication.core.rules import Rule, may_widen_selection
 from replication.log.sending import lanes, link_breakers, new_rules, paused_rules
 from replication.models import (
     AcceptedDifference,
@@ -151,7 +151,8 @@ def write_rule(name: str, value: RuleValue, *, home: str = "", since_ms: int = 0
     latest_ms = clock.now_ms() + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000)
     places_since_ms = min(value.get("places_since_ms", 0), latest_ms)
     columns = {
-        **stored_options(value),
+        **stored_options(name, value),
+        "past": Rule.from_json(name, value).past.to_json(),
         "bucket": value["bucket"],
         "owner": rule_owners.owner_from_register(name, home, value),
         "region": region,

@@ -10,7 +10,7 @@ from functools import partial
 
 from cluster import selectors as cluster_selectors
 from replication.core import failure_causes
-from replication.core.events import REFILLS
+from replication.core.events import REFILLS, EventKind
 from replication.core.index_digest import Cause, Difference
 from replication.jobs.turns import Turn
 from replication.log import bucket_state
@@ -36,7 +36,7 @@ from replication.regions.copying import (
     unsendable_gaps,
 )
 from replication.regions.copying.job_sender import send_events
-from replication.regions.copying.local_versions import Dot, Selection
+from replication.regions.copying.local_versions import NEWEST, Dot, Selection
 from replication.regions.copying.pages_ahead import PageQuestion, PagesAhead
 from replication.regions.core.copy_comparison import (
     ADVICE,
@@ -56,7 +56,8 @@ PAGE_ROWS = 500
 SENT_PAGES_MAX = 8
 SENT_BYTES_MIN = 128 * 2**20
 RECHECK_DELAY_SECONDS = 1.0
-NEWEST = 2**62
+# The events that transforms change.
+_RESHAPED_KINDS = (EventKind.PUT_OBJECT, EventKind.PUT_OBJECT_TAGGING)
 EMPTY_SOURCE_ERROR = (
     "{bucket} is empty here and has {count} objects in {region}. Nothing was deleted there: "
     "this node may have lost its index. Delete the objects there if they are not needed."
@@ -266,20 +267,22 @@ def _compare_page(
     # An object that never reached this index, or was lost from it, was not deleted.
     is_absent = absent_changes.lookup({item.actor for item in others})
     others = tuple(item for item in others if not is_absent(item.actor, item.seq))
-    answer = replace(answer, others=others)
+    outdated = {
+        one.item
+        for one in expected
+        if one.parcel.rule and one.parcel.rule.name in selection.outdated
+        if one.parcel.event.kind in _RESHAPED_KINDS
+        and one.item.key <= (answer.until or one.item.key)
+    }
+    answer = replace(answer, others=others, lacking=answer.lacking | outdated)
     known = {(entry.key, entry.version_id) for entry in page.entries}
     items = [original.item for original in expected]
     retained = local_versions.retained_frontiers(written) if answer.others else written
     times = answer.written_hlc.items()
     unseen = {item for item, at_hlc in times if unseen_writes.includes(item.actor, at_hlc)}
-    differences = [
-        difference
-        for difference in find_differences(
-            items, answer, known=known, written=retained, unseen=unseen
-        )
-        if difference.cause != Cause.DELETED_HERE
-        or any(copy_removal.replicates_delete(selection, item) for item in difference.only_there)
-    ]
+    # Without a record of its delete, a version may have been kept on purpose.
+    unseen |= copy_removal.possibly_kept(selection, answer, known)
+    differences = find_differences(items, answer, known=known, written=retained, unseen=unseen)
     if job.kind == CopyKind.VERIFY and answer.others and not targets_s3_endpoint(job):
         differences += unknown_writes(items, answer, is_known=_known_change_predicate(written))
     if differences and job.kind == CopyKind.VERIFY:
@@ -319,7 +322,7 @@ def _repair(
         name, region = selection.bucket.name, turn.job.region
         turn.set_error(EMPTY_SOURCE_ERROR.format(bucket=name, count=len(items), region=region))
         return repaired, failed
-    return repaired + copy_removal.resend_deletes(selection, items), failed
+    return repaired + copy_removal.resend_deletes(selection.bucket, items), failed
 
 
 def _may_empty_copy(selection: Selection) -> bool:

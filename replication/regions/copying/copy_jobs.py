@@ -13,6 +13,7 @@ from replication.models import (
     CopyJob,
     CopyKind,
 )
+from replication.regions.agreed import receipts
 from replication.regions.copying import (
     compare_and_copy,
     coverage,
@@ -56,7 +57,7 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
             one.bucket.pk for one in selections
         )
     has_sums = _prepare_sums(job, sender)
-    walked = {one.bucket.pk for one in selections if not (has_sums and one.has_same_keys)}
+    walked = {one.bucket.pk for one in selections if not (has_sums and one.fits_sums)}
     budget = settings.RS3GW_COMPARE_VERSIONS_MAX if SCHEDULED in job.options else math.inf
     share = budget / _count_large(walked)
     for selection in mirror_digests.buckets_to_compare(turn, selections, by_sums=has_sums):
@@ -115,7 +116,10 @@ def _bucket_selections(job: CopyJob) -> Iterator[Selection]:
         if not rules:
             continue
         if job.rule in {"", *(rule.name for rule in rules)}:
-            yield Selection(bucket=bucket, ranked=rules, only_rule=job.rule, remote=remote)
+            outdated = {rule.name for rule in rules if receipts.is_outdated(rule)}
+            yield Selection(
+                bucket=bucket, ranked=rules, only_rule=job.rule, remote=remote, outdated=outdated
+            )
 
 
 def _is_copy_removal_pending(job: CopyJob, selections: Sequence[Selection]) -> bool:

@@ -9,7 +9,7 @@ and no current rule sends (`event_rewriting.withdrawal_event`). A withdrawn copy
 restored later. Versions that the other region wrote itself are kept.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import groupby
 
@@ -19,11 +19,12 @@ from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ReplicationFilter
 from replication.core.index_digest import Item
 from replication.core.job_state import JobSpec
+from replication.core.owed import has_copied_every_delete
 from replication.core.rule_options import OnExit
 from replication.core.rules import Rule, last_selection_change_hlc, sort_by_priority
 from replication.jobs.controls import start
 from replication.jobs.turns import Turn
-from replication.log import entry_conversion, event_log
+from replication.log import bucket_state, entry_conversion, event_log, registers
 from replication.log.senders import OutgoingEvent, Sender
 from replication.log.sending.worker_wakeup import notifier
 from replication.models import (
@@ -43,21 +44,24 @@ from replication.regions.copying.local_versions import (
     last_tag_change_hlc,
     to_outgoing_event,
 )
+from replication.regions.core.copy_comparison import ComparisonResponse
 from replication.regions.delete_guard.delete_counts import REASON
 from replication.regions.transforms.core.event_rewriting import (
     choose_former_rule,
     destination_location,
     withdrawal_event,
 )
-from rs3gw.common import clock, hlc, identity
+from rs3gw.common import clock, identity
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import clock_shards, key_heads, rows, selectors, short_transactions
+from rs3gw.storage.core import write_causes
 from rs3gw.storage.core.objects import NULL_VERSION, Entry, ObjectHeaders
 from rs3gw.storage.models import Bucket, ObjectVersion
 from rs3gw.storage.versions import write_entry
 
 PAGE_ROWS = 500
 CAUSE = "left_rule"
+_EXPIRING_SETTINGS = ("lifecycle", "history")
 MATCH_NOTHING = ReplicationFilter(none_of=(ReplicationFilter(),))
 HELD_DELETES_ERROR = (
     "These are more deletes than the safety limit of {region} allows at once. Release the held "
@@ -65,28 +69,46 @@ HELD_DELETES_ERROR = (
 )
 
 
-def resend_deletes(selection: Selection, items: Sequence[Item]) -> int:
-    """Delete keys that the copy still has, if the rules replicate deletes; return how many."""
-    replicated = [item for item in items if replicates_delete(selection, item)]
-    shards = short_transactions.run_each(
-        replicated, lambda item: _write_tombstone(selection.bucket, item)
-    )
+def resend_deletes(bucket: Bucket, items: Sequence[Item]) -> int:
+    """Delete versions again that the copy still has; return the number of their keys."""
+    shards = short_transactions.run_each(items, lambda item: _write_tombstone(bucket, item))
     for shard in {shard for shard in shards if shard is not None}:
         notifier.notify(shard)
-    return len({item.key for item in replicated})
+    return len({item.key for item in items})
 
 
-def replicates_delete(selection: Selection, item: Item) -> bool:
-    """Return whether the rules replicate this delete; rules for archives do not."""
-    is_null = item.version_id == NULL_VERSION
-    event = ReplicationEvent(
-        kind=EventKind.DELETE_OBJECT if is_null else EventKind.DELETE_OBJECT_VERSION,
-        bucket=selection.bucket.name,
-        key=item.key,
-        hlc=hlc.pack(clock.now_ms()),
-        origin_region=settings.RS3GW_REGION,
+def possibly_kept(
+    selection: Selection, answer: ComparisonResponse, known: Container[tuple[str, str]]
+) -> set[Item]:
+    """Return the versions in a copy that are gone here, and whose delete may not have been owed.
+
+    Nothing records any more when they were deleted, or whether they expired.
+
+    Args:
+        known: Key and version id of all local entries in the compared range.
+    """
+    gone = [item for item in answer.others if (item.key, item.version_id) not in known]
+    settings_ever = (
+        registers.settings_of(*bucket_state.generations(selection.bucket)) if gone else None
     )
-    return selection.parcel(event) is not None
+    may_expire = settings_ever is not None and settings_ever.exists(name__in=_EXPIRING_SETTINGS)
+    cause = write_causes.EXPIRY if may_expire else ""
+
+    def is_owed(item: Item) -> bool:
+        is_null = item.version_id == NULL_VERSION
+        delete = ReplicationEvent(
+            kind=EventKind.DELETE_OBJECT if is_null else EventKind.DELETE_OBJECT_VERSION,
+            bucket=selection.bucket.name,
+            key=item.key,
+            hlc=local_versions.NEWEST,
+            origin_region=settings.RS3GW_REGION,
+            payload={"headers": {"cause": cause}},
+        )
+        parcel = selection.parcel(delete)
+        rule, written_hlc = parcel and parcel.rule, answer.written_hlc.get(item, 0)
+        return rule is not None and has_copied_every_delete(rule, delete, written_hlc=written_hlc)
+
+    return {item for item in gone if not is_owed(item)}
 
 
 def _write_tombstone(bucket: Bucket, item: Item) -> int | None:
@@ -133,14 +155,7 @@ def serialize_rule(rule: Rule) -> dict[str, object]:
 
 def former_rules(job: CopyJob) -> list[Rule]:
     """Return the rules whose copies a job removes, as they were before the edit."""
-    return sort_by_priority(
-        replace(
-            Rule.from_json(str(value["name"]), value),
-            since_hlc=int(value["since_hlc"]),
-            places_since_ms=int(value["places_since_ms"]),
-        )
-        for value in job.former
-    )
+    return sort_by_priority(Rule.from_json(str(value["name"]), value) for value in job.former)
 
 
 def remove_copies(turn: Turn[CopyJob], sender: Sender) -> None:
@@ -190,10 +205,7 @@ def _has_held_deletes(job: CopyJob) -> bool:
 def _backfill_new_target(job: CopyJob, copies: _FormerCopies) -> None:
     """Copy objects to their new place, if the rule's target has changed."""
     for rule in copies.ranked:
-        has_moved = any(
-            (former.target_bucket, former.renames) != (rule.target_bucket, rule.renames)
-            for former in copies.former
-        )
+        has_moved = not all(map(rule.has_place_of, copies.former))
         if has_moved and rule.name == job.rule and rule.is_enabled:
             order = JobSpec(
                 kind=CopyKind.BACKFILL, region=job.region, bucket=job.bucket, rule=rule.name

@@ -38,7 +38,13 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions.agreed import receipts
-from replication.regions.copying import copy_removal, coverage, recounts, unchanged_copies
+from replication.regions.copying import (
+    copy_removal,
+    coverage,
+    deleted_delivery,
+    recounts,
+    unchanged_copies,
+)
 from replication.regions.copying.unfinished_passes import SCHEDULED
 from replication.regions.delete_guard import held_deletes
 from replication.regions.sending import region_routes
@@ -86,11 +92,17 @@ def run_job_round(run: Callable[[JobGroup], bool] | None = None) -> bool:
     *_, has_more_recounts, _, should_repeat = run_steps(
         held_deletes.apply_decisions,
         start_shared_rule_backfills,
+        _start_deleted_deliveries,
         _start_recounts,
         start_due_comparisons,
         lambda: any(run_steps(*(partial(run or run_group, one) for one in _local_groups()))),
     )
     return bool(should_repeat or has_more_recounts)
+
+
+def _start_deleted_deliveries() -> None:
+    if is_assigned_to_this_node("receipts"):
+        deleted_delivery.start_due()
 
 
 def _start_recounts() -> bool:
@@ -161,8 +173,9 @@ def _run_backfills(
 
 
 def has_work() -> bool:
-    """Return whether any rule, job or held delete exists."""
-    return _has_rules() or _has_running_jobs() or _has_delete_holds() or bool(_stopped_lanes())
+    """Return whether any rule, job, held delete or unsent version exists."""
+    has_rows = _has_rules() or _has_running_jobs() or _has_delete_holds()
+    return has_rows or bool(_stopped_lanes()) or deleted_delivery.has_work()
 
 
 def next_work() -> NextRun:
@@ -175,7 +188,7 @@ def next_work() -> NextRun:
     )
     if is_busy:
         return AGAIN
-    if recounts.due_by_region():
+    if recounts.due_by_region() or deleted_delivery.has_work():
         return NextRun(RECOUNT_RETRY_SECONDS)
     waits = [seconds for _, seconds in _next_comparisons()]
     return next_run.for_check(min(waits)) if waits else IDLE

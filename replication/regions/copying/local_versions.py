@@ -1,7 +1,7 @@
 """Reads the local versions that a remote copy should have, page by page, as events."""
 
 import json
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from django.conf import settings
@@ -10,16 +10,18 @@ from cluster import selectors as cluster_selectors
 from replication.core.events import MIRRORED, EventKind, ReplicationEvent
 from replication.core.index_digest import Item
 from replication.core.local_only_changes import local_only_reason
-from replication.core.rules import Rule, choose_rule, last_selection_change_hlc
+from replication.core.owed import Form
+from replication.core.rules import Rule, last_selection_change_hlc
 from replication.log import bucket_state, entry_conversion, registers
 from replication.log.bucket_state import SHARD_MASK
 from replication.log.event_log import LogEntry
 from replication.log.senders import Original, OutgoingEvent
+from replication.log.status.owed_changes import copying_rule, owed_for
 from replication.models import AppliedActor
 from replication.regions.agreed import lost_changes, mirror_terms, region_identity
 from replication.regions.core.copy_comparison import ATTRIBUTE, encode_attribute_change
 from replication.regions.kept_back import bucket_past
-from replication.regions.kept_back.delete_notices import choose_notice
+from replication.regions.kept_back.delete_notices import notice_of
 from replication.regions.standby import outgoing_settings
 from replication.regions.transforms.core.event_rewriting import destination_key, restoration_event
 from rs3gw.common import database, hlc, identity
@@ -34,6 +36,8 @@ from rs3gw.storage.models import Bucket
 
 Dot = tuple[int, int]
 DOTS_PER_QUERY = 400
+# A timestamp after all changes.
+NEWEST = 2**62
 _PAGE = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
     "WHERE bucket_id = %s AND {keys} ORDER BY bucket_id, key, version_id LIMIT %s"
@@ -184,6 +188,7 @@ class Selection:
         only_rule: Select only the objects for which this rule wins; "" for all rules.
         remote: The result of `remote_writers`.
         keys: Select only these keys; none for all.
+        outdated: The names of the rules whose copies are to be sent again, in a new form.
     """
 
     bucket: Bucket
@@ -191,6 +196,12 @@ class Selection:
     only_rule: str = ""
     remote: Mapping[int, str] = field(default_factory=dict)
     keys: Sequence[str] = ()
+    outdated: Collection[str] = ()
+
+    @property
+    def fits_sums(self) -> bool:
+        """Whether equal sums of the two indexes show that the copy is right."""
+        return self.has_same_keys and not self.outdated
 
     @property
     def has_same_keys(self) -> bool:
@@ -203,8 +214,7 @@ class Selection:
 
     def parcel(self, event: ReplicationEvent) -> OutgoingEvent | None:
         """Return an event ready to be sent, or None if no rule selects it now."""
-        rule = choose_rule(self.ranked, event, own_region=settings.RS3GW_REGION)
-        rule = rule or self._rule_for_lost_change(event)
+        rule = copying_rule(self.ranked, event) or self._rule_for_lost_change(event)
         if rule is None or rule.is_paused or self.only_rule not in {"", rule.name}:
             return None
         return to_outgoing_event(entry_conversion.as_copy(event), rule)
@@ -268,10 +278,9 @@ def delete_notices(selection: Selection, page: Page) -> Iterator[OutgoingEvent]:
         if not region or not (entry.is_tombstone or (entry.is_delete_marker and entry.is_latest)):
             continue
         event = entry_conversion.event_from_entry(entry, selection.bucket, origin_region=region)
-        if choose_rule(selection.ranked, event, own_region=settings.RS3GW_REGION) is None:
-            found = choose_notice(selection.ranked, event, own_region=settings.RS3GW_REGION)
-            if found and not found[1].is_paused:
-                yield to_outgoing_event(*found)
+        owed = owed_for(selection.ranked, event)
+        if owed and owed.form is Form.NOTICE and not owed.rule.is_paused:
+            yield to_outgoing_event(notice_of(event), owed.rule)
 
 
 def last_tag_change_hlc(changes: Iterable[Attribute]) -> int:

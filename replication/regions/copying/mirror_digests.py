@@ -13,6 +13,7 @@ from replication.core.setting_table import SETTINGS, Standby
 from replication.jobs.turns import Turn
 from replication.log import registers
 from replication.log.sending import event_transport
+from replication.log.status import rule_index
 from replication.models import CopyJob, RefusedBucket, ReplicationRegion
 from replication.regions.agreed import mirror_terms, receipts
 from replication.regions.copying import receipt_tally, sum_answers, unfinished_passes
@@ -74,6 +75,11 @@ def confirm_equal_buckets(
     region: str, buckets: Sequence[Bucket], *, with_bodies: bool = False
 ) -> set[str]:
     """Give receipts to the buckets that are equal in a region; return their names."""
+    # A digest does not show the form of the copies.
+    rules = rule_index.rules_to_region(region).by_bucket
+    buckets = [
+        one for one in buckets if not any(map(receipts.is_outdated, rules.get(one.name, ())))
+    ]
     receiver, digests = receipts.receiver_id(region), bucket_digests(buckets)
     equal = fetch_equal_buckets(region, digests, with_bodies=with_bodies)
     receipt_tally.record_equal(region, receiver, (one for one in buckets if one.name in equal))

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from cluster import selectors as cluster
+from cluster.core.node import Liveness
 from replication.core.rules import Rule
 from replication.log.bucket_state import SHARD_MASK
 from replication.log.status import rule_index
@@ -45,25 +46,43 @@ def retired_writers() -> set[int]:
     return {actor & ~SHARD_MASK for actor in own} - current_writers()
 
 
+def absent_frontiers() -> dict[int, int]:
+    """Return how far this node has the changes of each writer whose member is down."""
+    absent = {node.actor for node in cluster.registered_peers() if node.liveness != Liveness.ALIVE}
+    known = frontiers() if absent else {}
+    return {actor: seq for actor, seq in known.items() if actor & ~SHARD_MASK in absent}
+
+
+def _counted_writers(retired: Iterable[int] = ()) -> Receipt:
+    """Return a receipt with the writers for whose lanes a pass that begins now stands in."""
+    through = {str(actor): seq for actor, seq in absent_frontiers().items()}
+    return Receipt(retired=tuple(sorted({*retired_writers(), *retired})), through=through)
+
+
 def begin_or_continue(job: CopyJob, selection: Selection) -> None:
     """Go back to a bucket's first key if the answers so far were about something else."""
-    bases = {}
-    if job.region in receipts.counting_regions():
-        receiver = receipts.receiver_id(job.region)
-        bases = {
-            rule.name: receipts.basis_of(rule, selection.bucket.incarnation, receiver)
-            for rule in _rules_of(job.region, selection.bucket)
-            if rule in selection.ranked and not rule.is_paused and job.rule in ("", rule.name)
-        }
+    receiver = receipts.receiver_id(job.region)
+    rules = [
+        rule
+        for rule in _rules_of(job.region, selection.bucket)
+        if rule in selection.ranked and not rule.is_paused and job.rule in ("", rule.name)
+    ]
+    incarnation = selection.bucket.incarnation
+    bases = {rule.name: receipts.basis_of(rule, incarnation, receiver) for rule in rules}
     if has_begun(job) and job.tally and job.tally["bases"] == bases:
         return
     if bases:
         job.cursor_key = ""
-    retired = sorted({*retired_writers(), *job.options.get(RECOUNT, ())}) if bases else []
-    clean = {name: Receipt(basis=basis, retired=tuple(retired)) for name, basis in bases.items()}
+    counted = _counted_writers(job.options.get(RECOUNT, ())) if bases else Receipt()
+    reshaped = {
+        rule.name: rule.past.reshaped_ms for rule in rules if rule.name in selection.outdated
+    }
+    clean = {name: replace(counted, basis=basis) for name, basis in bases.items()}
     job.tally = {
         "bases": bases,
-        "retired": retired,
+        "retired": list(counted.retired),
+        "through": counted.through,
+        "reshaped": reshaped,
         "is_confirmed": not _changed(clean),
         "differing": 0,
         "keys": [],
@@ -88,11 +107,18 @@ def note_differing(job: CopyJob, count: int, keys: Sequence[str] = ()) -> None:
 def finish(job: CopyJob) -> None:
     tally = job.tally
     result = Receipt(
-        differing=tally["differing"], keys=tuple(tally["keys"]), retired=tuple(tally["retired"])
+        differing=tally["differing"],
+        keys=tuple(tally["keys"]),
+        retired=tuple(tally["retired"]),
+        through=tally.get("through", {}),
     )
+    reshaped = {} if result.differing else tally.get("reshaped", {})
     # A dry run sends nothing, so its result must not keep the job away that does.
     if not (job.is_dry_run and result.differing) or is_confirmed(job):
-        by_rule = {name: replace(result, basis=basis) for name, basis in tally["bases"].items()}
+        by_rule = {
+            name: replace(result, basis=basis, reshaped_ms=reshaped.get(name, 0))
+            for name, basis in tally["bases"].items()
+        }
         receipts.save(_changed(by_rule))
 
 
@@ -110,13 +136,9 @@ def report_differences_so_far(job: CopyJob) -> None:
 
 def record_equal(region: str, receiver: str, buckets: Iterable[Bucket]) -> None:
     """Record that a region has answered with the same digests; read `receiver` before asking."""
-    if region not in receipts.counting_regions():
-        return
-    retired = tuple(retired_writers())
+    counted = _counted_writers()
     by_rule = {
-        rule.name: Receipt(
-            basis=receipts.basis_of(rule, one.incarnation, receiver), retired=retired
-        )
+        rule.name: replace(counted, basis=receipts.basis_of(rule, one.incarnation, receiver))
         for one in buckets
         for rule in _rules_of(region, one)
     }
@@ -133,8 +155,16 @@ def _changed(by_rule: Mapping[str, Receipt]) -> dict[str, Receipt]:
     changed = {}
     for name, found in by_rule.items():
         stored = receipts.read(name)
-        retired = tuple(sorted({*found.retired, *stored.retired}))
+        through = dict(stored.through if stored.basis == found.basis else {})
+        through |= {actor: max(seq, through.get(actor, 0)) for actor, seq in found.through.items()}
+        merged = replace(
+            found,
+            at_ms=stored.at_ms,
+            retired=tuple(sorted({*found.retired, *stored.retired})),
+            through=through,
+            reshaped_ms=max(found.reshaped_ms, stored.reshaped_ms),
+        )
         # The same keys may lack newer versions now.
-        if found.differing or replace(found, retired=retired, at_ms=stored.at_ms) != stored:
-            changed[name] = replace(found, retired=retired, at_ms=clock.now_ms())
+        if found.differing or merged != stored:
+            changed[name] = replace(merged, at_ms=clock.now_ms())
     return changed

@@ -1,4 +1,4 @@
-"""Compares and copies each bucket that has a rule, but no valid receipt."""
+"""Compares and copies each bucket that has a rule, but no receipt that covers all writers."""
 
 import logging
 from collections.abc import Sequence
@@ -21,7 +21,7 @@ from replication.models import (
 from replication.models.jobs import STOPPED
 from replication.regions.agreed import receipts
 from replication.regions.agreed.bucket_reads import bucket_marks
-from replication.regions.copying import coverage, mirror_digests, receipt_tally
+from replication.regions.copying import coverage, failed_members, mirror_digests, receipt_tally
 from replication.regions.copying.coverage import RuleReceipt
 from replication.regions.core.drill_names import DRILL_PREFIX
 from rs3gw.common import clock
@@ -53,9 +53,12 @@ def start_due() -> bool:
 
 def due_by_region() -> dict[str, list[RuleReceipt]]:
     """Return the rules that need a receipt, and have no job that will get one."""
-    if not coverage.stored_receipts().by_rule:
+    known = coverage.stored_receipts().by_rule
+    if not known:
         return {}
-    wanted = _without_current_receipt(frozenset(receipt_tally.retired_writers()))
+    uncounted = _without_current_receipt(frozenset(receipt_tally.retired_writers()))
+    behind = failed_members.with_unsent_changes(filter(_is_running, known.values()))
+    wanted = {one.rule.name: one for one in (*uncounted, *behind)}.values()
     if not wanted:
         return {}
     jobs = CopyJob.objects.filter(kind__in=[CopyKind.BACKFILL, CopyKind.RESYNC, CopyKind.LEAVE])
@@ -81,9 +84,12 @@ def _read_without_current_receipt(retired: frozenset[int]) -> list[RuleReceipt]:
     return [
         one
         for one in coverage.stored_receipts().by_rule.values()
-        if not (one.is_valid and retired.issubset(one.receipt.retired))
-        if not (one.rule.is_paused or one.rule.bucket.startswith(DRILL_PREFIX))
+        if _is_running(one) and not (one.is_valid and retired.issubset(one.receipt.retired))
     ]
+
+
+def _is_running(one: RuleReceipt) -> bool:
+    return not (one.rule.is_paused or one.rule.bucket.startswith(DRILL_PREFIX))
 
 
 _without_current_receipt = cached_while_quiet(_read_without_current_receipt, marks=bucket_marks)

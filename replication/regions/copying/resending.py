@@ -19,10 +19,10 @@ from replication.log import bucket_owners
 from replication.log.sending import drain, operator_actions
 from replication.log.status import member_progress, selectors
 from replication.models import CopyKind, Delivery, DeliveryState, DestinationKind, RefusedBucket
+from replication.regions.agreed import receipts
 from replication.regions.gate import permission_queries
 from replication.regions.refusals import refused_buckets
 from replication.regions.refusals.core import (
-    AFTER_REFUSAL,
     NO_LONGER_REFUSED,
     ResendBackoff,
     describe_refusal,
@@ -143,14 +143,10 @@ def _resend_bucket(rules: list[Rule], parked: QuerySet[Delivery]) -> None:
     # A region may allow the bucket and still refuse some changes, as its policy says.
     number = _resends.take((region, bucket), clock.monotonic())
     if was_refused or number == 1:
+        # Refused changes may have left the log, so only the job can say that they arrived.
+        receipts.void(rule.name for rule in rules)
         for rule in rules:
-            order = JobSpec(
-                kind=CopyKind.BACKFILL,
-                region=region,
-                bucket=bucket,
-                rule=rule.name,
-                options={AFTER_REFUSAL: True},
-            )
+            order = JobSpec(kind=CopyKind.BACKFILL, region=region, bucket=bucket, rule=rule.name)
             controls.start(order, f"{region} {NO_LONGER_REFUSED}", restart=True)
         refused_buckets.clear_refusal(region, bucket)
     if was_refused or number:

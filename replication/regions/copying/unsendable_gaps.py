@@ -14,7 +14,7 @@ from replication.log.senders import Original, Sender
 from replication.models import CopyJob, CopyKind, DeleteHold
 from replication.regions.agreed import mirror_terms
 from replication.regions.copying import local_versions, remote_index
-from replication.regions.copying.local_versions import Page, Selection
+from replication.regions.copying.local_versions import NEWEST, Page, Selection
 from replication.regions.core.copy_comparison import (
     BUCKET_LOST_THERE,
     LOST_THERE,
@@ -28,7 +28,6 @@ from rs3gw.storage.core.copy_wanted import is_removed
 # The option of a job that also looks for the bodies.
 BODIES = "bodies"
 RECHECK_DELAY_SECONDS = 1.0
-NEWEST = 2**62
 
 
 def find(

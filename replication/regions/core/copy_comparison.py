@@ -160,7 +160,7 @@ def find_differences(
         named: The items that were sent for comparison.
         known: Key and version id of all local entries in the range, selected by a rule or not.
         written: The last applied change of each writer of this region.
-        unseen: Writes that the index never had, although `written` covers their numbers.
+        unseen: Writes that must not count as deleted, although `written` covers their numbers.
     """
     lacking: dict[str, list[Item]] = {}
     for item in sorted(answer.lacking & set(named)):

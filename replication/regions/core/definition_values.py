@@ -38,6 +38,7 @@ class RuleValue(TypedDict, total=False):
     since_hlc: int
     selects_since_ms: int
     places_since_ms: int
+    past: dict[str, Any]
     created_ms: int
     revision: int
     left: str

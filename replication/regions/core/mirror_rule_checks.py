@@ -45,6 +45,7 @@ def forbidden_edit_reason(former: Rule, rule: Rule) -> str:
         "be switched off": not rule.is_enabled,
         "have a filter": rule.filter != ReplicationFilter(),
         "skip deletes": not (rule.delete_markers and rule.version_deletes),
+        "skip expiries": not rule.expiries,
         "skip tags and locks": not rule.replica_changes,
         "skip existing objects": rule.since_hlc > former.since_hlc,
         "stop forwarding": former.forwards and not rule.forwards,

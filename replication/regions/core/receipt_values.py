@@ -1,4 +1,4 @@
-"""What a paired region has said about its copies."""
+"""What a destination has said about its copies."""
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
@@ -11,12 +11,14 @@ EVERY = "*"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Receipt:
-    """The result of going through a rule's whole bucket with the region that receives it.
+    """The result of going through a rule's whole bucket with its destination.
 
     Attributes:
         basis: A hash of what was counted, and by whom. The receipt is void once that changes.
         differing: The keys that still differed; `keys` has the first of them.
         retired: This region's former writers, whose versions were all counted.
+        through: By writer of a member that was down, the number up to which that is so too.
+        reshaped_ms: The rule's `reshaped_ms` for which all copies have got their new form.
     """
 
     basis: str = ""
@@ -24,6 +26,8 @@ class Receipt:
     differing: int = 0
     keys: tuple[str, ...] = ()
     retired: tuple[int, ...] = ()
+    through: Mapping[str, int] = field(default_factory=dict)
+    reshaped_ms: int = 0
 
     def may_lack(self, key: str) -> bool:
         return key in self.keys or self.differing > len(self.keys)

@@ -12,6 +12,7 @@ from django.conf import settings
 
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause, reason_text
+from replication.core.owed import DELETE_KINDS
 from replication.log import bucket_owners, bucket_state, entry_conversion, registers
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.senders import OutgoingEvent, Sender
@@ -25,9 +26,6 @@ from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
 
 logger = logging.getLogger(__name__)
 SETTING = "delete_guard"
-DELETE_KINDS = frozenset(
-    {EventKind.DELETE_OBJECT, EventKind.DELETE_OBJECT_VERSION, EventKind.PUT_DELETE_MARKER}
-)
 _OLD_KEYS = (
     "SELECT k.column1 FROM {keys} k WHERE EXISTS (SELECT 1 FROM storage_objectversion v "
     "WHERE v.bucket_id = %s AND v.key = k.column1 AND NOT (v.state = 'tombstone') "

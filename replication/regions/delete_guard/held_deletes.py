@@ -17,13 +17,13 @@ from django.db.models import Max, QuerySet
 from cluster import conf
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause
-from replication.core.rules import choose_rule
 from replication.log import bucket_owners, entry_conversion, event_log
 from replication.log.core.batch_encoding import Batch
 from replication.log.errors import ControlError
 from replication.log.receiving import applier
 from replication.log.sending.worker_wakeup import notifier
 from replication.log.status import selectors as status
+from replication.log.status.owed_changes import copying_rule
 from replication.log.writes.bucket_writes import get_bucket_setting, put_bucket_setting
 from replication.log.writes.register_writes import write_register
 from replication.models import (
@@ -258,7 +258,7 @@ def _is_undone(bucket: Bucket, entry: Entry) -> bool:
     mark, own = KeptMark.from_json(entry.headers.kept), settings.RS3GW_REGION
     back = [rule for rule in status.bucket_rules(bucket.name) if rule.region == mark.region]
     event = entry_conversion.event_from_entry(entry, bucket, origin_region=own)
-    is_sent_back = choose_rule(back, event, own_region=own) is not None
+    is_sent_back = copying_rule(back, event) is not None
     return is_sent_back and bucket_past.is_unchanged_since(bucket, mark.hlc)
 
 

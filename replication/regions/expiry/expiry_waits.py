@@ -1,18 +1,19 @@
-"""Lets lifecycle rules wait for changes that this node has not seen, and records since when.
+"""Lets lifecycle rules wait for unseen changes and for copies, and records what they wait for.
 
-Such a change may be a new tag, a lock, or the end of the rule itself. No merge could undo a delete
-that has missed it.
+An unseen change may be a new tag, a lock, or the end of the rule itself. No merge could undo a
+delete that has missed it.
 """
 
 import json
 import logging
 from collections.abc import Collection, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
 from django.conf import settings
 
 from cluster.core.node import NodeInfo
+from replication.regions.expiry import owed_versions
 from replication.regions.expiry.unseen_changes import (
     ANSWER_LASTS_SECONDS,
     ArrivalCheck,
@@ -20,6 +21,7 @@ from replication.regions.expiry.unseen_changes import (
 )
 from rs3gw.common import clock, unchanged_files
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)
@@ -32,10 +34,17 @@ class ChangesUnseen(Rs3gwError):
 
 @dataclass(frozen=True, slots=True)
 class Wait:
-    """Since when a bucket's rules have waited, and for which members and regions."""
+    """What the lifecycle rules of a bucket wait for.
+
+    Attributes:
+        peers: The members and regions whose changes may be missing, since `since_ms`.
+        owed: By replication rule, the number and the bytes of the due versions that it has yet
+            to deliver.
+    """
 
     since_ms: int
     peers: Sequence[str]
+    owed: dict[str, list[int]] = field(default_factory=dict)
 
 
 def read_waits() -> dict[str, Wait]:
@@ -43,7 +52,8 @@ def read_waits() -> dict[str, Wait]:
     try:
         stored = json.loads(unchanged_files.read_bytes(_path()))
         return {
-            name: Wait(int(one["since_ms"]), list(one["peers"])) for name, one in stored.items()
+            name: Wait(int(one["since_ms"]), list(one["peers"]), dict(one.get("owed", {})))
+            for name, one in stored.items()
         }
     except OSError, ValueError, LookupError, TypeError, AttributeError:
         # The waits then begin again, which deletes nothing early.
@@ -82,13 +92,23 @@ class ExpiryWaits:
         self._wait_for(bucket, missing)
         return [node for node in awaited_members() if node.node_id not in missing]
 
+    def waits_for_copy(self, bucket: Bucket, version: Entry, *, by_marker: bool) -> bool:
+        """Return whether a due version has to stay, because a destination does not have it yet."""
+        rules = owed_versions.rules_delaying_expiry(bucket, version, by_marker=by_marker)
+        for rule in rules:
+            owed = self._waits.setdefault(bucket.name, Wait(clock.now_ms(), [])).owed
+            count, size_bytes = owed.get(rule.name, (0, 0))
+            owed[rule.name] = [count + 1, size_bytes + version.size_bytes]
+        return bool(rules)
+
     def _wait_for(self, bucket: Bucket, peers: Sequence[str]) -> None:
         if not peers:
             return
         now_ms, former = clock.now_ms(), self._former.get(bucket.name)
         is_same = former is not None and not set(peers).isdisjoint(former.peers)
         since_ms = min(former.since_ms, now_ms) if former and is_same else now_ms
-        self._waits[bucket.name] = Wait(since_ms, peers)
+        known = self._waits.get(bucket.name, Wait(since_ms, peers))
+        self._waits[bucket.name] = replace(known, since_ms=since_ms, peers=peers)
         if now_ms - since_ms < 1000 * settings.RS3GW_LIFECYCLE_WAIT_MAX_SECONDS:
             raise ChangesUnseen(
                 f"The lifecycle rules of {bucket.name} wait, because {', '.join(peers)} may have "

@@ -7,12 +7,12 @@ from functools import partial
 from django.db.models import QuerySet
 
 from replication.core.events import UNKEPT, EventKind, ReplicationEvent
+from replication.core.owed import DELETE_KINDS
 from replication.log import entry_conversion
 from replication.log.status import member_progress
 from replication.regions.agreed import lost_changes, mirror_terms
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.delete_guard import delete_counts
-from replication.regions.delete_guard.delete_counts import DELETE_KINDS
 from replication.regions.kept_deletes import kept_versions, undo_choice, wave_registers
 from replication.regions.kept_deletes.core.waves import Wave
 from replication.regions.standby import held_changes

@@ -12,6 +12,7 @@ from django.conf import settings
 
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause
+from replication.core.owed import DELETE_KINDS
 from replication.core.setting_table import SETTINGS, Scope
 from replication.log import entry_conversion
 from replication.regions.gate import s3_rules
@@ -26,7 +27,6 @@ from rs3gw.storage.core.attribute_merging import ACL, LEGAL_HOLD, RETENTION
 from rs3gw.storage.core.siblings import NULL_VERSION
 from rs3gw.storage.models import Bucket
 
-_DELETE_KINDS = entry_conversion.OBJECT_KINDS - {EventKind.PUT_OBJECT}
 _LOCK_KINDS = frozenset({EventKind.PUT_OBJECT_RETENTION, EventKind.PUT_OBJECT_LEGAL_HOLD})
 _LOCK_WITHOUT_DEFAULT = (
     "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>"
@@ -105,7 +105,7 @@ def _missing_bucket_setting(event: ReplicationEvent, bucket: Bucket) -> str:
 
 def _policy_refusal(event: ReplicationEvent, admitted: Admitted, bucket: Bucket) -> Refusal | None:
     rules, account = s3_rules.current_rules(), admitted.source.account
-    action = "s3:ReplicateDelete" if event.kind in _DELETE_KINDS else "s3:ReplicateObject"
+    action = "s3:ReplicateDelete" if event.kind in DELETE_KINDS else "s3:ReplicateObject"
     if admitted.way is AdmissionMode.BY_POLICY:
         is_allowed = rules.allows(bucket, account, action, event.key)
     else:

@@ -74,8 +74,3 @@ def decide_bucket_access(
 def reserves_bucket(patterns: Iterable[str], bucket: str) -> bool:
     """Return whether a grant keeps other accounts from claiming a bucket; `*` alone does not."""
     return any(fnmatchcase(bucket, pattern) for pattern in patterns if pattern.strip("*"))
-
-
-def is_made_through_s3(rule_name: str) -> bool:
-    """Return whether PutBucketReplication named a rule; it calls them `BUCKET:ID`."""
-    return ":" in rule_name

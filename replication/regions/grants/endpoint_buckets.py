@@ -9,6 +9,7 @@ from collections.abc import Iterable, Sequence
 from django.conf import settings
 
 from cluster.errors import PeerError
+from replication.core.rule_options import is_made_through_s3
 from replication.core.rules import Rule
 from replication.log import job_owners
 from replication.log.errors import EventRefused
@@ -27,7 +28,6 @@ from replication.regions.grants.core import (
     Usage,
     Verdict,
     decide_bucket_access,
-    is_made_through_s3,
     reserves_bucket,
 )
 from replication.regions.rules.reserved_destinations import endpoint_aliases

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 
+from replication.core.rule_options import is_made_through_s3
 from replication.log.errors import ControlError
 from replication.log.writes.register_writes import change_register, write_register
 from replication.models import (
@@ -11,7 +12,7 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions.agreed import grant_rows
-from replication.regions.grants.core import ROOT, is_made_through_s3, validate_patterns
+from replication.regions.grants.core import ROOT, validate_patterns
 from replication.regions.rules import reserved_destinations, rule_writes
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError

@@ -1,7 +1,7 @@
 """Stores deleted versions as objects of an internal bucket, which no client or region can name.
 
 So members copy, compare, heal and back them up like any object. Their keys sort by wave, then by
-the deleted key, then by age.
+the deleted key, then by age. `regions.unsent` keeps its versions in the same bucket.
 """
 
 import hashlib
@@ -88,10 +88,11 @@ def find_store() -> Bucket | None:
 
 def ensure_store() -> None:
     if find_store() is None:
-        notifier.notify(commit.run(_create_store))
+        notifier.notify(commit.run(create_store))
 
 
-def _create_store() -> int:
+def create_store() -> int:
+    """Create the internal bucket in the caller's transaction; return the shard of its event."""
     shard, incarnation = clock_shards.shard_of(INTERNAL_BUCKET, ""), str(uuid4())
     stamp, position = rows.allocate_stamp(shard, clock.now_ms())
     made = {"owner": INTERNAL_BUCKET, "region": settings.RS3GW_REGION}
@@ -141,12 +142,16 @@ def keep(wave: Wave, bucket: Bucket, entry: Entry, delete: Entry, *, hides: int 
 
 
 def _kept_key(wave: Wave, bucket: Bucket, entry: Entry) -> str:
-    """Return a key in the shard of the deleted one, whose lock the transaction has already."""
     of_key, of_version = (
         hashlib.sha256(one.encode()).hexdigest() for one in (entry.key, entry.version_id)
     )
     start = f"{wave.name}/{of_key[:32]}/{first_hlc(entry):016x}-{of_version[:8]}-"
-    shard = clock_shards.shard_of(bucket.name, entry.key)
+    return key_beside(start, bucket, entry.key)
+
+
+def key_beside(start: str, bucket: Bucket, deleted_key: str) -> str:
+    """Return a key in the shard of a deleted one, whose lock the transaction has already."""
+    shard = clock_shards.shard_of(bucket.name, deleted_key)
     keys = (f"{start}{number}" for number in count())
     return next(key for key in keys if clock_shards.shard_of(INTERNAL_BUCKET, key) == shard)
 

@@ -6,9 +6,10 @@ from functools import cache, lru_cache
 
 from django.conf import settings
 
-from replication.core.rules import Rule, choose_rule
+from replication.core.rules import Rule
 from replication.log import bucket_owners, entry_conversion
 from replication.log.status import rule_index
+from replication.log.status.owed_changes import copying_rule
 from replication.regions.agreed import mirror_terms
 from replication.regions.kept_deletes import kept_versions
 from replication.regions.lost_bodies import unproven_bodies
@@ -110,7 +111,7 @@ class SharedBodies:
             return None
         origin = entry.origin_region or own
         event = entry_conversion.event_from_entry(entry, bucket, origin_region=origin)
-        return choose_rule(bucket_owners.rules_for_event(event, rules), event, own_region=own)
+        return copying_rule(bucket_owners.rules_for_event(event, rules), event)
 
     def _is_mirrored(self, bucket: Bucket) -> bool:
         # A rule with transforms or another destination keeps its bucket out of the mirror.

@@ -35,6 +35,7 @@ _FULL_COPY: Mapping[str, Any] = {
     "transforms": (),
     "delete_markers": True,
     "version_deletes": True,
+    "expiries": True,
     "replica_changes": True,
     "encryption": True,
 }

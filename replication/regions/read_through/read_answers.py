@@ -11,8 +11,9 @@ from django.conf import settings
 from django.db.models import QuerySet
 
 from replication.core.events import ReplicationEvent
-from replication.core.rules import Rule, choose_rule, sort_by_priority
+from replication.core.rules import Rule, sort_by_priority
 from replication.log import entry_conversion
+from replication.log.status.owed_changes import copying_rule
 from replication.models import OPEN_STATES, BucketReplicationConfig, CopyJob, CopyKind
 from replication.regions.agreed import pairing_keys
 from replication.regions.agreed.secrets_between_regions import seal_for_region
@@ -104,5 +105,5 @@ def _readable_versions(
         event = entry_conversion.event_from_entry(
             version, bucket, origin_region=version.origin_region or local
         )
-        if choose_rule(ranked, event, own_region=local) is rule:
+        if copying_rule(ranked, event) is rule:
             yield rule, version, event_rewriting.rewrite_event(event, rule, own_region=local)

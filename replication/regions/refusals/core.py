@@ -17,8 +17,7 @@ SLOTS = 100
 SETTINGS_STAY = "settings_stay"
 # The gate's message for `Detail.KEPT_BY_HISTORY`.
 KEPT_BY_HISTORY = "the bucket's history protects it"
-# The option of a copy job that catches up after a refusal, and the end of its reason.
-AFTER_REFUSAL = "after_refusal"
+# The end of the reason of a copy job that catches up after a refusal.
 NO_LONGER_REFUSED = "no longer refuses the bucket"
 # A refusal that has not happened again for this long is not shown.
 LIFETIME = timedelta(days=7)

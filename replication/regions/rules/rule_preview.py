@@ -15,8 +15,11 @@ from replication.log import entry_conversion
 from replication.log.entry_conversion import entry_properties
 from replication.log.errors import ControlError
 from replication.log.sending import event_transport
+from replication.log.status.owed_changes import copying_rule
 from replication.models import BucketReplicationConfig, Lane, RegionKind, ReplicationRegion
 from replication.regions.region_endpoints import SPACE
+from replication.regions.rules import route_past
+from replication.regions.rules.core import rule_edits
 from replication.regions.rules.core.preview_counts import (
     Leaving,
     Sample,
@@ -51,6 +54,11 @@ _PAGE = (
     "WHERE bucket_id = %s AND key >= %s AND key <> %s AND is_latest AND state = 'live' "
     "ORDER BY key LIMIT %s"
 )
+_DELETES = (
+    f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608
+    "WHERE bucket_id = %s AND key >= %s AND (key, id) > (%s, %s) AND state <> 'live' "
+    "ORDER BY key, id LIMIT %s"
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -65,6 +73,8 @@ class Preview:
         seconds_left: Duration at the rule's limit, else at the link's best rate so far; None if
             neither is known.
         leaving: Copies that the saved rule has sent and that this one would no longer select.
+        earlier_deletes: Deletes that were skipped, and that the editor can choose to copy now.
+        outdated_copies: Objects whose copies would be sent again, to get the rule's transforms.
         free_bytes: Free space of the node that answers there; None if unknown.
     """
 
@@ -79,6 +89,8 @@ class Preview:
     wire_bytes: int
     seconds_left: float | None
     leaving: Leaving
+    earlier_deletes: int
+    outdated_copies: int
     free_bytes: int | None
     warnings: list[str]
 
@@ -141,6 +153,9 @@ def preview(rule: Rule, *, seconds_max: float | None = None, leave_mirror: bool 
     share = _compression_ratio(samples, rule.compression_level) if rule.compression else 1.0
     wire_bytes = int(tally.size_bytes * share)
     free_bytes = _free_bytes(rule.region)
+    row = BucketReplicationConfig.objects.filter(name=rule.name).select_related("region").first()
+    at_ms = max(clock.now_ms(), row.places_since_ms if row else 0) + 1
+    dated = route_past.after_edit(row.to_rule() if row else None, rule, at_ms=at_ms)
     return Preview(
         is_complete=is_complete,
         has_all_matches=has_all_matches,
@@ -153,6 +168,8 @@ def preview(rule: Rule, *, seconds_max: float | None = None, leave_mirror: bool 
         wire_bytes=wire_bytes,
         seconds_left=time_left_seconds(wire_bytes, _bytes_per_second(rule)),
         leaving=copies_no_longer_selected(rule, seconds_max=limit_seconds),
+        earlier_deletes=count_earlier_deletes(dated, seconds_max=limit_seconds),
+        outdated_copies=tally.objects if dated.past.reshaped_ms == at_ms else 0,
         free_bytes=free_bytes,
         warnings=[
             *_warnings(tally, free_bytes, has_all_matches=has_all_matches),
@@ -187,6 +204,26 @@ def copies_no_longer_selected(edited: Rule, *, seconds_max: float | None = None)
             result.is_complete = False
             break
     return result
+
+
+def count_earlier_deletes(rule: Rule, *, seconds_max: float | None = None) -> int:
+    """Return how many recorded deletes a rule skips only because they were made before its terms.
+
+    The number is a minimum if the time runs out.
+    """
+    bucket = selectors.find_bucket(rule.bucket)
+    if bucket is None or not rule.past.periods:
+        return 0
+    chosen, count, last = rule_edits.with_earlier_deletes(rule), 0, (rule.filter.fixed_prefix(), 0)
+    deadline = clock.monotonic() + (SECONDS_MAX if seconds_max is None else seconds_max)
+    while page := database.fetch_all(_DELETES, (bucket.pk, last[0], *last, PAGE_ROWS)):
+        for entry in rows.intact_entries(page):
+            event = entry_conversion.stored_event(entry, bucket)
+            count += bool(copying_rule([chosen], event) and not copying_rule([rule], event))
+        last = page[-1][2], page[-1][0]
+        if clock.monotonic() > deadline or not last[0].startswith(rule.filter.fixed_prefix()):
+            break
+    return count
 
 
 def _objects_under(bucket_id: int, prefixes: Sequence[str]) -> Iterator[Entry]:

@@ -51,12 +51,12 @@ def rule_revisions(rule: BucketReplicationConfig) -> list[RuleRevision]:
     has_current = False
     for index, row in enumerate(rows[:SHOWN_MAX]):
         before = next((older for older in rows[index + 1 :] if older.is_winner), None)
-        content = options_from_register(row.json or {})
+        content = options_from_register(rule.name, row.json or {})
         is_current = not has_current and row.is_winner and content == current
         has_current |= is_current
         edits: tuple[Change, ...] = ()
         if before is not None and not before.is_deleted and not row.is_deleted:
-            edits = option_changes(options_from_register(before.json or {}), content)
+            edits = option_changes(options_from_register(rule.name, before.json or {}), content)
         revisions.append(
             RuleRevision(
                 name=f"{row.actor}.{row.seq}",
@@ -97,7 +97,7 @@ def restore_rule(
     value = found[0].value if found else None
     if value is None:
         raise ControlError(f"{rule.name} has no revision {revision[:80]!r}.")
-    content = options_from_register(value)
+    content = options_from_register(rule.name, value)
     region = ReplicationRegion.objects.filter(name=content["region"]).first()
     if region is None:
         raise ControlError(
@@ -163,7 +163,7 @@ def require_current_etag(name: str, etag: str) -> None:
     if not etag or rule is None or etag_of_rule(rule) == etag:
         return
     rows = _revisions_of(rule, limit=SHOWN_MAX)
-    contents = (options_from_register(row.json or {}) for row in rows)
+    contents = (options_from_register(name, row.json or {}) for row in rows)
     seen = next((content for content in contents if options_etag(content) == etag), None)
     last = next((row for row in rows if row.is_winner), None)
     raise StaleRule(name, last, seen, options_from_row(rule))

@@ -9,7 +9,7 @@ from django.db.models import Max, Q
 
 from replication.core.bandwidth_schedule import check_rate, parse_schedule
 from replication.core.job_state import JobSpec
-from replication.core.rules import OnDeselect, Rule, may_widen_selection
+from replication.core.rules import ExistingCopies, OnDeselect, Rule, may_widen_selection
 from replication.jobs import controls
 from replication.log import bucket_owners
 from replication.log.core.owner_periods import BucketStatus
@@ -26,11 +26,13 @@ from replication.models import (
     RegionKind,
     ReplicationRegion,
 )
-from replication.regions.agreed import definitions, rule_owners, shared_rows
+from replication.regions.agreed import definitions, receipts, rule_owners, shared_rows
+from replication.regions.copying import coverage
 from replication.regions.copying.copy_removal import serialize_rule
 from replication.regions.core.definition_values import RuleValue
 from replication.regions.read_through import allowed_buckets
-from replication.regions.rules import mirror_guard, reserved_destinations, rule_preview
+from replication.regions.rules import mirror_guard, reserved_destinations, route_past, rule_preview
+from replication.regions.rules.core import rule_edits
 from replication.regions.sending import region_routes
 from replication.regions.sync_status import topology
 from replication.regions.sync_status.core.rule_loops import transforming_loop_problem
@@ -38,7 +40,6 @@ from replication.regions.transforms import copy_policies
 from replication.regions.transforms.core.event_rewriting import (
     body_steps,
     check_rule,
-    may_orphan_copies,
 )
 from rs3gw.common import clock, hlc
 from rs3gw.storage.models import ClockShard
@@ -68,20 +69,20 @@ def validate_rule(
 
     Args:
         replaced: Other rules that the caller will change or delete, so they cannot conflict.
+        options: As in `RuleOptions`; omitted ones keep their stored values.
 
     Raises:
         ControlError: The rule is invalid, or conflicts with another one.
     """
-    rule = Rule(name=name, bucket=bucket, region=region.name, **options)
-    if rule.read_through and region.kind == RegionKind.S3:
-        raise ControlError(f"Turn read-through off: {region.name} is not an rs3gw region.")
     related = BucketReplicationConfig.objects.filter(Q(name=name) | Q(bucket=bucket, region=region))
     rows = {row.name: row for row in related.select_related("region")}
     stored = rows.pop(name, None)
-    # A stored limit keeps its `limit_per_node` unless the caller passes that option. A rule without
-    # a limit loses the flag, so that a limit which is set later is shared by the nodes.
-    per_node = options.get("limit_per_node", stored is not None and stored.limit_per_node)
-    rule = replace(rule, limit_per_node=per_node and rule.has_limit)
+    options = (stored.to_rule().options() if stored else {}) | options
+    rule = Rule(name=name, bucket=bucket, region=region.name, **options)
+    if rule.read_through and region.kind == RegionKind.S3:
+        raise ControlError(f"Turn read-through off: {region.name} is not an rs3gw region.")
+    # A rule without a limit loses the flag, so that a limit which is set later is shared.
+    rule = replace(rule, limit_per_node=rule.limit_per_node and rule.has_limit)
     if stored is not None and stored.bucket == bucket:
         rule = replace(rule, owner=stored.owner)
     else:
@@ -137,6 +138,8 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
     region: ReplicationRegion,
     copies_existing: bool | None = None,
     left: OnDeselect | None = None,
+    existing_copies: ExistingCopies | None = None,
+    earlier_deletes: int | None = None,
     sends_offer: bool = True,
     mark: MirrorMark | None = None,
     author: str = "",
@@ -151,10 +154,12 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
         copies_existing: Whether to copy existing objects; None keeps the setting, and means yes for
             a new rule.
         left: Whether to keep or remove copies that the rule no longer selects.
+        existing_copies: Whether copies in an earlier form get the rule's present transforms; None
+            means yes if the edit changes their form.
+        earlier_deletes: Also copy the deletes that were skipped, if they are at most so many.
         sends_offer: Whether to tell the region now that it may read through.
         mark: Set by a mirror that makes, takes in or releases the rule.
-        options: As in `RuleOptions`; omitted ones get their defaults, but
-            `limit_per_node` stays as it is stored.
+        options: As in `RuleOptions`; omitted ones keep their stored values.
 
     Raises:
         ObjectsLeave: There are such copies, and `left` is None.
@@ -172,19 +177,21 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
     )
     negotiate_with_region(wanted, region, sends_offer=sends_offer and is_in_effect)
     removes_copies = former is not None and _removes_copies(former, wanted, left)
-    selects_since_ms, places_since_ms = _change_times_ms(former, wanted)
-    removal = _removal_job(former, places_since_ms) if former and removes_copies else None
+    wanted = _dated(former, wanted, existing_copies, earlier_deletes or 0)
+    removal = _removal_job(former, wanted.places_since_ms) if former and removes_copies else None
     kind, register = definitions.rule_register(name, home)
     previous, now_ms = kind.read(register) if stored else None, clock.now_ms()
-    binding = rule_owners.binding_to_save(stored, bucket, places_since_ms)
+    binding = rule_owners.binding_to_save(stored, bucket, wanted.places_since_ms)
     value: RuleValue = {
-        **_register_value(wanted, region, selects_since_ms, places_since_ms),
+        **_register_value(wanted, region),
         "owner": binding.account,
         "owner_since_ms": binding.since_ms,
         "revision": 1 if former is None else former.revision + 1,
         "left": str(left or ""),
         "created_ms": previous.get("created_ms", now_ms) if previous else now_ms,
     }
+    if former is not None:
+        _hand_over(former, wanted, existing_copies, author)
     # A region that shares rules gets none of a mirror, so it needs a released one whole.
     change_register(kind, register, None if mark else previous, value, author=author)
     if removal is not None:
@@ -198,6 +205,75 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
         if region.kind == RegionKind.RS3GW and may_widen_selection(former, wanted):
             _resend_overlapping_policies(wanted, author)
     return BucketReplicationConfig.objects.select_related("region").get(name=name)
+
+
+def _dated(
+    former: Rule | None, wanted: Rule, existing_copies: ExistingCopies | None, deletes_max: int
+) -> Rule:
+    """Return a rule with its times and its past, as they are after this edit.
+
+    Raises:
+        ControlError: It would copy more earlier deletes than `deletes_max`, which is not 0.
+    """
+    selects_ms, places_ms = _next_times_ms()
+    if former is not None and wanted.selection() == former.selection():
+        selects_ms = former.selects_since_ms
+    wanted = replace(wanted, selects_since_ms=selects_ms)
+    dated = route_past.after_edit(former, wanted, at_ms=places_ms, existing_copies=existing_copies)
+    if not deletes_max:
+        return dated
+    dated = route_past.with_new_period(
+        former, wanted, at_ms=places_ms, existing_copies=existing_copies
+    )
+    count = rule_preview.count_earlier_deletes(dated)
+    if count > deletes_max:
+        raise ControlError(
+            f"{wanted.name} would copy {count:,} earlier deletes to {wanted.region}, and not "
+            f"{deletes_max:,}. Look at the preview again, and confirm its number."
+        )
+    return rule_edits.with_earlier_deletes(dated) if count else dated
+
+
+def _hand_over(
+    former: Rule, wanted: Rule | None, existing_copies: ExistingCopies | None, author: str
+) -> None:
+    """Make the rules that take over objects from an edited or deleted rule copy them too."""
+    for other in rule_edits.successors(former, wanted, route_past.siblings_of(former)):
+        if other.shape != former.shape:
+            at_ms = _next_times_ms()[1]
+            renewed = route_past.with_new_period(other, other, at_ms=at_ms)
+            past = rule_edits.with_choice(renewed.past, existing_copies, at_ms)
+            row = BucketReplicationConfig.objects.get(name=other.name)
+            kind, register = definitions.rule_register(other.name, row.home)
+            if before := kind.read(register):
+                after: RuleValue = {**before, "places_since_ms": at_ms, "past": past.to_json()}
+                change_register(kind, register, before, after, author=author)
+        elif former.is_paused or other.renames != former.renames or not _is_copied(former):
+            receipts.void([other.name])
+
+
+def _is_copied(rule: Rule) -> bool:
+    known = coverage.stored_receipts().by_rule.get(rule.name)
+    return known is None or (known.is_valid and not known.receipt.differing)
+
+
+def give_up_backlog(rule: BucketReplicationConfig, *, author: str) -> None:
+    """Make a rule skip all objects that exist now, so that nothing waits for it any more.
+
+    Raises:
+        ControlError: The rule belongs to a mirror.
+    """
+    current = BucketReplicationConfig.objects.select_related("region").get(pk=rule.pk)
+    former = current.to_rule()
+    cutoff = hlc.pack(_next_times_ms()[1])
+    mirror_guard.check_edit(former, replace(former, since_hlc=cutoff))
+    save_rule(
+        name=current.name,
+        bucket=current.bucket,
+        region=current.region,
+        mark=MirrorMark(former.is_mirror, cutoff),
+        author=author,
+    )
 
 
 def add_rules_of_copied_buckets(
@@ -219,10 +295,12 @@ def add_rules_of_copied_buckets(
     added = [rule for rule in rules if taken.isdisjoint((rule.name, rule.bucket))]
     if not added:
         return []
-    selects_ms, places_ms = _change_times_ms(None, added[0])
+    selects_ms, places_ms = _next_times_ms()
     values: dict[str, RuleValue | None] = {
         rule.name: {
-            **_register_value(rule, region, selects_ms + number, places_ms + number),
+            **_register_value(rule, region),
+            "selects_since_ms": selects_ms + number,
+            "places_since_ms": places_ms + number,
             "owner": rule.owner,
             "owner_since_ms": places_ms + number,
             "revision": 1,
@@ -236,9 +314,7 @@ def add_rules_of_copied_buckets(
     return added
 
 
-def _register_value(
-    rule: Rule, region: ReplicationRegion, selects_since_ms: int, places_since_ms: int
-) -> RuleValue:
+def _register_value(rule: Rule, region: ReplicationRegion) -> RuleValue:
     value: RuleValue = {
         **cast("RuleValue", rule.to_json()),
         "saved_in": settings.RS3GW_REGION,
@@ -246,21 +322,30 @@ def _register_value(
         "bucket": rule.bucket,
         "region": region.name,
         "since_hlc": rule.since_hlc,
-        "selects_since_ms": selects_since_ms,
-        "places_since_ms": places_since_ms,
+        "selects_since_ms": rule.selects_since_ms,
+        "places_since_ms": rule.places_since_ms,
+        "past": rule.past.to_json(),
     }
     return {**value, "is_mirror": True} if rule.is_mirror else value
 
 
 def start_backfill(former: Rule | None, wanted: Rule, author: str) -> None:
-    """Start a job that copies the objects which a saved rule newly selects, if there may be any."""
-    is_resumed = former is not None and former.is_paused and not wanted.is_paused
-    if may_widen_selection(former, wanted) or (is_resumed and wanted.is_enabled):
+    """Start a job that copies what a saved rule newly owes, if there may be anything."""
+    if former is None:
+        reason = "new rule"
+    elif former.is_paused and not wanted.is_paused:
+        reason = "the rule was resumed"
+    elif may_widen_selection(former, wanted):
+        reason = "the rule selects more objects"
+    elif wanted.places_since_ms != former.places_since_ms:
+        reason = "the rule was edited"
+    else:
+        return
+    if wanted.is_enabled:
         order = JobSpec(
             kind=CopyKind.BACKFILL, region=wanted.region, bucket=wanted.bucket, rule=wanted.name
         )
-        reason = "the rule was resumed" if is_resumed else "the rule selects more objects"
-        controls.start(order, reason if former else "new rule", author=author, restart=True)
+        controls.start(order, reason, author=author, restart=True)
 
 
 def _resend_overlapping_policies(rule: Rule, author: str) -> None:
@@ -323,18 +408,22 @@ def resume_rule(rule: BucketReplicationConfig, *, author: str) -> None:
 def share_limit(name: str, author: str) -> None:
     """Change a rule's bandwidth limit from a limit for each node to a limit for all together."""
     rule = BucketReplicationConfig.objects.select_related("region").get(name=name)
-    options = rule.to_rule().options()
-    options["limit_per_node"] = False
-    save_rule(name=name, bucket=rule.bucket, region=rule.region, author=author, **options)
+    save_rule(
+        name=name, bucket=rule.bucket, region=rule.region, limit_per_node=False, author=author
+    )
 
 
 def _set_paused(rule: BucketReplicationConfig, *, is_paused: bool, author: str) -> None:
     current = BucketReplicationConfig.objects.select_related("region").get(pk=rule.pk)
     if current.is_paused == is_paused:
         raise ControlError(f"{rule.name} is {'' if is_paused else 'not '}paused.")
-    options = current.to_rule().options()
-    options["is_paused"] = is_paused
-    save_rule(name=rule.name, bucket=rule.bucket, region=current.region, author=author, **options)
+    save_rule(
+        name=rule.name,
+        bucket=rule.bucket,
+        region=current.region,
+        is_paused=is_paused,
+        author=author,
+    )
 
 
 def _refuse_transforming_loop(rule: Rule, region: ReplicationRegion) -> None:
@@ -347,10 +436,10 @@ def _refuse_transforming_loop(rule: Rule, region: ReplicationRegion) -> None:
         raise ControlError(f"{problem}.")
 
 
-def _change_times_ms(former: Rule | None, wanted: Rule) -> tuple[int, int]:
-    """Return when a rule's selection and its placement last changed.
+def _next_times_ms() -> tuple[int, int]:
+    """Return the times for a new selection and for a new period of a rule.
 
-    A new time is later than that of any other rule. A new placement is also later than any write.
+    Each is later than that of any other rule. A new period also begins after every write.
     """
     # Two queries, because SQLite uses an index only for a single maximum.
     rules = BucketReplicationConfig.objects
@@ -360,10 +449,6 @@ def _change_times_ms(former: Rule | None, wanted: Rule) -> tuple[int, int]:
     now_ms = clock.now_ms()
     selects_ms = max(now_ms, newest["selects"] + 1)
     places_ms = max(now_ms, newest["places"] + 1, hlc.physical_ms(written_hlc) + 1)
-    if former is not None and wanted.selection() == former.selection():
-        selects_ms = former.selects_since_ms
-    if former is not None and not may_orphan_copies(former, wanted):
-        places_ms = former.places_since_ms
     return selects_ms, places_ms
 
 
@@ -371,6 +456,7 @@ def delete_rule(*, rule: BucketReplicationConfig, author: str = "") -> None:
     """Remove a rule, also in a region that shares it. Its copies stay."""
     if rule.is_mirror:
         mirror_guard.check_delete(rule.to_rule())
+    _hand_over(rule.to_rule(), None, None, author)
     write_register(*definitions.rule_register(rule.name, rule.home), None, author=author)
     controls.stop_jobs_of_rule(rule.name, is_deleted=True, author=author)
     bandwidth_limits.end_lift_of_rule(rule.name, author=author)

@@ -10,9 +10,11 @@ from datetime import timedelta
 from functools import partial
 
 from cluster.errors import PeerError
-from replication.core.rules import Rule, object_properties, sort_by_priority
+from replication.core.rules import Rule, sort_by_priority
 from replication.log.core.circuit_breaker import Permission
+from replication.log.entry_conversion import stored_event
 from replication.log.sending import link_breakers, throttling
+from replication.log.status import owed_changes
 from replication.models import (
     BucketReplicationConfig,
     DestinationKind,
@@ -24,7 +26,6 @@ from replication.models import (
 from replication.regions.s3_endpoints.endpoint_connection import Connection, connect
 from replication.regions.s3_endpoints.errors import result_for_error, translate_errors
 from replication.regions.s3_endpoints.key_sync import KeyUpdate, SyncCertainty, sync_key
-from replication.regions.s3_endpoints.outgoing import event_for_version
 from rs3gw.bodies.errors import TransferInterrupted
 from rs3gw.common import clock, stopping
 from rs3gw.storage import selectors
@@ -142,9 +143,7 @@ def _key_update_for(rules: Sequence[Rule], row: UnconfirmedKey) -> KeyUpdate | N
     bucket = selectors.find_bucket(row.bucket)
     if bucket is None:
         return None
-    entry = selectors.find_entry(bucket, row.key)
-    facts = None if entry is None else object_properties(event_for_version(bucket, entry))
-    for rule in rules:
-        if rule.bucket == row.bucket and (facts is None or rule.filter.accepts(facts)):
-            return KeyUpdate(bucket=bucket, key=row.key, rule=rule, has_new_tags=True)
-    return None
+    ranked = [rule for rule in rules if rule.bucket == row.bucket]
+    state = owed_changes.newest_state(bucket, row.key, ranked)
+    rule = state and owed_changes.copying_rule(ranked, stored_event(state, bucket))
+    return KeyUpdate(bucket=bucket, key=row.key, rule=rule, has_new_tags=True) if rule else None

@@ -14,7 +14,7 @@ Parts of a large object are uploaded before the claim; only the completion happe
 """
 
 import contextlib
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Any
@@ -24,9 +24,11 @@ from botocore.exceptions import HTTPClientError
 from django.conf import settings
 
 from replication.core.failure_causes import Cause
-from replication.core.rule_options import OnExit
-from replication.core.rules import Rule, object_properties
+from replication.core.owed import object_properties
+from replication.core.rules import Rule
+from replication.log.entry_conversion import stored_event
 from replication.log.errors import EventRefused, ReadRefused
+from replication.log.status import owed_changes, rule_index
 from replication.log.writes import key_claims
 from replication.models import AppliedActor
 from replication.regions.s3_endpoints import copy_marks, endpoint_connection, resumable_uploads
@@ -58,7 +60,7 @@ from replication.regions.s3_endpoints.resumable_uploads import RemoteObject
 from replication.regions.transforms.core.event_rewriting import bucket_mapping, destination_key
 from rs3gw.common import clock, hlc
 from rs3gw.common.s3_client.error_responses import is_absent
-from rs3gw.storage import key_heads, selectors, unseen_writes
+from rs3gw.storage import key_heads, rows, selectors, unseen_writes
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import causal_context
 from rs3gw.storage.core.upload_check import describe_mismatch
@@ -82,6 +84,8 @@ class KeyUpdate:
         gone_versions: Ids of versions that were permanently deleted.
         has_new_tags: Whether the tags there must be compared even if the object is the same.
         was_deleted: Whether a delete of the key is among the changes that are sent.
+        is_leaving: Whether the removal of a copy that no longer matches is among them.
+        deleted_version: A version that was deleted here before it was sent, and is still owed.
     """
 
     bucket: Bucket
@@ -90,6 +94,8 @@ class KeyUpdate:
     gone_versions: Collection[str] = ()
     has_new_tags: bool = False
     was_deleted: bool = False
+    is_leaving: bool = False
+    deleted_version: Entry | None = None
 
 
 class SyncCertainty(Enum):
@@ -164,16 +170,18 @@ def _prepare_upload(
 ) -> tuple[int, _PreparedUpload | None]:
     """Do the slow work before the key is claimed: transform the body and upload parts."""
     rule, source = update.rule, update.bucket
-    entry = selectors.find_entry(source, update.key)
+    entry = _owed_state(update)
     known = remote.features.known
     if (
         entry is None
+        or _is_delete(entry)
         or not needs_preparation(entry, rule, known)
         or not _matches_rule(update, entry)
     ):
         return 0, None
     found, _ = _read_remote(remote, update, entry)
-    if next_step(copy_identity(entry, rule), found) is not Step.COPY:
+    is_due = next_step(copy_identity(entry, rule), found) is Step.COPY
+    if not is_due or keeps_newer_version(source, entry, found, rule):
         return 0, None
     prepared = prepare_version(source, entry, rule, known)
     if not prepared.pieces:
@@ -184,8 +192,24 @@ def _prepare_upload(
     return sent_bytes, _PreparedUpload(prepared, complete)
 
 
+def _owed_state(update: KeyUpdate) -> Entry | None:
+    """Return the object or the delete that a key is to show at the endpoint; None for neither."""
+    state = owed_changes.newest_state(update.bucket, update.key, rules_beside(update.rule))
+    return max(filter(None, (state, update.deleted_version)), key=lambda e: e.hlc, default=None)
+
+
+def rules_beside(rule: Rule) -> Sequence[Rule]:
+    """Return the rules of a rule's route, because any of them may owe a delete."""
+    others = rule_index.rules_to_region(rule.region).by_bucket.get(rule.bucket, ())
+    return [rule, *(one for one in others if one.name != rule.name and one.shares_route_with(rule))]
+
+
+def _is_delete(entry: Entry) -> bool:
+    return entry.is_tombstone or entry.is_delete_marker
+
+
 def _matches_rule(update: KeyUpdate, entry: Entry) -> bool:
-    """Return whether the rule matches the version that the key shows now."""
+    """Return whether the rule matches a version as it is now."""
     return update.rule.filter.accepts(object_properties(event_for_version(update.bucket, entry)))
 
 
@@ -197,18 +221,16 @@ def _update_remote_key(
     if rule.version_deletes:
         for version_id in update.gone_versions:
             _delete_remote_version(remote, version_id)
-    entry = selectors.find_version(update.bucket, update.key)
-    found, mark = _read_remote(remote, update, entry)
-    if entry is None and not _was_in_current_incarnation(remote, update, found):
-        return 0, Step.NOTHING
-    if entry is None or entry.is_delete_marker:
-        is_plain = entry is not None or not update.bucket.versioning
-        is_allowed = rule.delete_markers if is_plain else rule.version_deletes
-        return 0, _delete(remote, found, mark) if is_allowed else Step.NOTHING
+    entry = _owed_state(update)
+    found, mark = _read_remote(remote, update, None if entry and _is_delete(entry) else entry)
+    if entry is None:
+        # The delete is among the changes, and its record has gone with its bucket.
+        is_owed = update.was_deleted and not key_heads.has_values(update.bucket.pk, update.key)
+        return 0, _delete(remote, found, mark) if is_owed else Step.NOTHING
+    if _is_delete(entry):
+        return 0, _delete(remote, found, mark)
     if not _matches_rule(update, entry):
-        is_leaving = rule.on_exit is OnExit.REMOVE and _is_written_by_this_region(
-            remote, update, found
-        )
+        is_leaving = update.is_leaving and _is_written_by_this_region(remote, update, found)
         return 0, _delete(remote, found, mark) if is_leaving else Step.NOTHING
     wanted = copy_identity(entry, rule)
     step = next_step(wanted, found)
@@ -218,7 +240,7 @@ def _update_remote_key(
             prepared = prepare_version(update.bucket, entry, rule, remote.features.known)
             _put_tags(remote, prepared.headers.tags)
         return 0, step
-    if update.bucket.versioning and keeps_newer_version(entry, found, rule):
+    if keeps_newer_version(update.bucket, entry, found, rule):
         return 0, Step.NOTHING
     sent_bytes = _copy(remote, update, entry, ready)
     _remove_old_sidecar(remote, update, mark)
@@ -232,17 +254,6 @@ def _remove_old_sidecar(remote: RemoteKey, update: KeyUpdate, mark: CopyMark) ->
         # If the object has the same bytes as before, its sidecar has the same key.
         if head is not None and head.mark.sidecar != mark.sidecar:
             copy_marks.remove_sidecar(remote, mark)
-
-
-def _was_in_current_incarnation(
-    remote: RemoteKey, update: KeyUpdate, found: DestinationState | None
-) -> bool:
-    """Return whether a key that is gone was in this bucket, not in an earlier one of its name.
-
-    The copies of an earlier bucket stay, unless its keys were deleted one by one.
-    """
-    is_known = update.was_deleted or key_heads.has_values(update.bucket.pk, update.key)
-    return is_known or _is_written_by_this_region(remote, update, found)
 
 
 def _is_written_by_this_region(
@@ -270,17 +281,26 @@ def _copy(remote: RemoteKey, update: KeyUpdate, entry: Entry, ready: _PreparedUp
     )
 
 
-def keeps_newer_version(entry: Entry, found: DestinationState | None, rule: Rule) -> bool:
-    """Return whether the rule keeps a newer remote version that was deleted here."""
-    if rule.version_deletes or found is None or found.identity is None:
-        return False
-    there = found.identity
+def keeps_newer_version(
+    bucket: Bucket, entry: Entry, found: DestinationState | None, rule: Rule
+) -> bool:
+    """Return whether the endpoint shows a newer version than `entry`, whose delete is not owed."""
+    there = found and found.identity
     # The copy keeps its timestamp when a clock that was ahead is corrected.
-    if entry.context.covers(there.actor, there.seq):
+    if not there or entry.context.covers(there.actor, there.seq):
         return False
     stored = key_heads.find_by_dot(entry.bucket_id, entry.key, (there.actor, there.seq))
     order = there.order_key() if stored is None else stored.stamp.order_key()
-    return order > copy_identity(entry, rule).order_key()
+    if order <= copy_identity(entry, rule).order_key():
+        return False
+    if key_heads.find_by_dot(entry.bucket_id, entry.key, (entry.actor, entry.seq)) is None:
+        # `entry` is deleted itself.
+        return True
+    if not bucket.versioning or stored is not None:
+        return bool(bucket.versioning) and not rule.version_deletes
+    values = key_heads.read_version(entry.bucket_id, entry.key, there.version_id)
+    deletes = (stored_event(one, bucket) for one in rows.read_entries([v.row_id for v in values]))
+    return not any(owed_changes.copying_rule(rules_beside(rule), one) for one in deletes)
 
 
 def _delete(remote: RemoteKey, found: DestinationState | None, mark: CopyMark) -> Step:
@@ -328,10 +348,14 @@ def destination_state(
 ) -> DestinationState:
     """Compare a remote object with this node's index."""
     identity = head.mark.identity
+    is_intact = entry is None or _is_intact(remote, head, entry, rule)
+    if identity and entry and hlc.physical_ms(identity.hlc) < rule.past.kept_ms:
+        # The rule's editor has left the older copies in their form.
+        identity = replace(identity, shape=copy_identity(entry, rule).shape)
     return DestinationState(
         identity=identity,
         is_known=identity is None or _is_version_applied(bucket, key, identity),
-        is_intact=entry is None or _is_intact(remote, head, entry, rule),
+        is_intact=is_intact,
     )
 
 

@@ -16,6 +16,7 @@ from replication.core.rules import Rule
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused, EventRefused
 from replication.log.senders import Original
+from replication.log.status import owed_changes
 from replication.regions.core.copy_comparison import ATTRIBUTE, ComparisonResponse, KeyRange
 from replication.regions.s3_endpoints.copy_marks import CopyMark
 from replication.regions.s3_endpoints.core import (
@@ -34,6 +35,7 @@ from replication.regions.s3_endpoints.key_sync import (
     has_tags,
     head_or_none,
     keeps_newer_version,
+    rules_beside,
 )
 from replication.regions.s3_endpoints.outgoing import copy_identity, event_for_version
 from replication.regions.s3_endpoints.resumable_uploads import RemoteObject
@@ -238,11 +240,13 @@ def _may_be_plain(copy: Copy, one: _ExpectedKey) -> bool:
 
 
 def _expected_keys(source: Bucket, originals: Sequence[Original]) -> Iterator[_ExpectedKey]:
-    """Yield the keys whose current version is among the originals."""
+    """Yield the keys whose owed state is among the originals."""
     by_key = {key: list(group) for key, group in groupby(originals, lambda o: o.parcel.event.key)}
     newest = selectors.newest_entries(source, list(by_key))
     for key, group in by_key.items():
-        entry = newest.get(key)
+        entry, rule = newest.get(key), group[0].parcel.rule
+        if entry and rule and not any(_is_same_write(original, entry) for original in group):
+            entry = owed_changes.newest_state(source, key, rules_beside(rule))
         for original in group:
             if entry and original.item.kind != ATTRIBUTE and _is_same_write(original, entry):
                 yield _ExpectedKey(group, original, entry)
@@ -258,7 +262,7 @@ def _remote_object_differs(
             copy.at(one.key), source, one.entry.key, head, one.entry, one.rule
         )
     wanted = one.identity
-    if wanted is not None and source.versioning and keeps_newer_version(one.entry, found, one.rule):
+    if wanted is not None and keeps_newer_version(source, one.entry, found, one.rule):
         return False
     return is_out_of_date(wanted, found)
 

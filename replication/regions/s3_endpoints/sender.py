@@ -5,8 +5,10 @@ from collections.abc import Callable, Sequence
 from django.conf import settings
 
 from cluster.errors import PeerUnreachable
-from replication.core.events import EventKind, ReplicationEvent
-from replication.core.rules import Rule, predates_selection_change
+from replication.core.events import BEFORE_DELETE, EventKind, ReplicationEvent
+from replication.core.owed import DELETE_KINDS
+from replication.core.rules import Rule
+from replication.log import entry_conversion
 from replication.log.bucket_owners import owner_of_incarnation
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.circuit_breaker import Outcome
@@ -14,7 +16,6 @@ from replication.log.errors import DestinationRefused, EventRefused
 from replication.log.senders import Original, OutgoingEvent
 from replication.models import ReplicationRegion
 from replication.regions.core.copy_comparison import ComparisonResponse, KeyRange
-from replication.regions.delete_guard.delete_counts import DELETE_KINDS
 from replication.regions.s3_endpoints import endpoint_connection, listing_comparison, write_probes
 from replication.regions.s3_endpoints.endpoint_client import ping
 from replication.regions.s3_endpoints.errors import KeyResult, result_for_error, translate_errors
@@ -23,6 +24,7 @@ from replication.regions.s3_endpoints.key_sync import KeyUpdate, SyncCertainty, 
 from replication.regions.s3_endpoints.listing_comparison import Copy
 from rs3gw.common import clock, stopping
 from rs3gw.storage import selectors
+from rs3gw.storage.core.copy_wanted import is_removed
 from rs3gw.storage.models import Bucket
 
 # Less than a lane's lease of one minute; the next turn does the rest.
@@ -99,9 +101,6 @@ class S3Sender:
         assert last.rule is not None
         if source is None:
             return KeyResult("stale_bucket")
-        if last.is_leaving and predates_selection_change(last.event, last.rule):
-            # The operator decided about such copies when the rule was edited.
-            return KeyResult("superseded")
         try:
             with translate_errors(self._connection.address):
                 if not last.event.key:
@@ -156,6 +155,10 @@ def _source_bucket(event: ReplicationEvent) -> Bucket | None:
 def _key_update_for(group: Sequence[OutgoingEvent], source: Bucket, rule: Rule) -> KeyUpdate:
     events = [parcel.event for parcel in group]
     gone = [e.version_id for e in events if e.kind == EventKind.DELETE_OBJECT_VERSION]
+    kept = [
+        entry_conversion.entry_from_event(e, source) for e in events if BEFORE_DELETE in e.payload
+    ]
+    is_withdrawn = any(is_removed(entry_conversion.placement_decision(event)) for event in events)
     return KeyUpdate(
         bucket=source,
         key=events[0].key,
@@ -163,4 +166,6 @@ def _key_update_for(group: Sequence[OutgoingEvent], source: Bucket, rule: Rule) 
         gone_versions=tuple(gone),
         has_new_tags=any(event.kind == EventKind.PUT_OBJECT_TAGGING for event in events),
         was_deleted=any(event.kind in DELETE_KINDS for event in events),
+        is_leaving=is_withdrawn or any(parcel.is_leaving for parcel in group),
+        deleted_version=max(kept, key=lambda entry: entry.hlc, default=None),
     )

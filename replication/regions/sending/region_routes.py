@@ -6,8 +6,9 @@ from dataclasses import replace
 from django.conf import settings
 
 from replication.core.events import ReplicationEvent
+from replication.core.owed import Form
 from replication.core.region import rendezvous_order
-from replication.core.rules import Rule, choose_removal_rule, choose_rule
+from replication.core.rules import Rule
 from replication.log import bucket_owners
 from replication.log.core.batch_encoding import EVENTS_MAX
 from replication.log.entry_conversion import is_copy
@@ -15,11 +16,12 @@ from replication.log.event_log import LogEntry
 from replication.log.senders import OutgoingEvent, Route, Select, Sender
 from replication.log.sending import event_transport
 from replication.log.status import rule_index
+from replication.log.status.owed_changes import owed_for
 from replication.models import RegionKind, ReplicationRegion
 from replication.regions.agreed import known_instances, pairing_keys, tls_links
 from replication.regions.core.shares import Share
 from replication.regions.delete_guard.delete_counts import GuardedSender
-from replication.regions.kept_back.delete_notices import choose_notice
+from replication.regions.kept_back.delete_notices import notice_of
 from replication.regions.s3_endpoints.parallel_transfers import window_of
 from replication.regions.sending import address_file, working_addresses
 from replication.regions.sending.region_sender import RegionSender
@@ -154,18 +156,13 @@ def _region_selector(
             rules = [rule for rule in rules if not rule.is_mirror]
         if not entry.event.key:
             entry = replace(entry, event=outgoing_settings.marked(entry.event, rules))
-        rule = choose_rule(rules, entry.event, own_region=settings.RS3GW_REGION)
-        if rule is not None:
-            return None if rule.is_paused else OutgoingEvent(entry, rule)
+        owed = owed_for(rules, entry.event)
+        if owed is None or owed.rule.is_paused:
+            return None
+        if owed.form is not Form.NOTICE:
+            return OutgoingEvent(entry, owed.rule, is_leaving=owed.form is Form.REMOVAL)
         # S3 endpoints get no settings, so they need no notices.
-        if region and (
-            found := choose_notice(rules, entry.event, own_region=settings.RS3GW_REGION)
-        ):
-            notice, rule = found
-            return None if rule.is_paused else OutgoingEvent(replace(entry, event=notice), rule)
-        rule = choose_removal_rule(rules, entry.event, own_region=settings.RS3GW_REGION)
-        return (
-            None if rule is None or rule.is_paused else OutgoingEvent(entry, rule, is_leaving=True)
-        )
+        notice = replace(entry, event=notice_of(entry.event))
+        return OutgoingEvent(notice, owed.rule) if region else None
 
     return select

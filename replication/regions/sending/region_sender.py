@@ -14,13 +14,14 @@ from functools import cache
 from django.conf import settings
 
 from cluster import transport as cluster_transport
-from replication.core.events import EventKind, ReplicationEvent
+from replication.core.events import BEFORE_DELETE, EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause, reason_text
 from replication.core.rules import Rule
 from replication.log import bucket_state, entry_conversion
 from replication.log.bucket_state import SHARD_MASK
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.batch_results import DELIVERED_CODES
+from replication.log.event_log import LogEntry
 from replication.log.senders import OutgoingEvent
 from replication.log.sending import event_transport
 from replication.log.sending.event_transport import PeerSender, send_bodies_and_batch
@@ -35,7 +36,6 @@ from rs3gw.bodies.transfers.stream_encoding import StreamEncoding
 from rs3gw.common import database
 from rs3gw.common.errors import SealError
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage.core.siblings import NULL_VERSION
 from rs3gw.storage.errors import BodyMissing
 
 _VERSION = "SELECT 1 FROM storage_objectversion WHERE actor = %s AND seq = %s"
@@ -138,7 +138,7 @@ class RegionSender(PeerSender):
         )
         if event is not None and rule:
             event = copy_policies.rewrite_for_copy(event, rule)
-        if event is None or (rule and _is_replaced_write_before_rule(original, rule)):
+        if event is None or (rule and _is_removed_write_before_rule(parcel.entry, rule)):
             return "superseded", ""
         is_large = event.body_size_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES
         if is_large and rule and refused_buckets.refusal_for_rule(rule):
@@ -164,18 +164,16 @@ class RegionSender(PeerSender):
             return "parked", reason_text(Cause.CANNOT_SEND, f"{type(error).__name__}: {error}")
 
 
-def _is_replaced_write_before_rule(event: ReplicationEvent, rule: Rule) -> bool:
-    """Return whether an event is a write from before its rule that has since been replaced here.
+def _is_removed_write_before_rule(logged: LogEntry, rule: Rule) -> bool:
+    """Return whether the log repeats a write from before a rule's terms that is gone here.
 
-    This applies to buckets without versioning. Such a write is not sent, because a destination with
-    history would accept it, and would then refuse the change that removed it.
+    The destination would keep it, because it does not get the earlier delete.
     """
+    event = logged.event
     return (
         event.kind == EventKind.PUT_OBJECT
-        and event.version_id == NULL_VERSION
+        and bool(logged.row_id)
         and event.created_at_ms < rule.places_since_ms
-        and rule.delete_markers
-        and not entry_conversion.is_copy(event)
         and not _is_stored(event)
     )
 
@@ -199,7 +197,7 @@ def _results_per_source_event(
         for event in sent if isinstance(sent, list) else ():
             answer = by_dot.get((event.actor, event.seq))
             code, reason = (answer.code, answer.reason) if answer else _UNANSWERED
-            if code == "need_body" and not _is_stored(event):
+            if code == "need_body" and not (_is_stored(event) or BEFORE_DELETE in event.payload):
                 # The version was deleted or replaced here before its bytes were sent.
                 code, reason = "superseded", ""
             if code not in DELIVERED_CODES:

@@ -31,7 +31,6 @@ from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.core.receipt_values import (
     EVERY,
     NAMES_MAX,
-    Receipt,
     Statement,
     bounded,
     is_listed,
@@ -49,7 +48,7 @@ from replication.regions.sync_status.statement_answers import (
 )
 from replication.regions.transforms.core.event_rewriting import bucket_mapping
 from replication.repair.healing.unreadable_bodies import KNOWN_MAX
-from rs3gw.common import clock, process_state
+from rs3gw.common import process_state
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.prepared_query import prepared_for_arguments
@@ -143,7 +142,7 @@ def received_buckets(region: str) -> QuerySet[Bucket, tuple[str, object, str, in
 
 def incomplete_copies(region: str) -> set[str]:
     """Return the buckets from a region that it has not reported as completely sent."""
-    if region not in receipts.counting_regions():
+    if region not in receipts.stating_regions():
         return set()
     last = receipts.last_statement(region)
     return {
@@ -157,7 +156,7 @@ def incomplete_copies(region: str) -> set[str]:
 def _read_question(region: str) -> _Question | None:
     """Return the question for a region, or None if no receipts are kept for that region."""
     row = find_region(region)
-    if row is None or region not in receipts.counting_regions():
+    if row is None or region not in receipts.stating_regions():
         return None
     buckets, received_count = _common_buckets(region)
     blank = Statement(receiver=receipts.receiver_id(region), received_count=received_count)
@@ -238,7 +237,7 @@ def _void_receipts(question: _Question, forgotten: list[str]) -> None:
     by_bucket = rule_index.rules_to_region(question.region.name).by_bucket
     counted = {name for name, one in coverage.stored_receipts().by_rule.items() if one.is_valid}
     rules = {rule.name for name in forgotten for rule in by_bucket.get(name, ())}
-    receipts.save(dict.fromkeys(sorted(rules & counted), Receipt(at_ms=clock.now_ms())))
+    receipts.void(sorted(rules & counted))
 
 
 def _store(question: _Question, statement: Statement) -> None:

@@ -16,11 +16,13 @@ from cluster.errors import BrokenAnswer, PeerError
 from cluster.rpc import call_many, start_calls
 from replication.core.events import ReplicationEvent
 from replication.core.failure_causes import Cause
-from replication.core.rules import Rule, choose_removal_rule, choose_rule, sort_by_priority
+from replication.core.owed import Form
+from replication.core.rules import Rule, sort_by_priority
 from replication.log import entry_conversion, event_log
 from replication.log.bucket_owners import rules_for_event
 from replication.log.core.circuit_breaker import BreakerState, Outcome
 from replication.log.sending import event_transport, link_breakers
+from replication.log.status.owed_changes import first_write, owed_for
 from replication.log.status.selectors import bucket_rules
 from replication.log.writes import quorum_reads
 from replication.models import (
@@ -190,13 +192,11 @@ def _delivery_status(
             delivery=row.pk,
         )
     if lane.destination_kind == DestinationKind.REGION:
-        own = settings.RS3GW_REGION
         there = [rule for rule in rules_for_event(event, rules) if rule.region == lane.destination]
-        rule = choose_rule(there, event, own_region=own) or choose_removal_rule(
-            there, event, own_region=own
-        )
-        if rule is None:
+        owed = owed_for(there, event)
+        if owed is None or owed.form is Form.NOTICE:
             return DeliveryStatus(state=DeliveryPhase.NOT_MEANT)
+        rule = owed.rule
         if lane.pauses.filter(rule__name=rule.name, position__lt=position).exists():
             return DeliveryStatus(
                 state=DeliveryPhase.WAITING, reason=f"the rule {rule.name} is paused"
@@ -358,7 +358,7 @@ def trace(question: TraceQuery) -> dict[str, Any]:
     events = [event for report in reports.values() for event in _readable_events(report)]
     wanted = {rule.region for rule in explained if rule.is_chosen}
     versions = quorum_reads.local_versions(bucket, question.key)
-    arrived = None if entry is None else version_status.replication_status(bucket.name, entry)
+    arrived = None if entry is None else version_status.replication_status(bucket, entry)
     report = {
         **asdict(question),
         "verdict": describe_locations(
@@ -386,8 +386,7 @@ def _explain_rule_matches(rules: Sequence[Rule], entry: Entry, bucket: Bucket) -
     own = settings.RS3GW_REGION
     region = "another region" if version_status.is_replica(entry) else own
     event = entry_conversion.event_from_entry(entry, bucket, origin_region=region)
-    retention_seconds = settings.RS3GW_EVENT_RETENTION_SECONDS
-    return explain_rules(rules, event, own_region=own, retention_seconds=retention_seconds)
+    return explain_rules(rules, event, own_region=own, first_write=first_write)
 
 
 def _region_queries(

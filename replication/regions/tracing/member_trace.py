@@ -2,10 +2,11 @@
 
 from typing import Any
 
+from replication.regions.core.arrival import ArrivalStatus
 from replication.regions.sync_status import version_status
-from replication.regions.sync_status.core.status_from_lanes import ArrivalStatus
 from rs3gw.common.slots import Slot
 from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.selectors import get_bucket
 
 # Takes a member, a bucket's name, a key and a version ID. Raises unless they may read that version.
 readable_version: Slot[[Any, str, str, str | None], Entry] = Slot()
@@ -18,7 +19,7 @@ _SENTENCES = {
 
 def trace(user: Any, *, bucket: str, key: str, version_id: str | None) -> dict[str, Any]:
     entry = readable_version(user, bucket, key, version_id)
-    arrival = version_status.replication_status(bucket, entry)
+    arrival = version_status.replication_status(get_bucket(bucket), entry)
     if arrival is None:
         text = "No rule copies it to another region."
     elif arrival.status is ArrivalStatus.REPLICA:

@@ -20,7 +20,8 @@ from django.conf import settings
 
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ObjectProperties
-from replication.core.rules import Rule, object_properties
+from replication.core.owed import object_properties
+from replication.core.rules import Rule
 from replication.log import entry_conversion
 from replication.log.writes import new_bodies
 from replication.regions.transforms.core import event_rewriting

@@ -16,7 +16,7 @@ unfinished_passes: Slot[[], Mapping[str, int]] = Slot()
 
 
 def lifecycle_findings() -> Iterator[Finding]:
-    if waits := expiry_waits.read_waits():
+    if waits := {name: one for name, one in expiry_waits.read_waits().items() if one.peers}:
         peers = abbreviated_list(sorted({peer for one in waits.values() for peer in one.peers}))
         limit = format_exact_duration(settings.RS3GW_LIFECYCLE_WAIT_MAX_SECONDS)
         detail = (

@@ -18,7 +18,7 @@ SHOW_UNDELIVERED = Button("Show what is not delivered", "admin:events")
 
 def held_delete_findings() -> Iterator[Finding]:
     """Yield a finding for each region that holds deletes of this one."""
-    for region in receipts.counting_regions():
+    for region in receipts.stating_regions():
         if held := receipts.last_statement(region).held_deletes:
             total = sum(held.values())
             yield declared.DELETES_HELD_THERE.finding(

@@ -5,8 +5,8 @@ from urllib.parse import quote
 
 from django.utils.http import urlencode
 
+from replication.regions.core.arrival import ArrivalStatus
 from replication.regions.sync_status import version_status
-from replication.regions.sync_status.core.status_from_lanes import ArrivalStatus
 from rs3gw.s3.admin.addresses import admin_url
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
@@ -58,7 +58,7 @@ class ObjectRow:
 
 def replication_badges(bucket: Bucket, entry: Entry) -> tuple[ReplicationBadge, ...]:
     """Return the replication state of a version for each region."""
-    arrival = version_status.replication_status(bucket.name, entry)
+    arrival = version_status.replication_status(bucket, entry)
     if arrival is None or entry.is_delete_marker:
         return ()
     if arrival.status == ArrivalStatus.REPLICA:

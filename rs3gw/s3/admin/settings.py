@@ -201,10 +201,12 @@ def run_lifecycle(request: HttpRequest) -> HttpResponse:
             f"Objects deleted: {done.objects:,}. Older versions deleted: {done.older_versions:,}. "
             f"Uploads aborted: {done.aborted_uploads:,}."
         )
-        if done.is_complete:
-            messages.success(request, text)
-        else:
-            messages.warning(request, f"{text} More is left: run the rules again to continue.")
+        if done.waiting_for_copy:
+            text += f" Kept until a replication rule has delivered them: {done.waiting_for_copy:,}."
+        if not done.is_complete:
+            text += " More is left: run the rules again to continue."
+        is_done = done.is_complete and not done.waiting_for_copy
+        messages.add_message(request, messages.SUCCESS if is_done else messages.WARNING, text)
     back_url = admin_url("bucket-settings", bucket=bucket.name, due="1", after=after)
     return HttpResponseRedirect(back_url)
 

@@ -70,6 +70,7 @@ LifecycleRunResultSerializer = serializer_of(
     RunResult,
     "LifecycleRunResult",
     older_versions="Includes delete markers.",
+    waiting_for_copy="Due versions that stay until a replication rule has delivered them.",
     is_complete="False if the time of one request was not enough.",
     last_key="Where a run that is not complete has stopped.",
 )

@@ -4,7 +4,8 @@ A run reads the keys that are due, for a limited time; the next run continues at
 Deletes are replicated like those of clients, so one node of a region does them: the first by name
 of those that are reachable. Each node aborts its own uploads, which the others do not know.
 Of a mirror's regions, only the main region deletes; the other one gets its deletes.
-Nothing is deleted while others may have changes that are not here; see `expiry_waits`.
+Nothing is deleted while others may have changes that are not here, or while a destination is still
+owed it; see `expiry_waits`.
 An operator can also run the rules of one bucket at once, on any node; that reads all their keys.
 """
 
@@ -12,7 +13,7 @@ import contextlib
 import json
 import logging
 import threading
-from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from datetime import datetime, timedelta
 from functools import partial
@@ -29,7 +30,7 @@ from replication.log.writes import bucket_consistency, multipart_uploads, object
 from replication.log.writes.object_writes import DeleteRequest
 from replication.regions.agreed import mirror_terms
 from replication.regions.agreed.held_change_values import DELETION
-from replication.regions.expiry.expiry_waits import ChangesUnseen, ExpiryWaits
+from replication.regions.expiry.expiry_waits import ChangesUnseen, ExpiryWaits, read_waits
 from replication.regions.standby import held_changes
 from replication.regions.standby.lifecycle_limits import ExpiryLimit
 from rs3gw.common import clock, node_confirmation, stopping
@@ -89,6 +90,7 @@ class RunResult:
     objects: int = 0
     older_versions: int = 0
     aborted_uploads: int = 0
+    waiting_for_copy: int = 0
     is_complete: bool = True
     last_key: str = ""
 
@@ -267,6 +269,7 @@ class LifecycleScan:
         result.is_complete = self._expire(bucket, deleting, pages) and self._abort_uploads(
             bucket, rules, multipart_uploads.gather_uploads
         )
+        self._waits.save(read_waits().keys() - {bucket.name})
         result.last_key = "" if result.is_complete else self.position.key
         return result
 
@@ -309,7 +312,7 @@ class LifecycleScan:
             yield batch
 
     def _decide(
-        self, bucket: Bucket, rules: RuleSet, keys: Sequence[str], tried: Container[Dot]
+        self, bucket: Bucket, rules: RuleSet, keys: Sequence[str], tried: set[Dot]
     ) -> Iterator[tuple[Entry, Deletion]]:
         history = timedelta(seconds=History.from_text(bucket.history).days * self._day_seconds)
         history_hlc = past_versions.max_hlc_at(self._now - history)
@@ -318,7 +321,14 @@ class LifecycleScan:
             for deletion in group.deletions(rules, self._now, self._day_seconds):
                 entry = by_id[deletion.version_id]
                 is_in_history = history and not entry.is_latest and entry.hlc > history_hlc
-                if not is_in_history and (entry.actor, entry.seq) not in tried:
+                if is_in_history or (entry.actor, entry.seq) in tried:
+                    continue
+                by_marker = deletion.kind == DeletionKind.EXPIRE_CURRENT and bool(bucket.versioning)
+                if self._waits.waits_for_copy(bucket, entry, by_marker=by_marker):
+                    tried.add((entry.actor, entry.seq))
+                    self._result.waiting_for_copy += 1
+                    self.should_retry = True
+                else:
                     yield entry, deletion
 
     def _catch_up(self, bucket: Bucket) -> bool:

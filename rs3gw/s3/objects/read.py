@@ -91,7 +91,7 @@ def _response_headers(request: S3Request, entry: Entry) -> dict[str, str]:
     else:
         add_object_headers(found, entry)
     add_version_header(found, bucket, entry.version_id)
-    if arrival := version_status.replication_status(bucket.name, entry):
+    if arrival := version_status.replication_status(bucket, entry):
         found["x-amz-replication-status"] = arrival.status.value
         for region, status in arrival.regions.items():
             found[f"x-rs3gw-replication-{region}"] = status.value

@@ -160,10 +160,10 @@ class Change:
     after: Any
 
 
-def options_from_register(value: Mapping[str, Any]) -> dict[str, Any]:
+def options_from_register(rule_name: str, value: Mapping[str, Any]) -> dict[str, Any]:
     """Return a rule's options from its register, with defaults for missing ones."""
     place = {"bucket": value.get("bucket", ""), "region": value.get("region", "")}
-    return {**stored_options(value), **place, SINCE: value.get(SINCE, 0)}
+    return {**stored_options(rule_name, value), **place, SINCE: value.get(SINCE, 0)}
 
 
 def options_etag(content: Mapping[str, Any]) -> str:
@@ -173,7 +173,7 @@ def options_etag(content: Mapping[str, Any]) -> str:
     without it. So a rule keeps the ETag that programs have read before an upgrade.
     """
     older = {name: value for name, value in content.items() if name not in LATER_OPTIONS}
-    implied = stored_options(older)
+    implied = stored_options("", older)
     later = {name: content[name] for name in LATER_OPTIONS if content[name] != implied[name]}
     text = json.dumps(older | later, sort_keys=True, separators=(",", ":"))
     return hashlib.sha256(text.encode()).hexdigest()[:32]

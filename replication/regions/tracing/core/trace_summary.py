@@ -5,7 +5,8 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from replication.core.events import ReplicationEvent
-from replication.core.rules import Rule, mismatch_reason, sort_by_priority
+from replication.core.owed import FirstWrite, why_not_owed
+from replication.core.rules import Rule, sort_by_priority
 from replication.regions.tracing.core.key_locations import (
     DELETE_HELD,
     DeliveryPhase,
@@ -36,21 +37,13 @@ class Explained:
 
 
 def explain_rules(
-    rules: Iterable[Rule], event: ReplicationEvent, *, own_region: str, retention_seconds: float
+    rules: Iterable[Rule], event: ReplicationEvent, *, own_region: str, first_write: FirstWrite
 ) -> list[Explained]:
-    """Return what each rule, of any bucket, does with a change, in the order of `sort_by_priority`.
-
-    `retention_seconds` is how long the log keeps delivered changes.
-    """
+    """Return what each rule, of any bucket, does with a change, by priority."""
     chosen: dict[str, str] = {}
     explained = []
     for rule in sort_by_priority(rules):
-        reason = mismatch_reason(rule, event, own_region=own_region)
-        if not reason and not rule.log_covered(event.created_at_ms, retention_seconds):
-            reason = (
-                "it was written long before the rule, which only sends changes that are still in "
-                "the log"
-            )
+        reason = why_not_owed(rule, event, own_region=own_region, first_write=first_write)
         if not reason and rule.region in chosen:
             reason = f"the rule {chosen[rule.region]} takes precedence"
         is_chosen = not reason

@@ -23,8 +23,10 @@ from replication.core.events import (
     ReplicationEvent,
 )
 from replication.core.filters import ReplicationFilter
+from replication.core.owed import Form, owed
 from replication.core.rule_options import check_ranges
-from replication.core.rules import REPLICA_KEY, Rule, choose_rule
+from replication.core.rules import REPLICA_KEY, Rule
+from rs3gw.common import hlc
 from rs3gw.storage.core.bucket_name_rules import check_bucket_name
 from rs3gw.storage.core.copy_wanted import HERE, STAND_IN, encode_placing
 from rs3gw.storage.core.siblings import NULL_VERSION
@@ -252,12 +254,12 @@ def choose_former_rule(
     former: Iterable[Rule], ranked: Iterable[Rule], event: ReplicationEvent, *, own_region: str
 ) -> Rule | None:
     """Return the `former` rule that put an object where none of the `ranked` rules puts it now."""
-    sent_by = choose_rule(former, event, own_region=own_region)
+    sent_by = _selecting_rule(former, event, own_region)
     if sent_by is None:
         return None
     # A rule that is disabled or skips old objects still keeps the copies that it made.
     present = [replace(rule, is_enabled=True, since_hlc=0) for rule in ranked]
-    rule = choose_rule(present, event, own_region=own_region)
+    rule = _selecting_rule(present, event, own_region)
     if rule is not None and destination_location(rule, event.key) == destination_location(
         sent_by, event.key
     ):
@@ -265,9 +267,20 @@ def choose_former_rule(
     return sent_by
 
 
+def _selecting_rule(
+    ranked: Iterable[Rule], event: ReplicationEvent, own_region: str
+) -> Rule | None:
+    """Return the rule that selects a version or delete marker, whenever that was written."""
+    timeless = [replace(rule, places_since_ms=0) for rule in ranked]
+    found = owed(timeless, event, own_region=own_region)
+    return found.rule if found and found.form is Form.CHANGE else None
+
+
 def rewrite_event(event: ReplicationEvent, rule: Rule, *, own_region: str) -> ReplicationEvent:
     """Return an event with a rule's transforms applied, except those of its body."""
     event = with_original_dot(event)
+    if event.kind == EventKind.PUT_OBJECT_TAGGING and COPIED in event.payload:
+        event = _outranking_earlier_forms(event, rule)
     keeps_name = event.bucket == rule.bucket == rule.target_bucket
     if keeps_name and not rule.transforms and not rule.storage_class:
         return event
@@ -288,6 +301,14 @@ def rewrite_event(event: ReplicationEvent, rule: Rule, *, own_region: str) -> Re
         key=destination_key(event.key, rule),
         payload=payload,
     )
+
+
+def _outranking_earlier_forms(tagging: ReplicationEvent, rule: Rule) -> ReplicationEvent:
+    """Date a change of tags at the rule's last new transform, so that it replaces its own copy."""
+    terms = (rule, *(period.terms for period in rule.past.periods))
+    if not any(step["kind"] == "tags" for one in terms for step in one.transforms):
+        return tagging
+    return replace(tagging, hlc=max(tagging.hlc, hlc.pack(rule.past.reshaped_ms)))
 
 
 def destination_key(key: str, rule: Rule) -> str:

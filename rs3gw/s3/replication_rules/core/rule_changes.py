@@ -5,8 +5,8 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from replication.core.rule_options import is_made_through_s3
 from replication.core.rules import Rule
-from replication.regions.grants.core import is_made_through_s3
 from replication.regions.transforms.core.event_rewriting import check_rule
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.replication_rules.core.conversion import (

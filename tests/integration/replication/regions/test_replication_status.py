@@ -6,26 +6,26 @@ from django.conf import settings
 from replication.core.filters import ReplicationFilter
 from replication.log.core.circuit_breaker import Outcome, Permission
 from replication.log.sending import lanes, link_breakers
-from replication.log.writes import bucket_writes
+from replication.log.writes import bucket_writes, object_writes
 from replication.models import (
     AppliedActor,
-    BucketReplicationConfig,
     Delivery,
     Lane,
     ReplicationEventRecord,
     ReplicationRegion,
     ToldArrival,
 )
+from replication.regions.agreed import receipts
 from replication.regions.connections import region_writes
+from replication.regions.copying import receipt_tally
+from replication.regions.core.arrival import ArrivalStatus
+from replication.regions.core.lane_reports import Progress, report_to_json
 from replication.regions.rules import rule_writes
+from replication.regions.sending import lane_progress
 from replication.regions.sync_status import version_status
-from replication.regions.sync_status.core.status_from_lanes import (
-    ArrivalStatus,
-    Progress,
-    report_to_json,
-)
 from rs3gw.common import clock, process_state
 from rs3gw.storage import selectors
+from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.models import ClockShard
 
 MEMBER = 7 << 8
@@ -51,7 +51,7 @@ def add_rule(region_name, **options):
 
 def status(entry):
     process_state.reset()
-    found = version_status.replication_status("photos", entry)
+    found = version_status.replication_status(selectors.get_bucket("photos"), entry)
     return None if found is None else found.status
 
 
@@ -82,7 +82,7 @@ def test_status_is_pending_until_all_regions_have_object(region, photos):
     assert status(entry) is PENDING
     pass_all("eu-west-1")
     assert status(entry) is PENDING
-    found = version_status.replication_status("photos", entry)
+    found = version_status.replication_status(selectors.get_bucket("photos"), entry)
     assert found.regions == {"ap-south-1": PENDING, "eu-west-1": COMPLETED}
     pass_all("ap-south-1")
     assert status(entry) is COMPLETED
@@ -102,7 +102,7 @@ def test_retried_delivery_is_pending_and_parked_delivery_is_failed(region, photo
 
 
 def test_status_is_pending_beyond_limit_of_tracked_failures(region, photos, monkeypatch):
-    monkeypatch.setattr(version_status, "UNDELIVERED_MAX", 1)
+    monkeypatch.setattr(lane_progress, "UNDELIVERED_MAX", 1)
     add_rule("eu-west-1")
     entries = [region.put(photos, f"k{i}") for i in range(4)]
     pass_all("eu-west-1")
@@ -111,13 +111,64 @@ def test_status_is_pending_beyond_limit_of_tracked_failures(region, photos, monk
     assert [status(entry) for entry in entries] == [COMPLETED, PENDING, PENDING, PENDING]
 
 
-def test_object_written_long_before_rule_has_no_status(region, photos):
+def count_existing_objects(photos):
+    receipt_tally.record_equal("eu-west-1", receipts.receiver_id("eu-west-1"), [photos])
+
+
+def tag(photos, key, **tags):
+    return object_writes.set_attribute(
+        bucket=photos, key=key, version_id=None, name=TAGGING, value=lambda _: tags
+    )
+
+
+def test_object_from_before_its_rule_is_pending_until_a_job_has_counted_it(region, photos):
     entry = region.put(photos, "a")
+    ReplicationEventRecord.objects.all().delete()
     add_rule("eu-west-1")
     pass_all("eu-west-1")
+    assert status(entry) is PENDING
+    count_existing_objects(photos)
     assert status(entry) is COMPLETED
-    BucketReplicationConfig.objects.update(selects_since_ms=clock.now_ms() + 61_000)
+
+
+def test_object_that_its_rule_skips_as_existing_has_no_status(region, photos):
+    entry = region.put(photos, "a")
+    clock.sleep(0.002)
+    add_rule("eu-west-1", copies_existing=False)
+    pass_all("eu-west-1")
+    count_existing_objects(photos)
     assert status(entry) is None
+
+
+@pytest.mark.parametrize("objects", [{}, {"tags": {"copy": "yes"}}])
+def test_object_is_pending_until_its_new_tags_have_arrived(region, photos, objects):
+    add_rule("eu-west-1", filter=ReplicationFilter.from_json(objects))
+    region.put(photos, "a")
+    pass_all("eu-west-1")
+    entry = tag(photos, "a", copy="yes")
+    assert status(entry) is PENDING
+    pass_all("eu-west-1")
+    assert status(entry) is COMPLETED
+
+
+def test_object_is_pending_until_it_has_the_form_of_a_new_transform(region, photos):
+    add_rule("eu-west-1")
+    entry = region.put(photos, "a")
+    pass_all("eu-west-1")
+    count_existing_objects(photos)
+    add_rule("eu-west-1", transforms=({"kind": "metadata", "remove": ["author"]},))
+    pass_all("eu-west-1")
+    assert status(entry) is PENDING
+
+
+def test_arrived_object_stays_completed_while_its_rule_is_paused(region, photos):
+    add_rule("eu-west-1")
+    entry = region.put(photos, "a")
+    pass_all("eu-west-1")
+    add_rule("eu-west-1", is_paused=True)
+    later = region.put(photos, "b")
+    pass_all("eu-west-1")
+    assert (status(entry), status(later)) == (COMPLETED, PENDING)
 
 
 def test_status_is_reset_by_filter_change_but_not_by_compression_change(region, photos):
@@ -136,9 +187,9 @@ def test_status_of_another_members_write_comes_from_gossip(region, photos):
     region.arrive(photos, "a", MEMBER, 5)
     entry = selectors.find_entry(photos, "a")
     assert status(entry) is PENDING
-    rule_since_ms = version_status.read_local_progress()["eu-west-1"].popitem()[1].rules_at_ms
+    rule_since_ms = lane_progress.read_local_progress()["eu-west-1"].popitem()[1].rules_at_ms
     word = {"eu-west-1": {MEMBER: Progress(5, rules_at_ms=rule_since_ms)}}
-    version_status.SECTION.receive("node-2", report_to_json(word))
+    lane_progress.SECTION.receive("node-2", report_to_json(word))
     assert ToldArrival.objects.get().disk == MEMBER
     assert status(entry) is COMPLETED, "also after a restart"
     older = {"eu-west-1": {MEMBER: Progress(5, rules_at_ms=rule_since_ms - 1)}}
@@ -150,9 +201,9 @@ def test_delivery_progress_gossip_about_other_nodes_writes_is_ignored(region, ph
     region.add("node-2", MEMBER)
     add_rule("eu-west-1")
     other = 9 << 8
-    version_status.SECTION.receive("node-2", report_to_json({"eu-west-1": {other: Progress(99)}}))
-    version_status.SECTION.receive("node-2", {"eu-west-1": "all of it"})
-    version_status.SECTION.receive("a-stranger", {})
+    lane_progress.SECTION.receive("node-2", report_to_json({"eu-west-1": {other: Progress(99)}}))
+    lane_progress.SECTION.receive("node-2", {"eu-west-1": "all of it"})
+    lane_progress.SECTION.receive("a-stranger", {})
     assert all(not row.regions["eu-west-1"] for row in ToldArrival.objects.all())
 
 
@@ -163,7 +214,7 @@ def test_another_members_delivery_to_region_triggers_breaker_probe(region, photo
         link_breakers.record_outcome(link, Outcome.UNREACHABLE, "the WAN is cut")
 
     def asked_after(through):
-        version_status.SECTION.receive(
+        lane_progress.SECTION.receive(
             "node-2", report_to_json({"eu-west-1": {MEMBER: Progress(through)}})
         )
         return link_breakers.get(link).permission(clock.now())

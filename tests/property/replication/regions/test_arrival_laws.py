@@ -4,13 +4,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from replication.log.core.applied_by_all import numbers_to_ranges
-from replication.regions.sync_status.core.status_from_lanes import (
-    ArrivalStatus,
-    Progress,
-    overall_status,
-    report_from_json,
-    report_to_json,
-)
+from replication.regions.core.arrival import ArrivalStatus, overall_status
+from replication.regions.core.lane_reports import Progress, report_from_json, report_to_json
 
 PENDING, COMPLETED, FAILED = ArrivalStatus.PENDING, ArrivalStatus.COMPLETED, ArrivalStatus.FAILED
 NUMBERS = st.sets(st.integers(1, 20))
@@ -32,9 +27,9 @@ def progresses(draw):
 def test_status_is_completed_only_if_delivered_under_current_rule(made, seq, since_ms):
     """Finds a range that is read as its ends, and a report that is older than the rule."""
     word, delivered, failed = made
-    found = word.status_of(seq, rule_since_ms=since_ms)
-    assert (found is COMPLETED) == (seq in delivered and since_ms <= 10)
-    assert (found is FAILED) == (seq in failed)
+    assert word.has_sent(seq, rule_since_ms=since_ms) == (seq in delivered and since_ms <= 10)
+    assert word.has_failed(seq) == (seq in failed)
+    assert delivered >= set(range(1, word.all_sent_through + 1))
 
 
 @given(progresses(), st.sampled_from(["eu-west-1", "ap-south-1"]))

@@ -6,7 +6,8 @@ from hypothesis import strategies as st
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ReplicationFilter
 from replication.core.index_digest import Cause, Item
-from replication.core.rules import Rule, choose_rule, may_widen_selection, sort_by_priority
+from replication.core.owed import Owed, owed
+from replication.core.rules import Rule, may_widen_selection, sort_by_priority
 from replication.regions.core.copy_comparison import (
     ComparisonResponse,
     checksum_of,
@@ -85,12 +86,12 @@ def test_highest_ranked_matching_rule_is_chosen(rules, event):
         return in_reach and rule.filter.matches(event.key, {})
 
     wanted = [rule for rule in sort_by_priority(rules) if matches(rule)]
-    chosen = choose_rule(sort_by_priority(rules), event, own_region="east")
-    assert chosen == (wanted[0] if wanted and event.origin_region == "east" else None)
+    chosen = owed(sort_by_priority(rules), event, own_region="east")
+    assert chosen == (Owed(wanted[0]) if wanted and event.origin_region == "east" else None)
 
 
 @given(RULES, RULES, EVENTS)
 def test_rule_that_is_not_widened_selects_no_new_events(former, later, event):
     for old, new in zip(former, later, strict=False):
-        if not may_widen_selection(old, new) and choose_rule([new], event, own_region="east"):
-            assert choose_rule([old], event, own_region="east")
+        if not may_widen_selection(old, new) and owed([new], event, own_region="east"):
+            assert owed([old], event, own_region="east")

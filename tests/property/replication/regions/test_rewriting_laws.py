@@ -6,12 +6,10 @@ from hypothesis import strategies as st
 
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ReplicationFilter
+from replication.core.owed import Form, Owed, object_properties, owed
 from replication.core.rule_options import OnExit
 from replication.core.rules import (
     Rule,
-    choose_removal_rule,
-    choose_rule,
-    object_properties,
     sort_by_priority,
 )
 from replication.regions.transforms.core.event_rewriting import (
@@ -72,16 +70,17 @@ def test_bucket_incarnation_id_mapping_between_regions_is_reversible(life, here,
 def test_highest_priority_matching_rule_is_chosen(found, key, rng):
     shuffled = list(found)
     rng.shuffle(shuffled)
-    chosen = choose_rule(sort_by_priority(shuffled), event(key=key), own_region=HERE)
+    chosen = owed(sort_by_priority(shuffled), event(key=key), own_region=HERE)
     matching = [r for r in found if r.is_enabled and key.startswith(r.filter.key_prefix)]
-    assert chosen == max(matching, key=lambda r: (r.priority, -ord(r.name)), default=None)
+    assert (chosen and chosen.rule) == max(
+        matching, key=lambda r: (r.priority, -ord(r.name)), default=None
+    )
 
 
 @given(st.lists(rules, max_size=4, unique_by=lambda rule: rule.name), keys)
 def test_change_is_never_sent_back_to_its_origin_region(found, key):
     written_there = event(key=key, origin_region=THERE)
-    assert choose_rule(found, written_there, own_region=HERE) is None
-    assert choose_removal_rule(found, written_there, own_region=HERE) is None
+    assert owed(found, written_there, own_region=HERE) is None
 
 
 @given(st.lists(keys, unique=True), st.text("ab/", max_size=3), st.text("ab/", max_size=3))
@@ -149,8 +148,10 @@ def test_tag_change_before_rule_edit_removes_no_copy():
         places_since_ms=100,
     )
     tagging = {"kind": EventKind.PUT_OBJECT_TAGGING, "payload": {"value": {}}}
-    assert choose_removal_rule([rule], event(**tagging, hlc=100 << 16), own_region=HERE) == rule
-    assert choose_removal_rule([rule], event(**tagging, hlc=99 << 16), own_region=HERE) is None
+    assert owed([rule], event(**tagging, hlc=100 << 16), own_region=HERE) == Owed(
+        rule, Form.REMOVAL
+    )
+    assert owed([rule], event(**tagging, hlc=99 << 16), own_region=HERE) is None
 
 
 @given(st.lists(rules, max_size=3, unique_by=lambda rule: rule.name), rules, keys)

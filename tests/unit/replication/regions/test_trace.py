@@ -137,8 +137,8 @@ def test_trace_explains_why_each_rule_does_not_send_key():
         origin_region="us-east-1",
         created_at_ms=NOW_MS,
     )
-    found = explain_rules(rules, event, own_region="us-east-1", retention_seconds=60)
-    assert {one.rule for one in found if one.is_chosen} == {"first", "elsewhere"}
+    found = explain_rules(rules, event, own_region="us-east-1", first_write=lambda *_: 0)
+    assert {one.rule for one in found if one.is_chosen} == {"first", "elsewhere", "late"}
     reasons = {one.rule: one.reason for one in found}
     assert reasons == {
         "first": "it is paused, so its changes wait",
@@ -147,6 +147,5 @@ def test_trace_explains_why_each_rule_does_not_send_key():
         "tagged": "the tag k is not 'v'",
         "off": "the rule is off",
         "other": "it applies to the bucket docs",
-        "late": "it was written long before the rule, which only sends changes "
-        "that are still in the log",
+        "late": "",
     }

@@ -36,7 +36,7 @@ def test_backfill_skips_objects_already_at_destination(regions, west, old, finis
     finish("backfill:out")
     regions.requests.clear()
     rule_writes.save_rule(**rule, destination_bucket="photos", is_enabled=False)
-    rule_writes.save_rule(**rule)
+    rule_writes.save_rule(**rule, is_enabled=True)
     job = finish("backfill:out")
     assert (job.run, job.state, job.sent_objects, job.done_objects) == (2, "done", 0, 5)
     # The bucket itself, and one sum that says that the rest is there.

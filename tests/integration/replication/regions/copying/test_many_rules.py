@@ -15,8 +15,8 @@ from replication.log.writes import bucket_writes
 from replication.models import BucketReplicationConfig, CopyJob, Lane, ReplicationEventRecord
 from replication.regions.copying import job_scheduler
 from replication.regions.rules import rule_writes
-from replication.regions.sending import region_routes
-from replication.regions.sync_status import topology, version_status
+from replication.regions.sending import lane_progress, region_routes
+from replication.regions.sync_status import topology
 from rs3gw.common import clock
 from rs3gw.monitoring import running_work
 from tests.integration.replication.regions.region_pair import WEST, put, texts
@@ -78,7 +78,7 @@ def test_saving_a_rule_takes_constant_queries_and_no_remote_requests(regions, we
         lanes.ensure_lanes,
         job_scheduler.start_due_comparisons,
         job_scheduler.start_shared_rule_backfills,
-        version_status.SECTION.produce,
+        lane_progress.SECTION.produce,
         rule_backlog.backlog_by_rule,
         topology.local_edges,
         lambda: topology.links_response(WEST),
@@ -174,7 +174,7 @@ def test_running_stream_keeps_what_an_edit_of_its_rule_queues(regions, west, mon
 
     def edit_and_connect(*arguments):
         monkeypatch.setattr(deliveries, "connect", connect)
-        rule_writes.save_rule(**rule)
+        rule_writes.save_rule(**rule, filter=ReplicationFilter())
         return connect(*arguments)
 
     monkeypatch.setattr(deliveries, "connect", edit_and_connect)

@@ -265,7 +265,7 @@ def test_event_with_local_only_placeholder_fields_from_region_is_parked(regions,
 
 def status():
     process_state.reset()
-    return version_status.replication_status("photos", selectors.find_entry(bucket(), "b")).status
+    return version_status.replication_status(bucket(), selectors.find_entry(bucket(), "b")).status
 
 
 def test_existing_objects_are_pending_until_their_job_is_done(photos, finish):
@@ -356,7 +356,7 @@ def test_policy_of_copy_is_rewritten_for_rules_destination(regions, photos, lead
         "Statement 1 of the policy stays here" in rule_preview.preview(saved.to_rule()).warnings[-1]
     )
     regions.is_down = False
-    lead_to("first")
+    lead_to("first", transforms=(), filter=ReplicationFilter())
     assert policy_there(regions) == [allow("first/${aws:username}/*")]
 
 

@@ -25,6 +25,7 @@ from replication.regions.openings import selectors as incoming
 from replication.regions.openings import services as openings
 from replication.regions.region_endpoints import PERMISSION
 from replication.regions.rules import destination_checks, rule_writes
+from replication.regions.sending import lane_progress
 from replication.regions.sync_status import canaries, rule_statuses, version_status
 from replication.repair import log_and_tombstone_cleanup
 from rs3gw.bodies.body_endpoints import WANTED_BODIES
@@ -86,7 +87,7 @@ def state_of(name):
 
 def status_of(bucket, key):
     process_state.reset()
-    return version_status.replication_status(bucket.name, find_entry(bucket, key)).status
+    return version_status.replication_status(bucket, find_entry(bucket, key)).status
 
 
 def test_refusal_is_shown_in_both_regions_until_bucket_is_opened(regions, archive):
@@ -163,7 +164,7 @@ def test_changes_still_denied_by_policy_are_not_resent_every_round(regions, arch
 def test_refused_bucket_does_not_block_other_buckets(
     regions, archive, photos, settings, monkeypatch
 ):
-    monkeypatch.setattr(version_status, "UNDELIVERED_MAX", 3)
+    monkeypatch.setattr(lane_progress, "UNDELIVERED_MAX", 3)
     settings.RS3GW_REGION_OUTBOX_MAX_EVENTS = 3
     for number in range(6):
         put(archive, f"k{number}")

@@ -80,7 +80,7 @@ def test_paused_rule_over_outbox_limit_is_backfilled_on_resume(
     assert there(regions) == {"cats/1", "cats/2"}
 
 
-def test_changes_made_while_rule_was_disabled_are_backfilled(regions, west, old, finish):
+def test_only_writes_made_while_rule_was_disabled_are_backfilled(regions, west, old, finish):
     rule_writes.save_rule(name="out", bucket="photos", region=west)
     finish("backfill:out")
     rule_writes.save_rule(name="out", bucket="photos", region=west, is_enabled=False)
@@ -89,10 +89,10 @@ def test_changes_made_while_rule_was_disabled_are_backfilled(regions, west, old,
     lanes.ensure_lanes()
     deliver(WEST)
     ReplicationEventRecord.objects.all().delete()
-    rule_writes.save_rule(name="out", bucket="photos", region=west)
+    rule_writes.save_rule(name="out", bucket="photos", region=west, is_enabled=True)
     assert finish("backfill:out").state == "done"
     with regions.at(WEST):
-        assert sorted(texts("photos")) == ["k0", "k2", "k3", "k4", "meanwhile"]
+        assert sorted(texts("photos")) == ["k0", "k1", "k2", "k3", "k4", "meanwhile"]
 
 
 def test_rule_edit_that_does_not_widen_filter_starts_no_backfill(regions, west, rules):

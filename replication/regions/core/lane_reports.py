@@ -1,27 +1,17 @@
-"""Derives the replication status of a version from the progress of its writer's lanes.
+"""What a node reports of its lanes to other regions.
 
-Lanes deliver in log order, so one number and a few ranges of exceptions cover all versions of a
-writer. A version counts as pending unless it has certainly arrived.
+Lanes deliver in log order, so one number and a few ranges of exceptions cover all changes of a
+writer.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from enum import StrEnum
 from typing import Any
 
 from rs3gw.common import json_codec
 
 Range = tuple[int, int]
 _SentReport = dict[str, dict[str, tuple[int, int, tuple[Range, ...], tuple[Range, ...]]]]
-
-
-class ArrivalStatus(StrEnum):
-    """The values of `x-amz-replication-status`."""
-
-    PENDING = "PENDING"
-    COMPLETED = "COMPLETED"
-    FAILED = "FAILED"
-    REPLICA = "REPLICA"
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,29 +30,22 @@ class Progress:
     failed: tuple[Range, ...] = ()
     rules_at_ms: int = 0
 
-    def status_of(self, seq: int, *, rule_since_ms: int) -> ArrivalStatus:
-        """Return the status of a change whose rule has selected it since `rule_since_ms`."""
-        if _contains(self.failed, seq):
-            return ArrivalStatus.FAILED
-        is_sent = seq <= self.through and rule_since_ms <= self.rules_at_ms
-        is_there = is_sent and not _contains(self.waiting, seq)
-        return ArrivalStatus.COMPLETED if is_there else ArrivalStatus.PENDING
+    def has_failed(self, seq: int) -> bool:
+        return _contains(self.failed, seq)
+
+    def has_sent(self, seq: int, *, rule_since_ms: int) -> bool:
+        """Return whether a change was sent, under a rule that selects it since `rule_since_ms`."""
+        is_passed = seq <= self.through and rule_since_ms <= self.rules_at_ms
+        return is_passed and not _contains(self.waiting, seq) and not self.has_failed(seq)
+
+    @property
+    def all_sent_through(self) -> int:
+        """The number up to which no change is left to send."""
+        return min([self.through, *(low - 1 for low, _ in (*self.waiting, *self.failed))])
 
 
-def _contains(ranges: Iterable[Range], seq: int) -> bool:
-    return any(low <= seq <= high for low, high in ranges)
-
-
-def overall_status(statuses: Iterable[ArrivalStatus]) -> ArrivalStatus | None:
-    """Return one status for all regions that a version goes to, None when it goes to none.
-
-    As with S3: failed as soon as one of them is, completed only when all of them are.
-    """
-    present = set(statuses)
-    for status in (ArrivalStatus.FAILED, ArrivalStatus.PENDING, ArrivalStatus.COMPLETED):
-        if status in present:
-            return status
-    return None
+def _contains(ranges: Sequence[Range], seq: int) -> bool:
+    return bool(ranges) and any(low <= seq <= high for low, high in ranges)
 
 
 def regions_with_progress(

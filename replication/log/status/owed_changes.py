@@ -1,0 +1,61 @@
+"""Applies `replication.core.owed` to changes of this region, with what the index knows of keys."""
+
+from collections.abc import Sequence
+
+from django.conf import settings
+
+from replication.core import owed
+from replication.core.events import ReplicationEvent
+from replication.core.owed import Form, Owed
+from replication.core.rules import Rule
+from replication.log import entry_conversion
+from rs3gw.common import database
+from rs3gw.storage import key_heads, selectors
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.models import Bucket
+
+# How many deletes of a key are searched for the object that they hide.
+DELETES_MAX = 100
+_OLDEST = (
+    "SELECT hlc, context FROM storage_objectversion "
+    "WHERE bucket_id = %s AND key = %s AND NOT (state = 'tombstone') ORDER BY hlc LIMIT 1"
+)
+_WRITERS_THERE = "SELECT actor FROM replication_appliedactor WHERE region = %s AND actor IN"
+
+
+def owed_for(ranked: Sequence[Rule], event: ReplicationEvent) -> Owed | None:
+    """Return what the rules of a bucket to one destination, by priority, owe it for a change."""
+    return owed.owed(ranked, event, own_region=settings.RS3GW_REGION, first_write=first_write)
+
+
+def copying_rule(ranked: Sequence[Rule], event: ReplicationEvent) -> Rule | None:
+    """Return the rule that sends a change itself; None if the destination is not owed that."""
+    found = owed_for(ranked, event)
+    return found.rule if found and found.form is Form.CHANGE else None
+
+
+def newest_state(bucket: Bucket, key: str, ranked: Sequence[Rule]) -> Entry | None:
+    """Return the entry that decides what an S3 endpoint is to show under a key.
+
+    That is the newest object, or a later delete that the endpoint is owed; otherwise None.
+    """
+    if shown := selectors.find_entry(bucket, key):
+        return shown
+    for entry in key_heads.newest_entries_of_key(bucket.pk, key, DELETES_MAX):
+        if entry.is_delete_marker or (entry.is_tombstone and entry.is_latest):
+            if copying_rule(ranked, entry_conversion.stored_event(entry, bucket)):
+                return entry
+        elif not entry.is_tombstone and selectors.find_entry(bucket, key, entry.version_id):
+            return entry
+    return None
+
+
+def first_write(marker: ReplicationEvent, region: str) -> int | None:
+    """Look up an `owed.FirstWrite` in the index."""
+    writers = [actor for actor, _ in marker.context.items()]
+    if writers and database.fetch_where_in(_WRITERS_THERE, (region,), writers):
+        return None
+    bucket = selectors.find_incarnation(marker.bucket_incarnation)
+    oldest = bucket and database.fetch_one(_OLDEST, (bucket.pk, marker.key))
+    # Only the first write of a key has seen no other.
+    return int(oldest[0]) if oldest and oldest[1] == "{}" else 0

@@ -1,0 +1,1 @@
+"""Keeps the versions that were deleted here before a destination that would keep them had them."""

@@ -1,0 +1,299 @@
+"""What a rule owes is not removed, and no edit deletes a copy for an earlier delete."""
+
+import pytest
+
+from replication.core.filters import ReplicationFilter
+from replication.core.rule_options import OnExit
+from replication.core.rules import ExistingCopies, OnDeselect
+from replication.log.errors import ControlError
+from replication.log.writes import bucket_writes
+from replication.models import ReplicationEventRecord, ReplicationRegion
+from replication.regions.copying import compare_and_copy, deleted_delivery
+from replication.regions.expiry import expiry_waits
+from replication.regions.rules import rule_preview, rule_writes
+from replication.regions.unsent import deleted_versions
+from rs3gw.storage import listing, selectors
+from tests.helpers.fixtures.s3_endpoint import connect, node  # noqa: F401
+from tests.helpers.fixtures.two_regions import regions  # noqa: F401
+from tests.integration.replication.regions.kept_promises import Source
+from tests.integration.replication.regions.region_pair import WEST, deliver
+
+ARCHIVE = {"delete_markers": False, "version_deletes": False}
+NO_AUTHOR = ({"kind": "metadata", "remove": ["author"]},)
+
+
+class ToRegion(Source):
+    def __init__(self, pair):
+        bucket_writes.create_bucket(name="photos")
+        super().__init__("photos", ReplicationRegion.objects.get(name=WEST))
+        self.pair = pair
+        self.edit()
+
+    def send(self):
+        deliver(WEST)
+
+    def copies(self):
+        """Return the headers of each object that the copy shows."""
+        with self.pair.at(WEST):
+            bucket = selectors.find_bucket("photos")
+            names = [one.key for one in listing.list_keys(bucket=bucket).entries] if bucket else []
+            return {key: selectors.find_entry(bucket, key).headers for key in names}
+
+    def metadata(self, key):
+        return dict(self.copies()[key].metadata)
+
+    def tags(self, key):
+        return dict(self.copies()[key].tags)
+
+
+class ToEndpoint(Source):
+    def __init__(self, far):
+        super().__init__("photos", ReplicationRegion.objects.get(name="far"))
+        self.far, self.send = far, far.send
+
+    def copies(self):
+        listed = self.far.client.list_objects_v2(Bucket="photos").get("Contents", [])
+        return [one["Key"] for one in listed]
+
+    def metadata(self, key):
+        found = self.far.head(key)["Metadata"]
+        return {name: text for name, text in found.items() if not name.startswith("rs3gw")}
+
+    def tags(self, key):
+        found = self.far.client.get_object_tagging(Bucket="photos", Key=key)["TagSet"]
+        return {one["Key"]: one["Value"] for one in found}
+
+
+@pytest.fixture(params=["region", "endpoint"])
+def plain(request, db, settings, monkeypatch):
+    settings.RS3GW_COMPARE_MARGIN_SECONDS = -60
+    monkeypatch.setattr(compare_and_copy, "RECHECK_DELAY_SECONDS", 0)
+    if request.param == "region":
+        return ToRegion(request.getfixturevalue("regions"))
+    return ToEndpoint(request.getfixturevalue("connect")("amazon"))
+
+
+@pytest.fixture(params=["without versions", "with versions"])
+def source(request, plain):
+    """A bucket whose objects `a` and `b` have arrived."""
+    if request.param == "with versions":
+        plain.keep_versions()
+    for key in "ab":
+        plain.put(key, metadata={"author": "me"})
+    plain.settle()
+    assert shown(plain) == "ab"
+    return plain
+
+
+def shown(source):
+    return "".join(sorted(source.copies()))
+
+
+@pytest.mark.parametrize("options", [{}, ARCHIVE, {"is_paused": True}])
+def test_expiry_waits_for_the_copy_and_leaves_it_alone(source, options):
+    source.edit(**options)
+    source.settle()
+    source.put("c")
+    assert source.expire() == ["c"]
+    assert expiry_waits.read_waits()["photos"].owed == {"out": [1, 1]}
+    source.edit(is_paused=False)
+    source.settle()
+    assert source.expire() == []
+    source.expire()
+    source.settle()
+    assert (shown(source), expiry_waits.read_waits()) == ("abc", {})
+    source.forget_deletes()
+    assert source.repair().differing == 0
+    assert shown(source) == "abc"
+
+
+def test_expiry_that_is_copied_waits_for_nothing(source):
+    source.edit(expiries=True)
+    source.put("c")
+    assert source.expire() == []
+    source.settle()
+    assert shown(source) == ""
+
+
+@pytest.mark.parametrize(
+    "options", [{"is_enabled": False}, {"filter": ReplicationFilter.prefix("other/")}]
+)
+def test_expiry_does_not_wait_for_a_rule_that_owes_nothing(source, options):
+    source.edit(**options, left=OnDeselect.KEEP)
+    source.put("c")
+    assert source.expire() == []
+
+
+def test_object_that_is_deleted_before_it_was_sent_reaches_an_archive(source):
+    source.edit(**ARCHIVE)
+    source.settle()
+    written = source.put("c", b"text")
+    source.delete("c", written.version_id)
+    ReplicationEventRecord.objects.all().delete()
+    kept = deleted_versions.backlog(source.region.name, "photos")
+    assert (kept.changes, kept.size_bytes) == (1, 4)
+    source.settle()
+    assert (shown(source), list(deleted_versions.routes())) == ("abc", [])
+    assert selectors.find_entry(source.bucket, "c") is None
+
+
+def test_object_that_a_marker_hides_before_it_was_sent_reaches_an_archive(plain):
+    plain.keep_versions()
+    plain.edit(**ARCHIVE)
+    plain.put("by-job")
+    plain.delete("by-job")
+    ReplicationEventRecord.objects.all().delete()
+    plain.settle()
+    plain.put("by-lane")
+    plain.delete("by-lane")
+    plain.settle()
+    assert sorted(plain.copies()) == ["by-job", "by-lane"]
+
+
+def test_nothing_is_kept_of_an_object_that_has_arrived_or_whose_delete_is_copied(source):
+    source.delete("c", source.put("c").version_id)
+    source.edit(**ARCHIVE)
+    source.settle()
+    assert source.status("a") == "COMPLETED"
+    source.delete("a", selectors.find_entry(source.bucket, "a").version_id)
+    assert list(deleted_versions.routes()) == []
+
+
+def test_backlog_that_is_given_up_holds_nothing(source):
+    source.edit(**ARCHIVE, is_paused=True)
+    source.put("c")
+    source.delete("d", source.put("d").version_id)
+    rule_writes.give_up_backlog(source.rule, author="admin")
+    deleted_delivery.start_due()
+    assert (source.expire(), list(deleted_versions.routes())) == ([], [])
+    source.put("e")
+    source.edit(is_paused=False)
+    source.settle()
+    assert shown(source) == "abe"
+
+
+def test_deleted_object_stays_kept_while_its_rule_is_off(source):
+    source.edit(**ARCHIVE)
+    source.delete("c", source.put("c").version_id)
+    source.edit(is_enabled=False)
+    source.settle()
+    assert shown(source) == "ab"
+    source.edit(is_enabled=True)
+    source.settle()
+    assert shown(source) == "abc"
+
+
+SKIPPING = {
+    "off": ({"is_enabled": False}, {"is_enabled": True}),
+    "archive": (ARCHIVE, {"delete_markers": True, "version_deletes": True}),
+    "narrow": (
+        {"filter": ReplicationFilter.prefix("b"), "left": OnDeselect.KEEP},
+        {"filter": ReplicationFilter()},
+    ),
+}
+
+
+@pytest.mark.parametrize("way", [*SKIPPING, "deleted", "replaced"])
+def test_edit_does_not_copy_the_deletes_that_were_skipped(source, way):
+    if way in SKIPPING:
+        source.edit(**SKIPPING[way][0])
+    else:
+        rule_writes.delete_rule(rule=source.rule)
+    source.delete("a")
+    source.put("c")
+    source.edit("other" if way == "replaced" else "out", **SKIPPING.get(way, ({}, {}))[1])
+    source.settle()
+    source.repair()
+    assert shown(source) == "abc"
+    source.forget_deletes()
+    source.repair()
+    assert shown(source) == "abc"
+    source.delete("b")
+    source.settle()
+    assert shown(source) == "ac"
+
+
+def test_object_that_came_and_went_while_the_rule_was_off_does_not_show(source):
+    source.edit(is_enabled=False)
+    source.put("c")
+    source.delete("c")
+    source.edit(is_enabled=True)
+    source.settle()
+    assert shown(source) == "ab"
+
+
+@pytest.mark.parametrize("way", SKIPPING)
+def test_delete_that_waits_is_still_delivered_after_an_edit(source, way):
+    source.edit(is_paused=True)
+    source.delete("a")
+    for options in (*SKIPPING[way], {"is_paused": False}):
+        source.edit(**options)
+    source.settle()
+    assert shown(source) == "b"
+
+
+def test_editor_can_choose_the_earlier_deletes_by_their_number(source):
+    source.edit(is_enabled=False)
+    source.put("c")
+    for key in "ab":
+        source.delete(key)
+    source.edit(is_enabled=True)
+    assert rule_preview.preview(source.rule.to_rule()).earlier_deletes == 2
+    with pytest.raises(ControlError, match="would copy 2 earlier deletes"):
+        source.edit(earlier_deletes=1)
+    source.edit(earlier_deletes=2)
+    source.settle()
+    assert shown(source) == "c"
+
+
+def test_object_that_left_the_filter_while_the_rule_was_off_keeps_its_copy(source):
+    source.tag("a", copy="yes")
+    tagged = ReplicationFilter.tags([("copy", "yes")])
+    source.edit(filter=tagged, on_exit=OnExit.REMOVE, left=OnDeselect.KEEP)
+    source.settle()
+    source.edit(is_enabled=False)
+    source.tag("a")
+    source.put("b")
+    source.edit(is_enabled=True)
+    source.settle()
+    assert shown(source) == "ab"
+
+
+def test_new_transform_reaches_the_existing_copies(source):
+    source.tag("a", secret="1", public="1")
+    source.settle()
+    source.edit(transforms=(*NO_AUTHOR, {"kind": "tags", "remove": ["secret"]}))
+    source.send()
+    assert source.status("a") == "PENDING"
+    source.settle()
+    assert (source.metadata("a"), source.tags("a")) == ({}, {"public": "1"})
+    assert source.status("a") == "COMPLETED"
+    job = source.repair()
+    assert (job.differing, job.sent_objects) == (0, 0)
+    source.edit(transforms=())
+    source.settle()
+    assert (source.metadata("a"), source.tags("a")) == (
+        {"author": "me"},
+        {"secret": "1", "public": "1"},
+    )
+
+
+def test_editor_can_leave_the_existing_copies_and_update_them_later(source):
+    source.edit(transforms=NO_AUTHOR, existing_copies=ExistingCopies.KEEP)
+    source.put("c", metadata={"author": "me"})
+    source.settle()
+    source.repair()
+    assert (source.metadata("a"), source.metadata("c")) == ({"author": "me"}, {})
+    source.edit(existing_copies=ExistingCopies.UPDATE)
+    source.settle()
+    assert source.metadata("a") == {}
+
+
+def test_copies_take_the_form_of_the_rule_that_takes_them_over(source):
+    source.edit("first", priority=2, filter=ReplicationFilter.prefix("a"), transforms=NO_AUTHOR)
+    source.settle()
+    assert (source.metadata("a"), source.metadata("b")) == ({}, {"author": "me"})
+    source.edit("first", is_enabled=False)
+    source.settle()
+    source.repair()
+    assert source.metadata("a") == {"author": "me"}
