@@ -48,7 +48,7 @@ def retired_writers() -> set[int]:
 
 def absent_frontiers() -> dict[int, int]:
     """Return how far this node has the changes of each writer whose member is down."""
-    absent = {node.actor for node in cluster.registered_peers() if node.liveness != Liveness.ALIVE}
+    absent = {node.actor for node in cluster.registered_peers() if node.liveness == Liveness.FAILED}
     known = frontiers() if absent else {}
     return {actor: seq for actor, seq in known.items() if actor & ~SHARD_MASK in absent}
 

@@ -11,7 +11,7 @@ Otherwise neither region uses its disk.
 """
 
 import logging
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 
 from django.conf import settings
@@ -20,10 +20,12 @@ from django.db.models import QuerySet
 from cluster.reports import Section
 from cluster.rpc import call
 from cluster.rpc.calls import Peer
+from replication.core.job_state import JobSpec
+from replication.jobs import controls
 from replication.log.sending import event_transport
 from replication.log.status import rule_index
 from replication.log.status.selectors import find_region
-from replication.models import ReplicationRegion
+from replication.models import CopyKind, ReplicationRegion
 from replication.regions.agreed import mirror_terms, receipts
 from replication.regions.agreed.bucket_reads import bucket_marks
 from replication.regions.copying import coverage, job_scheduler
@@ -48,7 +50,7 @@ from replication.regions.sync_status.statement_answers import (
 )
 from replication.regions.transforms.core.event_rewriting import bucket_mapping
 from replication.repair.healing.unreadable_bodies import KNOWN_MAX
-from rs3gw.common import process_state
+from rs3gw.common import hlc, process_state
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.prepared_query import prepared_for_arguments
@@ -224,6 +226,7 @@ def _ask_about_buckets(peer: Peer, question: _Question) -> Statement:
             if index in page:
                 lost[page[index]] = tuple(one[:64] for one in hashes[:KNOWN_MAX])
     _void_receipts(question, [one for one in unknown if not is_listed(one, question.last.absent)])
+    _refill(question, {*question.last.absent} - {*unknown, *deleted})
     return replace(
         question.blank,
         held_deletes=dict(sorted(held.items())[:NAMES_MAX]),
@@ -238,6 +241,20 @@ def _void_receipts(question: _Question, forgotten: list[str]) -> None:
     counted = {name for name, one in coverage.stored_receipts().by_rule.items() if one.is_valid}
     rules = {rule.name for name in forgotten for rule in by_bucket.get(name, ())}
     receipts.void(sorted(rules & counted))
+
+
+def _refill(question: _Question, returned: Collection[str]) -> None:
+    """Copy buckets again whose copy was deleted, and has since been made anew by a later object."""
+    region = question.region.name
+    absent_ms = hlc.physical_ms(receipts.STATEMENTS.last_write_hlc(region)) if returned else 0
+    for one in coverage.stored_receipts().by_rule.values() if returned else ():
+        rule, is_outdated = one.rule, one.is_valid and one.receipt.at_ms < absent_ms
+        if is_outdated and rule.region == region and rule.bucket in returned and not rule.is_mirror:
+            receipts.void([rule.name])
+            order = JobSpec(
+                kind=CopyKind.BACKFILL, region=region, bucket=rule.bucket, rule=rule.name
+            )
+            controls.start(order, f"the copy in {region} was deleted", restart=True)
 
 
 def _store(question: _Question, statement: Statement) -> None:

@@ -4,14 +4,18 @@ import pytest
 
 from replication.core.filters import ReplicationFilter
 from replication.core.rule_options import OnExit
-from replication.core.rules import ExistingCopies, OnDeselect
+from replication.core.rules import ExistingCopies, OnDeselect, Rule
 from replication.log.errors import ControlError
 from replication.log.writes import bucket_writes
+from replication.log.writes.register_writes import write_register
 from replication.models import ReplicationEventRecord, ReplicationRegion
+from replication.models.register import RegisterRevision
+from replication.regions.agreed import definitions
 from replication.regions.copying import compare_and_copy, deleted_delivery
 from replication.regions.expiry import expiry_waits
 from replication.regions.rules import rule_preview, rule_writes
 from replication.regions.unsent import deleted_versions
+from rs3gw.common import clock
 from rs3gw.storage import listing, selectors
 from tests.helpers.fixtures.s3_endpoint import connect, node  # noqa: F401
 from tests.helpers.fixtures.two_regions import regions  # noqa: F401
@@ -297,3 +301,43 @@ def test_copies_take_the_form_of_the_rule_that_takes_them_over(source):
     source.settle()
     source.repair()
     assert source.metadata("a") == {"author": "me"}
+
+
+def store_as_before_0_7_0(source, **fields):
+    """Write the rule's register without the fields that 0.6.0 does not have."""
+    value = {**definitions.RULES.read("out"), **fields}
+    value["revision"] += 1
+    value = {name: item for name, item in value.items() if name not in ("past", "expiries")}
+    write_register(definitions.RULES, "out", value)
+    RegisterRevision.objects.filter(value__has_key="past").delete()
+
+
+@pytest.mark.parametrize(
+    ("skipping", "copying"),
+    [
+        ({"is_enabled": False}, {"is_enabled": True}),
+        ({"filter": {"prefix": "b"}}, {"filter": ReplicationFilter()}),
+    ],
+)
+def test_rule_that_was_stored_without_a_past_copies_no_skipped_delete(source, skipping, copying):
+    store_as_before_0_7_0(source)
+    store_as_before_0_7_0(source, **skipping, selects_since_ms=clock.now_ms())
+    source.delete("a")
+    source.edit(**copying)
+    source.settle()
+    assert shown(source) == "ab"
+
+
+@pytest.mark.parametrize(
+    ("name", "register", "copies_expiries"),
+    [
+        ("out", {}, True),
+        ("out", ARCHIVE, False),
+        ("photos:from-s3", {"version_deletes": False}, False),
+        ("photos:from-s3", {"is_mirror": True}, True),
+        ("out", {"expiries": False}, False),
+    ],
+)
+def test_stored_rule_keeps_its_meaning_for_expiries(name, register, copies_expiries):
+    rule = Rule.from_json(name, {"bucket": "photos", "region": WEST, **register})
+    assert rule.expiries is copies_expiries

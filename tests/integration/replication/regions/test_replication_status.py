@@ -3,12 +3,14 @@
 import pytest
 from django.conf import settings
 
+from cluster.models import Node
 from replication.core.filters import ReplicationFilter
 from replication.log.core.circuit_breaker import Outcome, Permission
 from replication.log.sending import lanes, link_breakers
 from replication.log.writes import bucket_writes, object_writes
 from replication.models import (
     AppliedActor,
+    CopyJob,
     Delivery,
     Lane,
     ReplicationEventRecord,
@@ -17,7 +19,7 @@ from replication.models import (
 )
 from replication.regions.agreed import receipts
 from replication.regions.connections import region_writes
-from replication.regions.copying import receipt_tally
+from replication.regions.copying import receipt_tally, recounts
 from replication.regions.core.arrival import ArrivalStatus
 from replication.regions.core.lane_reports import Progress, report_to_json
 from replication.regions.rules import rule_writes
@@ -195,6 +197,32 @@ def test_status_of_another_members_write_comes_from_gossip(region, photos):
     older = {"eu-west-1": {MEMBER: Progress(5, rules_at_ms=rule_since_ms - 1)}}
     ToldArrival.objects.update(regions=report_to_json(older))
     assert status(entry) is PENDING, "it has not heard of the rule yet"
+
+
+def test_job_stands_in_for_the_lanes_of_a_failed_member(region, photos):
+    member = region.add("node-2", MEMBER)
+    bucket_writes.create_bucket(name="idle")
+    add_rule("eu-west-1")
+    rule_writes.save_rule(name="idle", bucket="idle", region=ReplicationRegion.objects.first())
+    CopyJob.objects.all().delete()
+    for bucket in (photos, selectors.get_bucket("idle")):
+        for name in ("eu-west-1", "ap-south-1"):
+            receipt_tally.record_equal(name, receipts.receiver_id(name), [bucket])
+    for seq in (1, 2):
+        region.arrive(photos, f"k{seq}", MEMBER, seq, ms=clock.now_ms() + 100)
+    sent = {MEMBER: Progress(1, rules_at_ms=clock.now_ms() + 100)}
+    lane_progress.SECTION.receive("node-2", report_to_json({"eu-west-1": sent, "ap-south-1": sent}))
+    unsent = selectors.find_entry(photos, "k2")
+    assert (status(unsent), recounts.due_by_region()) == (PENDING, {})
+
+    Node.objects.filter(pk=member.pk).update(liveness="failed")
+    process_state.reset()
+    due = [one.rule.name for some in recounts.due_by_region().values() for one in some]
+    assert due == ["to-eu-west-1"]
+    count_existing_objects(photos)
+    assert (status(unsent), recounts.due_by_region()) == (COMPLETED, {})
+    region.arrive(photos, "k3", MEMBER, 3)
+    assert status(selectors.find_entry(photos, "k3")) is PENDING
 
 
 def test_delivery_progress_gossip_about_other_nodes_writes_is_ignored(region, photos):

@@ -209,3 +209,21 @@ def test_status_names_the_bandwidth_limit(copied):
     us.api("PATCH", "rules/out/", {"bandwidth_bytes_per_second": 100_000})
     us.put("app/late", "1")
     assert "A bandwidth limit of" in status(us)["reason"]
+
+
+def test_deleted_copy_is_filled_again_when_a_new_object_makes_it_anew(copied):
+    us, eu = copied
+
+    def ask_and_work():
+        with us.entered():
+            region_statements.refresh()
+        work(us, eu)
+
+    eu.delete("app/first")
+    eu.delete("app")
+    ask_and_work()
+    assert status(us)["state"] != "arrived"
+    us.put("app/second", "2")
+    work(us, eu)
+    ask_and_work()
+    assert (eu.get("app/first"), status(us)["state"]) == ("1", "arrived")
