@@ -1,7 +1,6 @@
 """The specification's manager: replication and bandwidth of buckets, for programs."""
 
 from collections.abc import Sequence
-from typing import Any
 
 from django.conf import settings
 
@@ -60,7 +59,7 @@ class AdvancedReplicationManager:
                 name=_rule_name(bucket, destination.id),
                 bucket=bucket,
                 region=region or ReplicationRegion(pk=0, name=destination.id),
-                **_options(bucket, config, destination),
+                **config.rule_options(destination),
             )
         _set_conflict_resolution(bucket, config, author)
         rules = []
@@ -81,7 +80,7 @@ class AdvancedReplicationManager:
                     region=region,
                     left=OnDeselect.KEEP,
                     author=author,
-                    **_options(bucket, config, destination),
+                    **config.rule_options(destination),
                 )
             )
         return rules
@@ -101,11 +100,6 @@ class AdvancedReplicationManager:
 
     def get_bandwidth_tracker(self) -> NodeBandwidth:
         return NodeBandwidth()
-
-
-def _options(bucket: str, config: BucketReplicationConfig, destination: Any) -> dict[str, Any]:
-    stored = Rule.objects.filter(name=_rule_name(bucket, destination.id)).first()
-    return (stored.to_rule().options() if stored else {}) | config.rule_options(destination)
 
 
 def _rule_name(bucket: str, region: str) -> str:

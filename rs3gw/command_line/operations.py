@@ -189,7 +189,7 @@ OPERATIONS: Sequence[Operation] = (
     Operation(
         "rules create", "POST", "/api/rules/", "Copy a bucket to another region.",
         needs="name bucket region",
-        takes=rule_flags.TAKES,
+        takes=f"{rule_flags.TAKES} existing_copies earlier_deletes",
         switches=f"{rule_flags.SWITCHES} leave_mirror",
     ),
     Operation(

@@ -44,6 +44,10 @@ _TEXTS = {
     "rpo_seconds": "A drill fails if it misses more writes than this, such as 5m.",
     "rto_seconds": "A drill fails if the switch takes longer than this, such as 5m.",
     "rule": "For a backfill: the name of the rule.",
+    "rules earlier_deletes": "Also copy the deletes that earlier rules have skipped, which deletes "
+    "their copies. Give their number, as `rules preview` shows it.",
+    "rules existing_copies": "update or keep: whether copies that earlier rules have made in "
+    "another form are sent again; default update.",
     "rules leave_mirror": "Take the bucket out of a mirror with that region, so that the rule "
     "applies. After a fail-over, the region lacks what the rules leave out.",
     "rules limit": "How fast the rule may send, such as 10MB/s. The nodes share a new limit, "

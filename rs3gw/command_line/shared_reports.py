@@ -218,6 +218,16 @@ def rule_preview(result: Report, *, is_for_people: bool = False) -> Iterator[str
     )
     if result["seconds_left"] is not None:
         yield f"That takes about {format_duration(result['seconds_left'])}."
+    if copies := result.get("outdated_copies"):
+        yield (
+            f"Copies in another form, which are sent again: {copies}. "
+            "To leave them, add --existing-copies keep."
+        )
+    if deletes := result.get("earlier_deletes"):
+        yield (
+            f"Earlier deletes, which are not copied: {deletes}. "
+            f"To delete their copies too, add --earlier-deletes {deletes}."
+        )
     for sample in [*result["matched"], *result["unmatched"]]:
         yield f"  {sample['key']}: {sample['reason']}"
     yield from result["warnings"]

@@ -177,8 +177,8 @@ def _rule(rule: Response) -> Iterator[str]:
     """Yield the fields, the progress and the warnings of one replication rule."""
     first = (
         "name bucket region destination_bucket is_enabled is_paused effect state cause waiting "
-        "refusal priority delete_markers version_deletes read_through storage_class limit progress "
-        "filter schedule transforms"
+        "refusal priority delete_markers version_deletes expiries read_through storage_class limit "
+        "progress filter schedule transforms"
     )
     fields = first.split()
     fields += [name for name in rule_flags.SHOWN if name not in fields]

@@ -152,6 +152,7 @@ class BucketReport:
     # The rule in the other direction gets these options.
     delete_markers: bool = True
     version_deletes: bool = True
+    expiries: bool = False
     encryption: bool = False
     read_through: bool = False
     rpo_seconds: Count = 0

@@ -47,6 +47,7 @@ from replication.regions.failover.core import (
     sum_reports,
 )
 from replication.regions.region_endpoints import NODE_REPORTS, BucketReports
+from replication.regions.rules.core.rule_wording import copies_expiries
 from replication.regions.sync_status.remote_copies import is_copied_in_part
 from replication.regions.transforms.core.event_rewriting import body_steps
 from rs3gw.common import clock, hlc, json_codec
@@ -231,6 +232,9 @@ def _with_rule_details(report: BucketReport, region: str) -> BucketReport:
             f"These settings in {local} are not copied, so {region} works without them unless it "
             f"has its own: {', '.join(labels)}. A mirror copies them."
         )
+    may_expire = bucket.history or bucket_writes.get_bucket_settings(bucket).get("lifecycle")
+    if rules and may_expire and not any(map(copies_expiries, rules)):
+        notes.append(f"Expiries are not copied, so {region} keeps what has expired in {local}.")
     unfit = ""
     if any(rule.renames or body_steps(rule) for rule in rules):
         unfit = f"A rule in {local} changes keys or bytes, so it cannot be reversed."
@@ -247,6 +251,7 @@ def _with_rule_details(report: BucketReport, region: str) -> BucketReport:
         notes=tuple(notes),
         delete_markers=all(rule.delete_markers for rule in rules),
         version_deletes=all(rule.version_deletes for rule in rules),
+        expiries=all(rule.expiries for rule in rules),
         encryption=any(rule.encryption for rule in rules),
         read_through=any(rule.read_through for rule in rules),
         rpo_seconds=max((rule.rpo_seconds for rule in rules), default=0),

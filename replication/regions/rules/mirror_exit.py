@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Any
 
-from replication.core.rules import OnDeselect, Rule
+from replication.core.rules import ExistingCopies, OnDeselect, Rule
 from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.agreed import mirror_terms
@@ -108,6 +108,8 @@ def save_rule(
     author: str,
     copies_existing: bool | None = None,
     left: OnDeselect | None = None,
+    existing_copies: ExistingCopies | None = None,
+    earlier_deletes: int | None = None,
     **fields: Any,
 ) -> tuple[BucketReplicationConfig, list[str]]:
     """Save a rule; return it, and what its author must know about the mirror.
@@ -117,7 +119,12 @@ def save_rule(
             in one. The caller checks `PERMISSION`. An invalid rule leaves the mirror as it is.
         fields: As for `rule_writes.save_rule`.
     """
-    how: dict[str, Any] = {"copies_existing": copies_existing, "author": author}
+    how: dict[str, Any] = {
+        "copies_existing": copies_existing,
+        "existing_copies": existing_copies,
+        "earlier_deletes": earlier_deletes,
+        "author": author,
+    }
     offer = find_offer(fields["bucket"], fields["region"].name) if leave_mirror else None
     if offer is None:
         return rule_writes.save_rule(left=left, **how, **fields), []

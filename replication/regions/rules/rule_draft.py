@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from typing import Any
 
 from django.conf import settings
 
@@ -51,7 +52,7 @@ class Calls:
 s3_call: Slot[[Rule], S3Call] = Slot()
 
 
-def api_calls_for(rule: Rule, *, leave_mirror: bool = False) -> Calls:
+def api_calls_for(rule: Rule, choices: Mapping[str, Any]) -> Calls:
     """Return a rule as commands; it need not be saved."""
     stored = BucketReplicationConfig.objects.select_related("region").filter(name=rule.name)
     former = next((row.to_rule() for row in stored), None)
@@ -61,7 +62,7 @@ def api_calls_for(rule: Rule, *, leave_mirror: bool = False) -> Calls:
     except NotReversible as error:
         no_mirror = str(error)
     return Calls(
-        rest=curl_command(rule, node=LOCAL_NODE_VARIABLE, former=former, leave_mirror=leave_mirror),
+        rest=curl_command(rule, node=LOCAL_NODE_VARIABLE, former=former, choices=choices),
         s3=s3_call(rule),
         mirror=mirror,
         no_mirror=no_mirror,
@@ -105,8 +106,13 @@ def preview_draft(
     tags: Mapping[str, str],
     seconds_max: float | None = None,
     leave_mirror: bool = False,
+    choices: Mapping[str, Any] | None = None,
 ) -> Draft:
-    """Preview an unsaved rule, and test it with `key`; raise `ControlError` without its bucket."""
+    """Preview an unsaved rule, and test it with `key`; raise `ControlError` without its bucket.
+
+    `choices` are the editor's choices about existing copies, which the REST command repeats.
+    """
+    fields = {**(choices or {}), **({"leave_mirror": True} if leave_mirror else {})}
     found = preview(rule, seconds_max=seconds_max, leave_mirror=leave_mirror)
     warnings = [*destination_warnings(rule), *key_warnings(rule), *found.warnings]
     return Draft(
@@ -116,7 +122,7 @@ def preview_draft(
         effect=effect_lookup.effect(rule, leave_mirror=leave_mirror),
         preview=replace(found, warnings=warnings),
         tried=evaluate_key(rule, key, tags, leave_mirror=leave_mirror) if key else None,
-        calls=api_calls_for(rule, leave_mirror=leave_mirror),
+        calls=api_calls_for(rule, fields),
     )
 
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
-from replication.core.rules import OnDeselect, Rule
+from replication.core.rules import ExistingCopies, OnDeselect, Rule
 from replication.log import bucket_owners
 from replication.log.errors import ControlError, StaleEdit
 from replication.log.registers import Write
@@ -85,9 +85,14 @@ def _revisions_of(
 
 
 def restore_rule(
-    rule: BucketReplicationConfig, revision: str, *, left: OnDeselect | None = None, author: str
+    rule: BucketReplicationConfig,
+    revision: str,
+    *,
+    left: OnDeselect | None = None,
+    existing_copies: ExistingCopies | None = None,
+    author: str,
 ) -> BucketReplicationConfig:
-    """Save an earlier revision as the newest one; `left` and errors are as in `save_rule`.
+    """Save an earlier revision as the newest one; the choices and errors are as in `save_rule`.
 
     An option that is newer than the revision keeps its present value.
     """
@@ -113,6 +118,7 @@ def restore_rule(
         region=region,
         copies_existing=not content[SINCE],
         left=left,
+        existing_copies=existing_copies,
         author=author,
         **{name: option for name, option in options.items() if name in named},
     )

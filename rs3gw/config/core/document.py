@@ -75,6 +75,7 @@ class SectionSchema:
         is_exported_whole: Whether an export also names the fields that have their default.
         not_exported: Kept fields that an export leaves out.
         create_only: Fields that count only when the object is created.
+        instructions: Fields that say how to make a change. They are not stored, and cause none.
         fixed: Fields that cannot change afterwards, and stay when they are left out.
         refers: Fields that name an object, and the section that it is in.
         is_removed_last: Other objects use these, by settings that are not in the file.
@@ -92,6 +93,7 @@ class SectionSchema:
     is_exported_whole: bool = False
     not_exported: frozenset[str] = frozenset()
     create_only: frozenset[str] = frozenset()
+    instructions: frozenset[str] = frozenset()
     fixed: frozenset[str] = frozenset()
     refers: Mapping[str, str] = field(default_factory=dict)
     is_removed_last: bool = False

@@ -144,7 +144,7 @@ def _diff_object(
         return Change(action=Action.CREATE, kind=kind, name=name, before={}, after=after)
     changeable = {key: value for key, value in wanted.items() if key not in kind.create_only}
     after = {**known, **changeable}
-    if after == known:
+    if {key: after[key] for key in after.keys() - kind.instructions} == known:
         return None
     return Change(action=Action.CHANGE, kind=kind, name=name, before=known, after=after)
 

@@ -1,23 +1,25 @@
 """Replication rules. Pauses are not part of the configuration."""
 
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
 from replication.core.bandwidth_schedule import check_rate, parse_schedule
-from replication.core.rule_options import OPTION_NAMES, options_from_json
-from replication.core.rules import OnDeselect, Rule
+from replication.core.rule_options import OPTION_NAMES, RuleOptions, options_from_json
+from replication.core.rules import ExistingCopies, OnDeselect, Rule
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.core.mirror_rule_checks import is_made_by_mirror
 from replication.regions.rules import mirror_guard, rule_writes
 from replication.regions.transforms.core.event_rewriting import check_rule
-from rs3gw.config.core.document import Fields, SectionSchema
-from rs3gw.config.core.plan import Change
+from rs3gw.config.core.document import BadField, Fields, SectionSchema
+from rs3gw.config.core.plan import Action, Change
 from rs3gw.config.sections.section import Section, check_fields, to_json_value
 
 _OPTIONS = tuple(name for name in OPTION_NAMES if name != "is_paused")
 _COPIES_EXISTING = "copies_existing"
+_EXISTING_COPIES = "existing_copies"
 _SET_BY_MIRROR = (
-    *("is_enabled", "delete_markers", "version_deletes", "replica_changes"),
+    *("is_enabled", "delete_markers", "version_deletes", "expiries", "replica_changes"),
     *("forwards", "encryption", _COPIES_EXISTING),
 )
 _ROWS = BucketReplicationConfig.objects.select_related("region")
@@ -48,7 +50,9 @@ def _validate_fields(name: str, fields: Fields) -> Fields:
     check_rate(rule.bandwidth_bytes_per_second, "its bandwidth limit")
     parse_schedule(rule.schedule)
     rule = replace(rule, limit_per_node=rule.limit_per_node and rule.has_limit)
-    return {**_fields_of(rule), _COPIES_EXISTING: fields[_COPIES_EXISTING]}
+    if fields[_EXISTING_COPIES] not in ExistingCopies:
+        raise BadField(f"{_EXISTING_COPIES} must be update or keep", _EXISTING_COPIES)
+    return _fields_of(rule) | {name: fields[name] for name in (_COPIES_EXISTING, _EXISTING_COPIES)}
 
 
 def _read() -> dict[str, Fields]:
@@ -62,19 +66,32 @@ def _mirror_managed_fields() -> dict[str, tuple[str, ...]]:
     return {rule.name: _SET_BY_MIRROR for rule in taken_in if mirror_guard.is_protected(rule)}
 
 
+def _keeps_copies(change: Change) -> bool:
+    return bool(change.after.get(_EXISTING_COPIES) == ExistingCopies.KEEP)
+
+
+def _review(change: Change, _is_pruning: bool) -> Iterator[str]:  # noqa: FBT001  (a callback)
+    if change.action == Action.CHANGE and not _keeps_copies(change):
+        before, after = (RuleOptions(**_rule_options(one)) for one in (change.before, change.after))
+        if before.shape != after.shape:
+            yield (
+                "Its existing copies will be sent again, in the new form. To leave them as they "
+                f"are, add `{_EXISTING_COPIES}: keep`."
+            )
+
+
 def _save(change: Change, author: str) -> None:
-    current = _ROWS.filter(name=change.name).first()
-    sets_copies = current is None or _COPIES_EXISTING in change.new_values()
+    changed = change.after if change.action == Action.CREATE else change.new_values()
     rule_writes.save_rule(
         name=change.name,
         bucket=change.after["bucket"],
         region=ReplicationRegion.objects.get(name=change.after["region"]),
-        copies_existing=change.after[_COPIES_EXISTING] if sets_copies else None,
-        # A file cannot ask to remove copies that no longer match.
+        copies_existing=changed.get(_COPIES_EXISTING),
+        # A file cannot ask to remove copies that no longer match, or to copy earlier deletes.
         left=OnDeselect.KEEP,
+        existing_copies=ExistingCopies.KEEP if _keeps_copies(change) else None,
         author=author,
-        is_paused=current is not None and current.is_paused,
-        **_rule_options(change.after),
+        **options_from_json(changed),
     )
 
 
@@ -84,18 +101,20 @@ def _bound_bucket_and_owner(change: Change | None, name: str) -> tuple[str, str]
     return _ROWS.filter(name=name).values_list("bucket", "owner").first()
 
 
-_DEFAULTS = _fields_of(Rule(name="", bucket="", region=""))
+_DEFAULTS = _fields_of(Rule(name="", bucket="", region="")) | {_EXISTING_COPIES: "update"}
 RULES = Section(
     kind=SectionSchema(
         section="rules",
         noun="rule",
         defaults=_DEFAULTS,
         kept=frozenset(_DEFAULTS),
+        instructions=frozenset({_EXISTING_COPIES}),
         is_exported_whole=True,
         refers={"bucket": "buckets", "region": "regions"},
         check=_validate_fields,
     ),
     permission="replication.change_bucketreplicationconfig",
+    review=_review,
     read=_read,
     save=_save,
     remove=lambda name, author: rule_writes.delete_rule(rule=_ROWS.get(name=name), author=author),

@@ -92,6 +92,39 @@ def test_rule_is_edited_with_live_preview(rule, open_page):
     assert BucketReplicationConfig.objects.get().filter == {"prefix": "tmp/"}
 
 
+@pytest.mark.parametrize(("width", "scheme"), [(1280, "light"), (390, "dark")])
+def test_choices_about_existing_copies_follow_the_form(rule, open_page, width, scheme):
+    place = {"name": rule.name, "bucket": rule.bucket, "region": rule.region}
+    rule_writes.save_rule(**place, is_enabled=False)
+    object_writes.delete_object(bucket=get_bucket("photos"), key="important/2026/report-01.pdf")
+    page = open_page(form_of(rule), width=width, scheme=scheme, is_judged=True)
+    page.locator("#rule-preview .said").wait_for()
+    expect(page.locator(".copy-choices")).to_have_count(0)
+
+    page.get_by_label("The rule is on").check()
+    deletes = page.get_by_label("Copy the 1 earlier delete too")
+    expect(deletes).not_to_be_checked()
+    deletes.check()
+    page.locator("#rule-preview .notice", has_text="would be copied, which deletes").wait_for()
+    expect(deletes).to_be_focused()
+    page.locator(".folded summary", has_text="Transforms").click()
+    page.get_by_label("Set tags").fill("copy=yes")
+    page.get_by_label("Leave them").check()
+    page.locator("#rule-preview .notice", has_text="keep their earlier form").wait_for()
+    # The page's header would cover a field.
+    page.evaluate("scrollTo(0, 0)")
+    shoot(page, f"rule-choices-{scheme}")
+    assert overflow(page) <= 0
+    assert violations_in_both_schemes(page) == []
+
+    page.get_by_label("RPO target").fill("soon")
+    page.click("input[name=_save]")
+    page.locator("#rule-preview .missing").wait_for()
+    expect(deletes).to_be_checked()
+    expect(page.get_by_label("Leave them")).to_be_checked()
+    shoot(page, f"rule-choices-error-{scheme}")
+
+
 def test_new_rule_needs_only_a_bucket_and_a_destination(busy_node, open_page, monkeypatch):
     peers_answer(monkeypatch, SPACE.path, lambda _: 5 * 2**40)
     ClockShard.objects.update(seq=1000, position=1000)

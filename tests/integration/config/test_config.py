@@ -140,7 +140,7 @@ def test_applied_configuration_is_exported_unchanged(wanted, tmp_path, capsys):
     assert told["buckets"]["logs"] == {}
     named = {"bucket": "photos", "region": "cold", "priority_class": "bulk"}
     [rules] = [kind for kind in services.KINDS if kind.section == "rules"]
-    assert told["rules"]["photos-to-cold"] == {**rules.defaults, **named}
+    assert told["rules"]["photos-to-cold"] | {"existing_copies": "update"} == rules.defaults | named
 
     before = set(Register.objects.values_list("scope", "name", "hlc"))
     assert run(capsys, "apply", exported, "--prune", "--yes")[0] == 0

@@ -1,12 +1,14 @@
 """The preview of a rule, shown beside its form while it is edited."""
 
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
 from django.template.loader import render_to_string
 from django.urls import URLPattern, path
+from django.utils.text import capfirst
 from django.views.decorators.http import require_POST
 
 from replication.core.rules import OnDeselect, Rule
@@ -14,6 +16,7 @@ from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.rules import effect_lookup, mirror_exit
 from replication.regions.rules.admin import mirror_offer
+from replication.regions.rules.admin.copy_choices import CopyChoices
 from replication.regions.rules.admin.filter_field import FilterWidget, editors_context
 from replication.regions.rules.core.filter_conditions import Conditions
 from replication.regions.rules.core.rule_effects import Cause
@@ -54,11 +57,15 @@ class RulePreviewMixin(AdminMixin):
             context["missing"] = [("", [error.message])]
         if "HX-Request" not in request.headers:
             return respond(request, "replication/rule_preview.html", context)
+        context["may_choose"] = "draft" in context and self.has_change_permission(request, stored)
         parts = [
             render_to_string("replication/_rule_preview.html", context),
             render_to_string("replication/_rule_details.html", {**context, "is_apart": True}),
             _render_inactive_editor(request),
         ]
+        if context["may_choose"]:
+            shown = CopyChoices.from_form(request.POST)
+            parts.append(shown.render_update(context["draft"].preview))
         return HttpResponse("".join(parts))
 
     def render_change_form(
@@ -76,6 +83,7 @@ class RulePreviewMixin(AdminMixin):
         if saved is not None and not form.is_bound:
             chosen = saved.bucket, saved.region_id
         context.update(mirror_offer.offer_context(request, *chosen))
+        context["choices"] = CopyChoices.from_form(request.POST)
         return super().render_change_form(request, context, *args, **kwargs)
 
     def get_changeform_initial_data(self, request: HttpRequest) -> dict[str, Any]:
@@ -109,16 +117,23 @@ class RulePreviewMixin(AdminMixin):
                 }
             leave_mirror = mirror_offer.is_accepted(request, form.instance)
             rule = _rule_from_form(form, leave_mirror=leave_mirror)
-        draft = preview_draft(
+        shown, started_at = CopyChoices.from_form(request.POST), clock.monotonic()
+        make_draft = partial(
+            preview_draft,
             rule,
             key=request.POST.get("try-key", "").replace("\0", "")[:KEY_CHARS_MAX],
             tags=parse_tags(request.POST.get("try-tags", "")),
-            seconds_max=SECONDS_MAX,
             leave_mirror=leave_mirror,
+            choices=shown.fields(),
         )
+        draft = make_draft(seconds_max=SECONDS_MAX)
+        if draft.preview.earlier_deletes and clock.monotonic() - started_at > SECONDS_MAX:
+            # The count may be cut short, and saving refuses a number that is too low.
+            draft = make_draft()
         not_in_s3 = draft.calls.s3.unsaid
         return {
             "draft": draft,
+            "choices": shown.after(draft.preview),
             "is_new": stored is None,
             "not_in_s3": [option_label(name) for name in not_in_s3],
         }
@@ -126,7 +141,7 @@ class RulePreviewMixin(AdminMixin):
 
 def _field_label(form: Any, name: str) -> str:
     field = form.fields.get(name)
-    return "" if field is None else str(field.label or name.replace("_", " ")).capitalize()
+    return "" if field is None else capfirst(str(field.label or name.replace("_", " ")))
 
 
 def option_label(name: str) -> str:

@@ -62,7 +62,7 @@ FIELDSETS: list[Any] = [
         "by key, tag, type or size",
         *("copies_existing", "filter", "left", "on_exit", "forwards"),
     ),
-    _section(Group.WHICH_CHANGES, "deletes, tags and locks"),
+    _section(Group.WHICH_CHANGES, "deletes, expiries, tags and locks"),
     _section(Group.TRANSFORMS, "change keys, headers or bytes"),
     _section(Group.IN_TRANSIT, "encryption and compression", "encryption"),
     _section(

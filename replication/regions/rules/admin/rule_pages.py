@@ -30,11 +30,13 @@ from replication.regions.rules import (
     rule_writes,
 )
 from replication.regions.rules.admin import mirror_offer, rule_obstacles
+from replication.regions.rules.admin.copy_choices import CopyChoices
 from replication.regions.rules.admin.preview_panel import RulePreviewMixin
 from replication.regions.rules.admin.revision_pages import RuleHistoryMixin
 from replication.regions.rules.admin.rule_form import FIELDSETS, RuleForm
 from replication.regions.rules.admin.undelivered_pages import UndeliveredMixin, undelivered_link
 from replication.regions.rules.core.rule_effects import Cause
+from replication.regions.rules.core.rule_wording import describe_deletes
 from replication.regions.sync_status.core.rule_progress import describe_progress
 from replication.regions.sync_status.core.rule_status import State
 from rs3gw.common.errors import Rs3gwError
@@ -88,7 +90,9 @@ class RuleListMixin(AdminMixin):
     def route(self, rule: Any) -> SafeString:
         is_renamed = rule.destination_bucket not in ("", rule.bucket)
         there = rule.region.name + (f"/{rule.destination_bucket}" if is_renamed else "")
-        objects = _small_lines(rule.summary.objects, rule.summary.limit)
+        objects = _small_lines(
+            rule.summary.objects, describe_deletes(rule.to_rule()), rule.summary.limit
+        )
         return format_html("<bdi>{}</bdi> <bdi>→ {}</bdi>{}", rule.bucket, there, objects)
 
     @admin.display(description="State", ordering="is_enabled")
@@ -232,6 +236,7 @@ class BucketReplicationConfigAdmin(
             copies_existing=form.cleaned_data["copies_existing"],
             left=OnDeselect(form.cleaned_data["left"]) if form.cleaned_data["left"] else None,
             author=request.user.get_username(),
+            **CopyChoices.from_form(request.POST).fields(),
             **obj.to_rule().options(),
         )
         self.adopt(obj, saved)

@@ -6,6 +6,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
+from replication.models import BucketReplicationConfig
 from replication.regions.rules import mirror_exit
 from replication.regions.rules.api.rule_views import RuleSerializer
 from replication.regions.rules.core.preview_counts import Leaving
@@ -26,6 +27,10 @@ RulePreviewSerializer = serializer_of(
     overlaps="Objects that a rule with a higher priority matches.",
     wire_bytes="After compression, measured on samples.",
     leaving="Existing copies that would no longer match the rule.",
+    earlier_deletes="Deletes that were skipped. Their copies stay, unless the rule is saved with "
+    "this number as `earlier_deletes`.",
+    outdated_copies="Objects that are sent again to get the rule's transforms, unless it is saved "
+    "with `existing_copies` set to keep.",
 )
 TrialSerializer = serializer_of(Trial, is_there="Whether the object is in the bucket now.")
 S3CallSerializer = serializer_of(S3Call, unsaid="Options that S3's API cannot express.")
@@ -78,12 +83,16 @@ class RulePreviewView(APIView):
     def post(self, request: Request, data: Data) -> object:
         """Count what the rule would send, and show samples with the reason; nothing is saved."""
         key, tags = data.pop("try_key", ""), data.pop("try_tags", {})
-        data.pop("left", None)
+        for choice in ("left", "existing_copies", "earlier_deletes"):
+            data.pop(choice, None)
         copies_existing = data.pop("copies_existing", None)
         leave_mirror = bool(data.pop("leave_mirror", None))
         rule = mirror_exit.validate_rule(leave_mirror=leave_mirror, **{"name": "", **data})
+        stored = BucketReplicationConfig.objects.filter(name=rule.name).first()
+        since_hlc = stored.since_hlc if stored and not copies_existing else 0
         if copies_existing is False:
-            rule = replace(rule, since_hlc=hlc.pack(clock.now_ms()))
+            since_hlc = since_hlc or hlc.pack(clock.now_ms())
+        rule = replace(rule, since_hlc=since_hlc)
         draft = preview_draft(rule, key=key, tags=tags, leave_mirror=leave_mirror)
         values = {name: getattr(draft, name) for name in ("words", "notes", "tried", "calls")}
         offer = mirror_exit.find_offer(rule.bucket, rule.region) if leave_mirror else None

@@ -18,7 +18,7 @@ from rest_framework.views import APIView
 from replication.core.bandwidth_schedule import BadLimit, parse_schedule
 from replication.core.filters import ReplicationFilter
 from replication.core.rule_options import OPTION_NAMES
-from replication.core.rules import OnDeselect
+from replication.core.rules import ExistingCopies, OnDeselect
 from replication.log import bucket_owners
 from replication.log.api.viewsets import NamedViewSet
 from replication.log.core.owner_periods import ownership_status
@@ -60,6 +60,20 @@ ProgressSerializer = serializer_of(
 )
 
 
+class ExistingCopiesField(serializers.ChoiceField):
+    def __init__(self) -> None:
+        super().__init__(
+            choices=[
+                (ExistingCopies.UPDATE, "are sent again"),
+                (ExistingCopies.KEEP, "stay as they are"),
+            ],
+            write_only=True,
+            required=False,
+            help_text="What happens to copies that were made with other transforms or another "
+            "storage class. By default they are sent again when those change.",
+        )
+
+
 class RuleSerializer(ModelSerializer):
     """A rule: the objects of a bucket go to a region."""
 
@@ -77,6 +91,15 @@ class RuleSerializer(ModelSerializer):
         write_only=True,
         required=False,
         help_text="What happens to copies that no longer match; required if there are any.",
+    )
+    existing_copies = ExistingCopiesField()
+    earlier_deletes = serializers.IntegerField(
+        write_only=True,
+        required=False,
+        allow_null=True,
+        min_value=0,
+        help_text="Also copy the deletes that were skipped, which deletes their copies. Give the "
+        "number from the preview; the request is refused if there are more.",
     )
     leave_mirror = serializers.BooleanField(
         write_only=True,
@@ -112,6 +135,8 @@ class RuleSerializer(ModelSerializer):
             *OPTION_NAMES,
             "copies_existing",
             "left",
+            "existing_copies",
+            "earlier_deletes",
             "leave_mirror",
             "status",
             "waiting",
@@ -225,6 +250,8 @@ class RestoreSerializer(Serializer):
         required=False, help_text="keep or remove, as when you edit the rule."
     )
 
+    existing_copies = ExistingCopiesField()
+
     def validate_left(self, text: str) -> OnDeselect:
         """Return what happens to copies that the restored rule does not match."""
         if text not in set(OnDeselect):
@@ -254,6 +281,7 @@ class RuleRestoreView(APIView):
             get_object_or_404(self.queryset, name=name),
             data["revision"],
             left=data.get("left"),
+            existing_copies=data.get("existing_copies"),
             author=request.user.get_username(),
         )
 
@@ -339,7 +367,7 @@ class RuleViewSet(UndeliveredActions, NamedViewSet):
             return
         rule = serializer.instance
         stored = {"name": rule.name, "bucket": rule.bucket, "region": rule.region}
-        values = stored | rule.to_rule().options() | serializer.validated_data
+        values = stored | serializer.validated_data
         self.reject_rename(rule.name, values["name"])
         self._save(serializer, values)
 

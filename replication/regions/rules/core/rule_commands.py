@@ -2,6 +2,7 @@
 
 import json
 import shlex
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 from urllib.parse import quote
@@ -30,16 +31,16 @@ def changed_options(rule: Rule, former: Rule | None = None) -> dict[str, Any]:
 
 
 def curl_command(
-    rule: Rule, *, node: str, former: Rule | None = None, leave_mirror: bool = False
+    rule: Rule, *, node: str, former: Rule | None = None, choices: Mapping[str, Any] | None = None
 ) -> str:
     """Return a curl command that creates a rule, or changes `former` into it.
 
-    `node` is an address, or a shell variable such as `$NODE`.
+    `node` is an address, or a shell variable such as `$NODE`. `choices` are further fields.
     """
     names = {"name": rule.name, "bucket": rule.bucket, "region": rule.region}
     path = "" if former is None else f"{quote(rule.name, safe='')}/"
     method = "POST" if former is None else "PUT"
-    options = changed_options(rule, former) | ({"leave_mirror": True} if leave_mirror else {})
+    options = changed_options(rule, former) | dict(choices or {})
     text = json.dumps(names | options, ensure_ascii=False, indent=2)
     return (
         f'curl -sS -X {method} "{node}/api/rules/{path}" \\\n'

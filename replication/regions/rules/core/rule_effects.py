@@ -25,6 +25,7 @@ _BUCKET_ADVICE = {
 _CHANGES = {
     "delete_markers": "deletes",
     "version_deletes": "deletes of versions",
+    "expiries": "expiries",
     "replica_changes": "changes of replicas",
     "forwards": "objects from other regions",
 }
@@ -48,6 +49,7 @@ class Cause(StrEnum):
     OUTRANKED = auto()
     OTHER_RULE_COPIES = auto()
     NOT_FORWARDED = auto()
+    NO_DELETES = auto()
     LIMIT = auto()
     TRANSFORM = auto()
     NOT_ENCRYPTED = auto()
@@ -241,6 +243,9 @@ def _route_shortfalls(rule: Rule, around: Surroundings) -> Iterator[Shortfall]:
     if around.copy_of not in ("", rule.region) and not (rule.forwards or rule.is_mirror):
         reason = f"The rule does not copy the objects that were written in {around.copy_of}."
         yield Shortfall(Cause.NOT_FORWARDED, reason, "Let it forward objects from other regions.")
+    if rule.expiries and not (rule.delete_markers or rule.version_deletes):
+        reason = "No expiry is copied, because the rule copies no deletes."
+        yield Shortfall(Cause.NO_DELETES, reason, "Turn expiries off, or let it copy deletes.")
     if rule.encryption and around.is_plain_http:
         reason = f"Nothing is encrypted in transit: {rule.region} is an S3 endpoint without HTTPS."
         yield Shortfall(Cause.NOT_ENCRYPTED, reason, "Give it an https address.")

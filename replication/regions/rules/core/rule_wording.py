@@ -84,6 +84,17 @@ def describe_limit(rule: Rule) -> str:
     return f"At most {format_exact_rate(rate)} from {senders}{hours}"
 
 
+def copies_expiries(rule: Rule) -> bool:
+    return rule.expiries and (rule.delete_markers or rule.version_deletes)
+
+
+def describe_deletes(rule: Rule) -> str:
+    """Say which deletes an ordinary rule copies; "" if it copies those of clients, as most do."""
+    if not (rule.delete_markers or rule.version_deletes):
+        return "Copies no deletes"
+    return "Copies expiries too" if rule.expiries and not rule.is_mirror else ""
+
+
 def rule_notes(rule: Rule) -> list[str]:
     """Describe a rule's other effects, a sentence each; default behaviour is omitted."""
     transforms = ", ".join(str(step.get("kind", "?")) for step in rule.transforms)
@@ -94,6 +105,7 @@ def rule_notes(rule: Rule) -> list[str]:
         "The rule is paused: changes wait until it is resumed.": rule.is_enabled and rule.is_paused,
         "It copies only objects written after it was created.": bool(rule.since_hlc),
         "Deleting an object here does not delete its copy.": not rule.delete_markers,
+        "Objects that expire here are deleted there too.": copies_expiries(rule),
         "It also forwards objects that other regions wrote.": rule.forwards,
         "Clients of the destination can read objects before they are copied.": rule.read_through,
         "If an object no longer matches, its copy is removed.": rule.on_exit == OnExit.REMOVE,

@@ -11,10 +11,12 @@ from replication.core.region import ReplicationRegion
 from replication.core.rule_options import OnExit
 from replication.log.errors import ControlError
 from replication.log.writes import bucket_writes
+from replication.log.writes.register_writes import write_register
 from replication.manager import AdvancedReplicationManager
 from replication.models import BandwidthLimit, BucketReplicationConfig
+from replication.regions.agreed import definitions
 from replication.regions.conflicts import resolving
-from replication.regions.rules import rule_writes
+from replication.regions.rules import rule_revisions, rule_writes
 from rs3gw.config import services as config
 from rs3gw.storage.selectors import get_bucket
 
@@ -28,6 +30,7 @@ CHOSEN = {
     "filter": ReplicationFilter.prefix("cam/"),
     "delete_markers": False,
     "version_deletes": False,
+    "expiries": True,
     "replica_changes": False,
     "forwards": True,
     "on_exit": OnExit.REMOVE,
@@ -132,6 +135,18 @@ def test_filter_that_is_named_as_none_selects_all_objects(bucket, region, reset)
     before = stored_rule()
     reset()
     assert stored_rule() == before | {"filter": ReplicationFilter()}
+
+
+def test_revision_from_before_an_option_leaves_that_option_alone(bucket, region):
+    rule_writes.save_rule(**{**PLACE, "region": region}, priority=7)
+    released = {k: v for k, v in definitions.RULES.read("keep-all").items() if k != "expiries"}
+    write_register(definitions.RULES, "keep-all", released)
+    rule = rule_writes.save_rule(**{**PLACE, "region": region}, priority=8, expiries=False)
+
+    before = rule_revisions.rule_revisions(rule)[1]
+    restored = rule_revisions.restore_rule(rule, before.name, author="olga")
+
+    assert (restored.priority, restored.expiries) == (7, False)
 
 
 def test_file_is_checked_together_with_the_options_that_stay(bucket, region):

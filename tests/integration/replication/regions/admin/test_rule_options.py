@@ -206,15 +206,16 @@ def test_new_option_names_its_release_and_is_merged_by_itself():
 
 
 @pytest.mark.parametrize("name", sorted(LATER_OPTIONS))
-def test_rule_saved_by_node_without_option_has_its_default(console, name):
+def test_rule_saved_by_node_without_option_means_what_it_means_there(console, name):
     post(console, **chosen(name))
     register = definitions.RULES.read("out")
     older = {key: value for key, value in register.items() if key not in chosen(name)}
 
     change_register(definitions.RULES, "out", register, older)
 
-    option = OPTIONS[name]
-    assert getattr(BucketReplicationConfig.objects.get().to_rule(), name) == option.default
+    # Before 0.7.0, a rule that copies deletes also copies expiries.
+    meant = True if name == "expiries" else OPTIONS[name].default
+    assert getattr(BucketReplicationConfig.objects.get().to_rule(), name) == meant
 
 
 def test_option_of_later_release_is_kept_in_register_and_ignored(console):
@@ -228,6 +229,6 @@ def test_option_of_later_release_is_kept_in_register_and_ignored(console):
 
 
 def test_rule_without_later_options_keeps_its_etag_of_0_5_0(region):
-    rule = rule_writes.save_rule(name="a", bucket="photos", region=region)
+    rule = rule_writes.save_rule(name="a", bucket="photos", region=region, expiries=True)
 
     assert rule_revisions.etag_of_rule(rule) == "a11d1a19d75fd1f17842a6fb64205b97"

@@ -150,7 +150,9 @@ def test_rule_is_reverted_by_rest_and_in_admin(console, rule, region):
 def test_reverting_rule_asks_how_to_handle_replicas(console, rule, region, put_object, bucket):
     put_object(bucket, "other/1")
     (first,) = rule_revisions.rule_revisions(rule)
-    rule_writes.save_rule(name="out", bucket="photos", region=region, author="vera")
+    rule_writes.save_rule(
+        name="out", bucket="photos", region=region, filter=ReplicationFilter(), author="vera"
+    )
     url = url_of("restore", rule.pk)
     asked = console.post(url, {"revision": first.name})
     assert "What should happen to the copies" in asked.content.decode()
