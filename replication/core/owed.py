@@ -193,9 +193,14 @@ def _was_delete_copied(
         one
         for one in rule.past.periods
         if one.terms.forwards or event.written_in == own_region
-        if not _mismatch(one.terms.filter, event)
+        # Other versions of the key may have had other tags, sizes and types.
+        if event.key.startswith(one.terms.filter.fixed_prefix())
     ]
-    copying = [one for one in periods if not _skipped_kind(one.terms, event)]
+    copying = [
+        one
+        for one in periods
+        if not (_skipped_kind(one.terms, event) or _mismatch(one.terms.filter, event))
+    ]
     if any(one.since_ms <= at_ms < one.until_ms for one in copying):
         return True
     if event.kind != EventKind.PUT_DELETE_MARKER:

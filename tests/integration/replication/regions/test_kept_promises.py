@@ -263,6 +263,20 @@ def test_object_that_left_the_filter_while_the_rule_was_off_keeps_its_copy(sourc
     assert shown(source) == "ab"
 
 
+def test_object_that_was_copied_by_its_tag_is_not_hidden_by_an_earlier_delete(plain):
+    plain.keep_versions()
+    rule_writes.delete_rule(rule=plain.rule)
+    plain.edit(filter=ReplicationFilter.tags([("copy", "yes")]))
+    plain.put("a", tags={"copy": "yes"})
+    plain.settle()
+    plain.tag("a")
+    plain.delete("a")
+    plain.edit(filter=ReplicationFilter())
+    plain.settle()
+    plain.repair()
+    assert shown(plain) == "a"
+
+
 def test_new_transform_reaches_the_existing_copies(source):
     source.tag("a", secret="1", public="1")
     source.settle()
