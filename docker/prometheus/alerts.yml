@@ -389,6 +389,13 @@ groups:
         annotations:
           summary: "The clock of {{ $labels.instance }} is behind its stored times."
           runbook: docs/alerts.md#rs3gwclockbehind
+      - alert: Rs3gwBacklogFillsDisk
+        expr: rs3gw_condition_value{id="backlog_fills_disk"} > 0
+        for: 60m
+        labels: { severity: warning }
+        annotations:
+          summary: "Expired or deleted versions that stay until the rule {{ $labels.subject }} has sent them: {{ $value }}."
+          runbook: docs/alerts.md#rs3gwbacklogfillsdisk
       - alert: Rs3gwTwoMainRegions
         expr: max without (instance) (rs3gw_condition_value{id="two_main_regions"}) > 0
         for: 0m

@@ -20,6 +20,7 @@ from rs3gw.command_line.declaring import Procedure, common_options
 from rs3gw.command_line.operations import OPERATIONS
 from rs3gw.command_line.procedures import (
     api_commands,
+    backlog_commands,
     backup_commands,
     bucket_commands,
     config_commands,
@@ -49,6 +50,7 @@ PROCEDURES: Sequence[Procedure] = (
     *finding_commands.COMMANDS,
     *former_commands.COMMANDS,
     *job_commands.COMMANDS,
+    *backlog_commands.COMMANDS,
     *node_commands.COMMANDS,
     *protection_commands.COMMANDS,
     *repair_commands.COMMANDS,

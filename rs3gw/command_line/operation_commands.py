@@ -58,6 +58,7 @@ _CHECK = flag("--check", "Exit with status 1 unless all is well.")
 # The views that yield the warnings which a script gets on standard error, by command.
 _WARNING_VIEWS: dict[str, terminal_views.View] = {
     "rules": terminal_views.rule_warnings,
+    "rules undelivered": terminal_views.unlisted_changes,
     "disks": disk_guides.warnings,
 }
 

@@ -195,6 +195,11 @@ def _undelivered(page: Response) -> Iterator[str]:
     yield format_cell(f"{status['label']}. {amount} {status['reason']}".strip())
     fields = ("key", "version_id", "change", "size_bytes", "age_seconds", "cause")
     yield from table(page["results"], fields) if page["results"] else ()
+    yield from unlisted_changes(page)
+
+
+def unlisted_changes(page: Response) -> Iterator[str]:
+    """Yield what a page of undelivered changes leaves out."""
     yield from map(format_cell, page["notes"])
     if page["next_start"]:
         yield f"There are more. Continue with --start {format_cell(page['next_start'])}"

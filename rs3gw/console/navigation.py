@@ -113,7 +113,13 @@ SECTIONS = (
             "admin:replication_replicationgrant_changelist",
             *RARE_TABS,
         ),
-        ("admin:instances", "admin:refusals", "admin:choose-delete-undo"),
+        (
+            "admin:instances",
+            "admin:refusals",
+            "admin:choose-delete-undo",
+            "admin:undelivered",
+            "admin:give-up-backlog",
+        ),
     ),
     Section(
         "Nodes",

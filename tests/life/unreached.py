@@ -41,7 +41,7 @@ REASONS = {
     "It gives up writes on purpose, or chooses among them. The model cannot tell which.": _rest(
         """cluster/healing/damaged/* conflicts/*/keep/ conflicts/*/undo/ conflicts/settle/
         buckets/*/conflict-resolution/ deliveries/* failures/skip evictions/ imports/*/cancel/
-        held-changes/*/reject/ failover/release"""
+        held-changes/*/reject/ failover/release rules/*/give-up/"""
     ),
     "The laws rely on what it would remove or change.": [
         *_rest("buckets/*/consistency/ backups/unschedule mirrors/*/decline mirrors/*/deletes"),

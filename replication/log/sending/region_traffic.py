@@ -10,15 +10,19 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import NotRequired, TypedDict
 
+from django.db.models import Max, QuerySet
+
 from cluster import selectors as cluster_selectors
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, call_many, json_of, query_of
-from replication.log.sending import link_breakers, stopped_lanes
+from replication.core.events import EventKind
+from replication.log.sending import drain, link_breakers, stopped_lanes
 from replication.log.status import node_backlog, recent_rates, rule_index, unfinished_sending
 from replication.log.status.node_backlog import Unsent
 from replication.log.status.rule_backlog import RuleBacklog
-from replication.models import DestinationKind, Lane, LaneState
+from replication.models import Delivery, DeliveryState, DestinationKind, Lane, LaneState
 from rs3gw.common import clock
+from rs3gw.common.prepared_query import prepared_for_arguments
 
 
 class TrafficQuery(TypedDict):
@@ -49,7 +53,7 @@ class LinkTrouble:
 
 
 class NodeTraffic(TypedDict):
-    """One node's answer to a `TrafficQuery`. A node of 0.6.0 leaves out the last two fields."""
+    """One node's answer to a `TrafficQuery`. A node of 0.6.0 leaves out the last three fields."""
 
     rates: dict[str, float]  # limit name -> bytes per second
     backlog: dict[str, tuple[int, int]]  # rule name -> (changes, bytes)
@@ -57,12 +61,14 @@ class NodeTraffic(TypedDict):
     runs: dict[str, tuple[float, int]]  # rule name -> (start time, bytes sent)
     # rule name -> (age of the oldest change in seconds, parked bytes, cause, error)
     waits: NotRequired[dict[str, tuple[float, int, str, str]]]
-    troubles: NotRequired[dict[str, LinkTrouble]]  # by region
+    troubles: NotRequired[dict[str, tuple[str, str, bool]]]  # region -> `LinkTrouble`
+    # (region, bucket, seconds since a person last gave a write up)
+    given_up: NotRequired[list[tuple[str, str, float]]]
 
 
 #: Answers this node's `rates` to other regions by limit or rule. With `backlog_of` a bucket or `*`,
 #: also each rule's `backlog`, `parked` changes, last run of sending in `runs`, and age and error in
-#: `waits`, and the `troubles` of the lanes to each region.
+#: `waits`, the `troubles` of the lanes to each region, and where writes were `given_up`.
 TRAFFIC = Endpoint(
     "GET",
     "/_cluster/traffic",
@@ -83,6 +89,7 @@ class RegionTraffic:
             keys are the limits' names, such as `rule/photos`, whether a limit is set or not.
         unsent: The changes that have not arrived, by the name of their rule.
         troubles: What keeps any node from sending, by region.
+        given_up_at: When a person last gave a write up, by region and bucket.
         runs: For each rule, the latest run of each node. A run is a period of sending without a
             long pause, given as its start in Unix seconds and the bytes sent since.
         unknown: A sentence for each node that is missing from the sums.
@@ -91,6 +98,7 @@ class RegionTraffic:
     rates: Mapping[str, float]
     unsent: Mapping[str, Unsent]
     troubles: Mapping[str, LinkTrouble]
+    given_up_at: Mapping[tuple[str, str], datetime]
     runs: Mapping[str, Sequence[tuple[float, int]]]
     unknown: Sequence[str]
 
@@ -109,20 +117,25 @@ def read(*, backlog_of: str = "") -> RegionTraffic:
     rates: dict[str, float] = defaultdict(float)
     unsent: dict[str, Unsent] = defaultdict(Unsent)
     troubles: dict[str, LinkTrouble] = defaultdict(LinkTrouble)
-    runs = defaultdict(list)
+    runs, given_up = defaultdict(list), list[tuple[str, str, float]]()
     for answer in (_local_traffic(query), *answers.values()):
         for limit_name, rate in answer["rates"].items():
             rates[limit_name] += rate
         for rule_name in {*answer["backlog"], *answer["parked"]}:
             unsent[rule_name] += _parse_unsent(answer, rule_name, asked_at)
         for region, trouble in answer.get("troubles", {}).items():
-            troubles[region] |= trouble
+            troubles[region] |= LinkTrouble(*trouble)
+        given_up += answer.get("given_up", ())
         for rule_name, run in answer["runs"].items():
             runs[rule_name].append(run)
     return RegionTraffic(
         rates=dict(rates),
         unsent=dict(unsent),
         troubles=dict(troubles),
+        given_up_at={
+            (region, bucket): asked_at - timedelta(seconds=seconds)
+            for region, bucket, seconds in sorted(given_up, reverse=True)
+        },
         runs=dict(runs),
         unknown=[
             f"What {node.node_id} sends and has to send is unknown: that node does not answer."
@@ -161,15 +174,30 @@ def _local_traffic(query: TrafficQuery) -> NodeTraffic:
             for rule, one in unsent
         },
         "troubles": _local_troubles(),
+        "given_up": [
+            (region, bucket, (clock.utcnow() - at).total_seconds())
+            for region, bucket, at in _given_up_writes()
+        ],
     }
 
 
-def _local_troubles() -> dict[str, LinkTrouble]:
+@prepared_for_arguments
+def _given_up_writes() -> QuerySet[Delivery, tuple[str, str, datetime]]:
+    skipped = Delivery.objects.filter(
+        state=DeliveryState.SKIPPED,
+        settled_at__isnull=False,
+        lane__destination_kind=DestinationKind.REGION,
+        event__kind=EventKind.PUT_OBJECT,
+    ).exclude(reason=drain.NO_LONGER_SELECTED)
+    return skipped.values_list("lane__destination", "event__bucket").annotate(Max("settled_at"))
+
+
+def _local_troubles() -> dict[str, tuple[str, str, bool]]:
     lanes: dict[str, list[Lane]] = {region: [] for region in rule_index.enabled_rules()}
     for lane in Lane.objects.filter(destination_kind=DestinationKind.REGION, destination__in=lanes):
         lanes[lane.destination].append(lane)
     return {
-        region: LinkTrouble(
+        region: (
             stopped_lanes.last_error(own)[:ERROR_CHARS_MAX],
             " ".join(stopped_lanes.reasons(own) if own else stopped_lanes.reasons_for_jobs(region)),
             any(lane.state == LaneState.RESYNC for lane in own),

@@ -19,6 +19,7 @@ from replication.jobs import controls
 from replication.jobs.job_registers import publish_progress
 from replication.log import job_owners, write_holds
 from replication.log.status import selectors
+from replication.log.status.rule_backlog import RuleBacklog
 from replication.log.status.selectors import find_copy_job
 from replication.log.writes import bucket_writes
 from replication.models import (
@@ -50,6 +51,7 @@ from replication.regions.region_endpoints import NODE_REPORTS, BucketReports
 from replication.regions.rules.core.rule_wording import copies_expiries
 from replication.regions.sync_status.remote_copies import is_copied_in_part
 from replication.regions.transforms.core.event_rewriting import body_steps
+from replication.regions.unsent import deleted_versions
 from rs3gw.common import clock, hlc, json_codec
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.storage import selectors as storage
@@ -295,7 +297,16 @@ def _with_job_status(report: BucketReport, region: str) -> BucketReport:
         map(job_owners.has_bucket_owner_changed, copies.filter(state__in=OPEN_STATES))
     )
     is_copying = has_job or any(map(is_relocating_copies, rules))
-    report = replace(report, is_copying=report.is_sending and is_copying)
+    deleted = (
+        deleted_versions.backlog(region, report.bucket) if report.is_sending else RuleBacklog()
+    )
+    report = replace(
+        report,
+        is_copying=report.is_sending and is_copying,
+        waiting=report.waiting + deleted.changes,
+        waiting_bytes=report.waiting_bytes + deleted.size_bytes,
+        waiting_seconds=max(report.waiting_seconds, deleted.seconds),
+    )
     job = jobs.filter(kind=CopyKind.RESYNC, bucket=report.bucket).first()
     if job is None or job_owners.has_bucket_owner_changed(job):
         return report

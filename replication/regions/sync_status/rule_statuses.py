@@ -5,6 +5,7 @@ It asks all nodes once, and waits at most two seconds for them. It reads no stor
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from functools import cached_property
 
 from django.db.models import Q
@@ -15,7 +16,7 @@ from replication.core.rules import Rule
 from replication.log import bucket_owners, job_owners
 from replication.log.sending import region_traffic, throttling
 from replication.log.sending.region_traffic import LinkTrouble
-from replication.log.status import rule_index, selectors
+from replication.log.status import rule_backlog, rule_index, selectors
 from replication.log.status.node_backlog import Unsent
 from replication.log.status.rule_backlog import RuleBacklog
 from replication.models import (
@@ -27,7 +28,7 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions.agreed import receipts
-from replication.regions.copying import coverage
+from replication.regions.copying import coverage, failed_members, receipt_tally
 from replication.regions.copying.coverage import Coverage
 from replication.regions.refusals.core import describe_refusal
 from replication.regions.sync_status import region_watch
@@ -39,6 +40,7 @@ from replication.regions.sync_status.core.rule_status import (
     RuleStatus,
     status_of,
 )
+from replication.regions.unsent import deleted_versions
 from rs3gw.common import clock
 from rs3gw.common.units import format_rate
 from rs3gw.storage import usage
@@ -48,7 +50,11 @@ from rs3gw.storage.selectors import SERVED_STATES
 # Sending that began up to this many seconds before a job still counts towards the job. Lanes begin
 # to send a moment before the job of a new rule starts, and the nodes' clocks differ.
 START_SKEW_SECONDS = 5.0
-_COPIES = Q(kind__in=[CopyKind.BACKFILL, CopyKind.RESYNC, CopyKind.LEAVE], is_dry_run=False)
+_COPIES = Q(
+    kind__in=[CopyKind.BACKFILL, CopyKind.RESYNC, CopyKind.LEAVE, CopyKind.DELETED],
+    is_dry_run=False,
+)
+GIVEN_UP = "Changes were given up under Events. Compare and repair the copy to send their objects."
 _MISSING = {
     Coverage.WITH_GAPS: "Some objects differ in {}. The last job under Jobs says which, and why.",
     Coverage.LOST: "{} no longer has the bucket, or cannot read some of its objects.",
@@ -97,7 +103,8 @@ class _Evidence:
 
     def of(self, rule: Rule) -> RuleStatus:
         if not rule.is_enabled:
-            return status_of(RuleEvidence(region=rule.region, is_enabled=False))
+            deleted = self._deleted(rule)
+            return status_of(RuleEvidence(region=rule.region, is_enabled=False, deleted=deleted))
         traffic, region = self._traffic, rule.region
         unsent = traffic.unsent.get(rule.name, Unsent())
         trouble = traffic.troubles.get(region, LinkTrouble())
@@ -112,14 +119,15 @@ class _Evidence:
             is_region_paused=region in self._paused_regions,
             waiting=_amount(unsent.waiting),
             parked=_amount(unsent.parked),
+            deleted=self._deleted(rule),
             job=job,
             total_bytes=job_bytes or stored.size_bytes,
             rate_bytes_per_second=traffic.rates.get(f"rule/{rule.name}", 0.0),
             held_deletes=held.get(rule.bucket, 0) if _copies_deletes(rule) else 0,
             refusal=self._refusal(rule, unsent),
-            error=_last_error(region, unsent, trouble, jobs),
-            stop=trouble.stop or _job_stop(jobs),
-            missing=_MISSING.get(covered, "").format(region) if covered else "",
+            error=_last_error(unsent, trouble, [*jobs, *self._deleted_jobs(rule)]),
+            stop=trouble.stop or _job_stop([*jobs, *self._deleted_jobs(rule)]),
+            missing=self._why_missing(rule, covered),
             unconfirmed=self._why_unconfirmed(rule, covered, trouble),
             silence=silence,
             limit=_describe_limit(rule) if is_busy else "",
@@ -134,6 +142,20 @@ class _Evidence:
     @cached_property
     def _coverage(self) -> dict[str, Coverage]:
         return {rule.name: covered for rule, covered in coverage.incomplete_rules()}
+
+    @cached_property
+    def _keeping_routes(self) -> set[tuple[str, str]]:
+        return set(deleted_versions.routes())
+
+    @cached_property
+    def _lacking_absent_writers(self) -> set[str]:
+        """The rules for which a node that is down, or has left, may have unsent changes."""
+        known, retired = (
+            coverage.stored_receipts().by_rule.values(),
+            receipt_tally.retired_writers(),
+        )
+        behind = [one for one in known if not retired.issubset(one.receipt.retired)]
+        return {one.rule.name for one in (*behind, *failed_members.with_unsent_changes(known))}
 
     @cached_property
     def _paused_regions(self) -> set[str]:
@@ -183,7 +205,47 @@ class _Evidence:
             for place in places
             for job in self._open_jobs.get(place, ())
             if job.rule in ("", rule.name) and job.cursor_bucket <= rule.bucket
+            if job.kind != CopyKind.DELETED
         ]
+
+    def _deleted_jobs(self, rule: Rule) -> list[CopyJob]:
+        jobs = self._open_jobs.get((rule.region, rule.bucket), ())
+        return [job for job in jobs if job.kind == CopyKind.DELETED]
+
+    def _deleted(self, rule: Rule) -> Amount:
+        """Return the deleted versions that are kept for a rule, which may share its route."""
+        if (rule.region, rule.bucket) not in self._keeping_routes:
+            return NOTHING
+        total = deleted_versions.backlog(rule.region, rule.bucket)
+        ranked = rule_index.rules_to_region(rule.region).by_bucket.get(rule.bucket, ())
+        if not any(one.name != rule.name for one in ranked):
+            return _amount(total)
+        rules = ranked if rule.is_enabled else [*ranked, replace(rule, is_enabled=True)]
+        sample, hits = RuleBacklog(), defaultdict[str, RuleBacklog](RuleBacklog)
+        for kept in deleted_versions.page(rule.region, rule.bucket):
+            one = RuleBacklog(1, kept.version.size_bytes, total.since)
+            sample += one
+            if sender := rule_backlog.sending_rule(kept.event(), rules):
+                hits[sender.name] += one
+        if sample.changes < total.changes:
+            return _amount(rule_backlog.extrapolate(total, sample, hits, rules)[rule.name])
+        return _amount(hits[rule.name])
+
+    def _why_missing(self, rule: Rule, covered: Coverage | None) -> str:
+        if covered in _MISSING:
+            return _MISSING[covered].format(rule.region)
+        given_up_at = self._traffic.given_up_at.get((rule.region, rule.bucket))
+        if given_up_at is None:
+            return ""
+        later = CopyJob.objects.filter(
+            kind__in=[CopyKind.BACKFILL, CopyKind.RESYNC, CopyKind.VERIFY],
+            region=rule.region,
+            bucket__in=["", rule.bucket],
+            rule__in=["", rule.name],
+            state=JobState.DONE,
+            started_at__gte=given_up_at,
+        )
+        return "" if later.exists() else GIVEN_UP
 
     def _left_of_jobs(
         self, rule: Rule, jobs: Sequence[CopyJob], stored: Amount
@@ -225,6 +287,8 @@ class _Evidence:
             return f"{rule.region} has missed changes, and needs a new copy."
         if covered is Coverage.NOT_COPIED:
             return f"{rule.region} has not confirmed that it has the existing objects."
+        if rule.name in self._lacking_absent_writers:
+            return "A node that is down or has left may have unsent changes. A job will send them."
         if rule.bucket in self._importing:
             return (
                 f"An import has not copied all objects of {rule.bucket} yet, so {rule.region} "
@@ -241,8 +305,8 @@ def _copies_deletes(rule: Rule) -> bool:
     return rule.delete_markers or rule.version_deletes or rule.on_exit == "remove"
 
 
-def _last_error(region: str, unsent: Unsent, trouble: LinkTrouble, jobs: Sequence[CopyJob]) -> str:
-    own = explain(unsent.cause, unsent.error, it=region) if unsent.cause else ""
+def _last_error(unsent: Unsent, trouble: LinkTrouble, jobs: Sequence[CopyJob]) -> str:
+    own = explain(unsent.cause, unsent.error, it="the destination") if unsent.cause else ""
     if unsent.parked.changes:
         return own and f"{own[:1].upper()}{own[1:]}."
     of_jobs = (job.last_error for job in jobs if job.state == JobState.RUNNING)

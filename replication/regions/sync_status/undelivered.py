@@ -2,18 +2,20 @@
 
 Each node lists its own unsent changes after a cursor, and the lists are merged. A node reads a
 bounded number of events for one page, so a page can be short, or empty, and still have a next one.
+The deleted versions that are kept for the rule come last.
 """
 
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import TypedDict
+from urllib.parse import quote, unquote
 
 from django.db.models import Q, QuerySet
 
 from cluster import selectors as cluster_selectors
 from cluster.peer.serving import Caller, serve
-from cluster.rpc import Endpoint, call_many, json_of
+from cluster.rpc import Endpoint, Format, call_many, json_of
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failure_causes import explain
 from replication.core.rules import Rule
@@ -32,15 +34,26 @@ from replication.models import (
 from replication.regions.agreed import receipts
 from replication.regions.sync_status import rule_statuses
 from replication.regions.sync_status.core.rule_status import Cause, RuleStatus, describe_held
-from rs3gw.common import clock, hlc, identity
+from replication.regions.unsent import deleted_versions
+from rs3gw.common import clock, hlc, identity, json_codec
 
 PAGE_ROWS = 100
 ROWS_MAX = 1000
 EVENTS_READ_MAX = 2000
 REASON_CHARS_MAX = 400
 IN_QUEUE = "It waits for its turn."
-_OF_ALL_CHANGES = (Cause.REGION_PAUSED, Cause.PAUSED, Cause.REFUSED, Cause.FAILING, Cause.STOPPED)
+_OF_ALL_CHANGES = (
+    Cause.OFF,
+    Cause.REGION_PAUSED,
+    Cause.PAUSED,
+    Cause.REFUSED,
+    Cause.FAILING,
+    Cause.STOPPED,
+)
+DELETED_VERSION = "deleted_version"
+_DELETED = "deleted-"
 _DESCRIPTIONS = {
+    DELETED_VERSION: "Write, deleted here since",
     EventKind.PUT_OBJECT.value: "Write",
     EventKind.PUT_DELETE_MARKER.value: "Delete marker",
     EventKind.DELETE_OBJECT.value: "Delete",
@@ -98,13 +111,14 @@ class NodePage(TypedDict):
     until: Place | None
 
 
+_PAGE = json_of(NodePage)
 #: Answers up to `limit` changes that this node has not delivered for a `rule` to a `region`, from
 #: `after` on, and `until` where it has read.
 UNDELIVERED = Endpoint(
     "POST",
     "/_cluster/undelivered",
     request=json_of(NodeQuery),
-    answer=json_of(NodePage),
+    answer=Format(lambda page: _PAGE.encode(json_codec.encode(page)), _PAGE.decode),
     timeout_seconds=5.0,
 )
 
@@ -115,6 +129,13 @@ def read_page(rule: Rule, start: str = "", limit: int = PAGE_ROWS) -> Undelivere
     Raises:
         ControlError: `start` is malformed.
     """
+    if start.startswith(_DELETED) and "\0" not in unquote(start):
+        status = rule_statuses.of_rule(rule)
+        kept, next_start = _deleted_page(rule, start.removeprefix(_DELETED), limit)
+        rows = [_with_cause(row, status) for row in kept]
+        return UndeliveredPage(
+            status=status, results=rows, next_start=next_start, notes=[], silent_nodes=[]
+        )
     query = NodeQuery(region=rule.region, rule=rule.name, after=_parse_start(start), limit=limit)
     status, peers = rule_statuses.of_rule(rule), cluster_selectors.registered_peers()
     reachable = link_breakers.usable_members(node for node in peers if node.is_routable)
@@ -127,10 +148,14 @@ def read_page(rule: Rule, start: str = "", limit: int = PAGE_ROWS) -> Undelivere
     ]
     if not start and status.cause is Cause.OBJECTS_MISSING:
         rows = [*_differing(rule), *rows]
+    next_start = "" if until is None else "-".join(map(str, until))
+    if until is None and status.deleted_versions:
+        kept, next_start = _deleted_page(rule, "", limit - len(rows))
+        rows += kept
     return UndeliveredPage(
         status=status,
         results=[_with_cause(row, status) for row in rows],
-        next_start="" if until is None else "-".join(map(str, until)),
+        next_start=next_start,
         notes=[*notes, *_unlisted(rule, status)] if rule.is_enabled else [],
         silent_nodes=silent,
     )
@@ -161,6 +186,36 @@ def _with_cause(row: Undelivered, status: RuleStatus) -> Undelivered:
     if status.cause in _OF_ALL_CHANGES:
         return replace(row, cause=status.cause.value, reason=status.reason)
     return replace(row, cause=Cause.COPYING.value, reason=IN_QUEUE)
+
+
+def _deleted_page(rule: Rule, after: str, limit: int) -> tuple[list[Undelivered], str]:
+    """Return the next deleted versions that are kept for a rule, and where to go on."""
+    if limit <= 0:
+        return [], _DELETED + after
+    ranked = rule_index.rules_to_region(rule.region).by_bucket.get(rule.bucket, ())
+    rules = ranked if rule.is_enabled else [*ranked, replace(rule, is_enabled=True)]
+    # The cursor is relative, so that it cannot lead to the versions of another bucket.
+    folder = deleted_versions.folder_of(rule.region, rule.bucket)
+    found = deleted_versions.page(rule.region, rule.bucket, f"{folder}/{unquote(after)}", limit + 1)
+    senders = [(one, rule_backlog.sending_rule(one.event(), rules)) for one in found[:limit]]
+    rows = [
+        Undelivered(
+            key=one.version.key,
+            version_id=one.version.version_id,
+            change=DELETED_VERSION,
+            size_bytes=one.version.size_bytes,
+            age_seconds=_age_seconds(one.version.hlc),
+        )
+        for one, sender in senders
+        if len(rules) == 1 or (sender and sender.name == rule.name)
+    ]
+    if len(found) <= limit:
+        return rows, ""
+    return rows, _DELETED + quote(found[limit - 1].kept_key.removeprefix(f"{folder}/"), safe="")
+
+
+def _age_seconds(written_hlc: int) -> float:
+    return max(0, clock.now_ms() - hlc.physical_ms(written_hlc)) / 1000
 
 
 def _differing(rule: Rule) -> list[Undelivered]:
@@ -240,14 +295,14 @@ def _unsent_events(rule: Rule, set_aside: QuerySet[Delivery], after: Place) -> d
 
 def _row(event: ReplicationEvent, rule: Rule, failure: Sequence[str] | None) -> Undelivered:
     state, cause, message = failure or ("", "", "")
-    clause = explain(cause, message, it=rule.region)[:REASON_CHARS_MAX] if cause else ""
+    clause = explain(cause, message, it="the destination")[:REASON_CHARS_MAX] if cause else ""
     own_cause = Cause.PARKED if state == DeliveryState.PARKED else Cause.FAILING
     return Undelivered(
         key=event.key,
         version_id=event.version_id,
         change=event.kind.value,
         size_bytes=event.body_size_bytes,
-        age_seconds=max(0, clock.now_ms() - hlc.physical_ms(event.hlc)) / 1000,
+        age_seconds=_age_seconds(event.hlc),
         cause=own_cause.value if clause or own_cause is Cause.PARKED else "",
         reason=clause and f"{clause[:1].upper()}{clause[1:]}.",
         node=identity.load().node_id,

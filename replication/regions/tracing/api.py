@@ -55,6 +55,9 @@ class TracedPlaceSerializer(Serializer):
     name = serializers.CharField()
     problem = serializers.CharField(help_text="Why there is no answer; empty when there is.")
     served = ServedSerializer(allow_null=True)
+    pending = serializers.CharField(
+        required=False, help_text="Why the version does not count as arrived in a region."
+    )
     holds_deletes = serializers.BooleanField(
         required=False, help_text="Whether a region holds deletes of the bucket for a decision."
     )

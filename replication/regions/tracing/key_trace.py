@@ -4,7 +4,7 @@ It asks all members and remote regions at once, with a short timeout.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from typing import Any
 from uuid import UUID
@@ -38,6 +38,7 @@ from replication.models import (
 )
 from replication.regions.copying.copy_answers import is_shared_with
 from replication.regions.copying.local_versions import region_writer_ids
+from replication.regions.core.arrival import State
 from replication.regions.gate import destination_buckets
 from replication.regions.pauses import region_pauses
 from replication.regions.region_endpoints import TRACE
@@ -64,11 +65,12 @@ from replication.regions.transforms.core.event_rewriting import bucket_mapping, 
 from rs3gw.bodies import body_reads, body_search, coded_counts
 from rs3gw.common import clock, hlc, identity, json_codec
 from rs3gw.common.logs.request_ids import request_id_of_event
-from rs3gw.storage import selectors
+from rs3gw.storage import selectors, version_attributes
 from rs3gw.storage.core import pieces
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
+from rs3gw.storage.version_attributes import VersionDot
 
 EVENTS_MAX = 20
 BODIES_MAX = 200
@@ -355,6 +357,7 @@ def trace(question: TraceQuery) -> dict[str, Any]:
     node_ids = [node.node_id for node in cluster_selectors.registered_members()]
     members = [_parse_report(node_id, reports.get(node_id, NO_RESPONSE)) for node_id in node_ids]
     regions = [_parse_report(name, report) for name, report in sorted(poll.answers().items())]
+    regions = regions if entry is None else _with_pending_causes(regions, bucket, entry)
     events = [event for report in reports.values() for event in _readable_events(report)]
     wanted = {rule.region for rule in explained if rule.is_chosen}
     versions = quorum_reads.local_versions(bucket, question.key)
@@ -375,11 +378,34 @@ def trace(question: TraceQuery) -> dict[str, Any]:
             _location_json(answer) | _body_counts(answer, reports, entry) for answer in members
         ],
         "regions": [
-            _location_json(answer) | {"holds_deletes": answer.holds_deletes} for answer in regions
+            _location_json(answer)
+            | {"holds_deletes": answer.holds_deletes, "pending": answer.pending}
+            for answer in regions
         ],
         "events": sorted(events, key=lambda event: str(event.get("written_at"))),
     }
     return report | {"headline": summarise(report).headline}
+
+
+def _with_pending_causes(
+    regions: Sequence[KeyReport], bucket: Bucket, entry: Entry
+) -> list[KeyReport]:
+    """Add to the answers of regions why a version does not count as arrived there.
+
+    That a region serves it is proof, unless its tags, its locks or the rule have changed since.
+    """
+    arrivals, dot = version_status.arrivals(bucket, entry), served_version_of(entry).dot
+    has_changed = bool(version_attributes.read(VersionDot(entry.actor, entry.seq)))
+
+    def cause_of(answer: KeyReport) -> str:
+        if answer.name not in arrivals:
+            return ""
+        rule, arrival = arrivals[answer.name]
+        may_differ = has_changed or hlc.physical_ms(entry.hlc) < rule.places_since_ms
+        is_proven = answer.served is not None and answer.served.dot == dot and not may_differ
+        return "" if is_proven or arrival.state is State.UNKNOWN else arrival.cause
+
+    return [replace(answer, pending=cause_of(answer)) for answer in regions]
 
 
 def _explain_rule_matches(rules: Sequence[Rule], entry: Entry, bucket: Bucket) -> list[Explained]:

@@ -58,7 +58,9 @@ def keep(region: str, bucket: Bucket, version: Entry, mark: KeptMark) -> None:
         "origin": [written.origin_region, written.origin_node],
         "mark": dict(written.headers.kept) or mark.to_json(),
     }
-    start = f"{_folder(region, bucket.name)}/{written.hlc:016x}-{written.actor:x}-{written.seq:x}-"
+    start = (
+        f"{folder_of(region, bucket.name)}/{written.hlc:016x}-{written.actor:x}-{written.seq:x}-"
+    )
     kept = replace(
         written,
         key=kept_versions.key_beside(start, bucket, written.key),
@@ -74,12 +76,12 @@ def routes() -> Iterator[tuple[str, str]]:
     while found := database.fetch_one(_NEXT_KEY, (INTERNAL_BUCKET, after, f"{FOLDER}0")):
         _, region, bucket, _ = found[0].split("/")
         yield region, bucket
-        after = f"{_folder(region, bucket)}0"
+        after = f"{folder_of(region, bucket)}0"
 
 
 def stored(region: str, bucket: str, after: str = "") -> QuerySet[ObjectVersion]:
     """Return the rows of a route, those of the oldest writes first."""
-    return kept_versions.of_wave(_folder(region, bucket), after)
+    return kept_versions.of_wave(folder_of(region, bucket), after)
 
 
 def backlog(region: str, bucket: str) -> RuleBacklog:
@@ -121,5 +123,5 @@ def _as_it_was(bucket_name: str, kept: Entry) -> DeletedVersion:
     return DeletedVersion(kept.key, bucket, version)
 
 
-def _folder(region: str, bucket: str) -> str:
+def folder_of(region: str, bucket: str) -> str:
     return f"{FOLDER}/{region}/{bucket}"

@@ -455,6 +455,19 @@ RULES_NOT_ARRIVED = Condition(
     is_of_region=True,
     why_no_alert="It shows only until another finding, which has an alert, names the cause.",
 )
+BACKLOG_FILLS_DISK = Condition(
+    id="backlog_fills_disk",
+    tone="warn",
+    sentence="Expired or deleted versions that stay until the rule {about} has sent them: {value}",
+    advice="They fill the disk, and new writes are refused when it is full. Remove the cause that "
+    "`rs3gw rules` names, add space, or give the backlog up with `rs3gw rules give-up NAME`.",
+    subject=Subject.RULE,
+    unit=Unit.COUNT,
+    changes_with_time=True,
+    alerts=[
+        Alert("Rs3gwBacklogFillsDisk", "A rule's backlog keeps space in use", for_seconds=_HOUR)
+    ],
+)
 DELETES_HELD_THERE = Condition(
     id="deletes_held_there",
     tone="warn",

@@ -120,8 +120,9 @@ def assess() -> Assessment:
     all_clear = region_findings.all_clear_finding(
         facts.copies, facts.links, has_regions=bool(facts.regions)
     )
-    if not problems and facts.regions:
-        problems = [one.found_by(node) for one in rule_findings.unfinished_rule_findings()]
+    if facts.regions and not any(one.is_problem for one in problems):
+        of_rules = rule_findings.unfinished_rule_findings(has_notices=bool(problems))
+        problems = [one.found_by(node) for one in of_rules] + list(problems)
     headline = overview_headline(problems, facts.nodes, facts.links, all_clear).found_by(node)
     return Assessment(
         headline=headline,
@@ -187,6 +188,7 @@ def stored_findings(facts: Facts) -> list[Finding]:
         *list_problems(facts.nodes, links, facts.at),
         *cluster_findings(facts.nodes),
         *decision_findings(),
+        *(rule_findings.kept_space_findings() if facts.regions else ()),
         *(rule_findings.held_delete_findings() if facts.regions else ()),
         *refusals.incoming_refusal_findings(),
         *(region_findings.missing_copy_findings(facts.copies) if facts.regions else ()),

@@ -2,6 +2,8 @@
 
 from typing import Any
 
+from django import forms
+from django.contrib import messages
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import get_object_or_404, redirect
@@ -11,7 +13,7 @@ from django.utils.http import urlencode
 from django.utils.safestring import SafeString
 
 from replication.models import BucketReplicationConfig
-from replication.regions.rules import rule_summaries, rules_of_teams
+from replication.regions.rules import backlog_removal, rule_summaries, rules_of_teams
 from replication.regions.rules.member_wording import page_for_caller
 from replication.regions.sync_status import rule_statuses, undelivered
 from replication.regions.sync_status.core.rule_progress import describe_progress
@@ -56,10 +58,39 @@ def undelivered_page(request: HttpRequest) -> HttpResponse:
     user = request.user
     if user.is_staff and not user.has_perm("replication.view_bucketreplicationconfig"):
         raise PermissionDenied
-    name = request.GET.get("rule", "").replace("\0", "")
-    row = get_object_or_404(rules_of_teams.visible_rules(user), name=name)
+    row = _requested_rule(request)
     with errors_as_messages(request):
         found = page_for_caller(undelivered.read_page(row.to_rule(), request.GET.get("start", "")))
         context = {"title": f"Not delivered by {row.name}", "rule": row, "found": found}
         return respond(request, "replication/undelivered.html", context)
     return redirect(undelivered_url(row))
+
+
+class GiveUpForm(forms.Form):
+    objects = forms.IntegerField(min_value=0)
+
+
+@page("undelivered/give-up/", "give-up-backlog")
+def give_up_page(request: HttpRequest) -> HttpResponse:
+    """Show the size of a rule's backlog, and give it up when the person confirms."""
+    if not request.user.has_perm("replication.change_bucketreplicationconfig"):
+        raise PermissionDenied
+    row, form = _requested_rule(request), GiveUpForm(request.POST)
+    if form.is_valid():
+        with errors_as_messages(request):
+            seen, author = form.cleaned_data["objects"], request.user.get_username()
+            backlog_removal.give_up(row, seen_objects=seen, author=author)
+            messages.success(request, f"Gave up the backlog. {row.name} copies only later changes.")
+        return redirect(undelivered_url(row))
+    context = {
+        "title": f"Give up the backlog of {row.name}?",
+        "rule": row,
+        "status": rule_statuses.of_rule(row.to_rule()),
+        "list_url": undelivered_url(row),
+    }
+    return respond(request, "replication/give_up_backlog.html", context)
+
+
+def _requested_rule(request: HttpRequest) -> BucketReplicationConfig:
+    name = request.GET.get("rule", "").replace("\0", "")
+    return get_object_or_404(rules_of_teams.visible_rules(request.user), name=name)

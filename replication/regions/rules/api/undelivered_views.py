@@ -7,11 +7,14 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 
 from replication.log.api.viewsets import NamedViewSet
+from replication.regions.rules import backlog_removal
 from replication.regions.rules.member_wording import page_for_caller
-from replication.regions.sync_status import undelivered
+from replication.regions.sync_status import rule_statuses, undelivered
 from replication.regions.sync_status.core.rule_status import Cause, State
+from rs3gw.common.rest.api_access import Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 
+_OPERATORS = Access(change="replication.change_bucketreplicationconfig")
 _CAUSES = ", ".join(filter(None, Cause))
 
 
@@ -38,7 +41,7 @@ class RuleStatusSerializer(Serializer):
 UndeliveredSerializer = serializer_of(
     undelivered.Undelivered,
     key="Empty for a change of the bucket itself.",
-    change="The kind of event, such as put_object; empty if a comparison found the key.",
+    change="An event such as put_object, or deleted_version; empty if a comparison found it.",
     age_seconds="Since it was written; null if that is not known.",
     cause=f"One of {_CAUSES}.",
     node="The node that has to send it.",
@@ -72,6 +75,15 @@ class UndeliveredQuerySerializer(Serializer):
     )
 
 
+class GiveUpSerializer(Serializer):
+    """The backlog that you have seen."""
+
+    objects = serializers.IntegerField(
+        min_value=0,
+        help_text="`objects` of the rule's status. If it has more than doubled, this is refused.",
+    )
+
+
 class UndeliveredActions(NamedViewSet):
     @operation(query=UndeliveredQuerySerializer, answer=UndeliveredPageSerializer)
     @action(detail=True, methods=["get"], filter_backends=[])
@@ -79,3 +91,12 @@ class UndeliveredActions(NamedViewSet):
         """List the changes that a rule has not delivered, from all nodes."""
         rule = self.get_object().to_rule()
         return page_for_caller(undelivered.read_page(rule, data["start"], data["limit"]))
+
+    @operation(body=GiveUpSerializer, answer=RuleStatusSerializer)
+    @action(detail=True, methods=["post"], url_path="give-up", access=_OPERATORS)
+    def give_up(self, request: Request, data: Data, name: str) -> Any:
+        """Give up what a rule has not delivered: it then skips all objects that exist now."""
+        backlog_removal.give_up(
+            self.get_object(), seen_objects=data["objects"], author=self.author()
+        )
+        return rule_statuses.of_rule(self.get_object().to_rule())

@@ -135,6 +135,7 @@ class RuleStatus:
     size_bytes: int
     oldest_seconds: float
     deleted_versions: int
+    deleted_bytes: int
     held_deletes: int
     has_job: bool
     refusal: str
@@ -170,12 +171,12 @@ class RuleStatus:
 def status_of(evidence: RuleEvidence) -> RuleStatus:
     """Return the status that follows from the evidence about a rule."""
     if not evidence.is_enabled:
-        evidence = RuleEvidence(region=evidence.region, is_enabled=False)
+        evidence = RuleEvidence(region=evidence.region, is_enabled=False, deleted=evidence.deleted)
     cause, reason = next(_causes(evidence), (Cause.NONE, ""))
     waiting, parked, deleted = evidence.waiting, evidence.parked, evidence.deleted
     job = evidence.job or NOTHING
     progress = progress_of(
-        changes=waiting.count + deleted.count,
+        changes=waiting.count + deleted.count if evidence.is_enabled else 0,
         parked=parked.count,
         waiting_bytes=waiting.size_bytes + deleted.size_bytes,
         job_bytes=None if evidence.job is None else job.size_bytes,
@@ -195,6 +196,7 @@ def status_of(evidence: RuleEvidence) -> RuleStatus:
         size_bytes=progress.bytes_left + parked.size_bytes,
         oldest_seconds=round(max(one.seconds for one in (waiting, parked, deleted, job)), 3),
         deleted_versions=deleted.count,
+        deleted_bytes=deleted.size_bytes,
         held_deletes=evidence.held_deletes,
         has_job=evidence.job is not None,
         refusal=evidence.refusal,

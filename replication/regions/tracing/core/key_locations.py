@@ -56,6 +56,7 @@ class KeyReport:
         problem: Why there is no answer; "" if there is one.
         can_answer: False for an S3 endpoint.
         holds_deletes: Whether deletes from here wait for a decision in its bucket.
+        pending: Why the version, with its tags and transforms, does not count as arrived there.
     """
 
     name: str
@@ -63,6 +64,7 @@ class KeyReport:
     problem: str = ""
     can_answer: bool = True
     holds_deletes: bool = False
+    pending: str = ""
 
 
 class DeliveryPhase(StrEnum):
@@ -206,15 +208,14 @@ def _describe_region(
 ) -> str:
     served = answer.served
     if served is not None and (latest is None or served.dot == latest.dot):
-        is_there = served.kind is ServedKind.OBJECT
-        return f"{answer.name} has it." if is_there else f"It is deleted in {answer.name} too."
+        return _describe_same(answer, served)
     if latest is None:
         return (
             f"{answer.name} {_no_response_text(answer) if answer.problem else 'does not have it'}."
         )
     if answer.problem:
         state = _no_response_text(answer)
-        if leg is not None and leg.state is DeliveryPhase.DELIVERED:
+        if leg is not None and leg.state is DeliveryPhase.DELIVERED and not answer.pending:
             return f"{answer.name} {state}; the newest version was delivered there."
     elif served is None:
         state = "does not have it"
@@ -227,7 +228,21 @@ def _describe_region(
         state = f"has {'the version before this one' if served.dot in before else 'an older one'}"
     if is_delete_held(latest, served, leg, holds_deletes=answer.holds_deletes):
         return f"{answer.name} still has it; {DELETE_HELD}."
+    if answer.pending and not is_in_log(leg):
+        return f"{answer.name} {state}; {answer.pending}."
     return f"{answer.name} {state}; {_missing_reason(leg, latest, now_ms)}."
+
+
+def _describe_same(answer: KeyReport, served: ServedVersion) -> str:
+    if served.kind is not ServedKind.OBJECT:
+        return f"It is deleted in {answer.name} too."
+    doubt = answer.pending and f", but perhaps not in its present form: {answer.pending}"
+    return f"{answer.name} has it{doubt}."
+
+
+def is_in_log(leg: DeliveryStatus | None) -> bool:
+    """Return whether a lane still has a change, and so knows best why it has not arrived."""
+    return leg is not None and leg.state not in (DeliveryPhase.DELIVERED, DeliveryPhase.NOT_MEANT)
 
 
 def is_delete_held(

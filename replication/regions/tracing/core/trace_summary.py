@@ -14,11 +14,13 @@ from replication.regions.tracing.core.key_locations import (
     ServedKind,
     ServedVersion,
     is_delete_held,
+    is_in_log,
 )
 from rs3gw.common import json_codec
 
 Json = Mapping[str, Any]
 NO_RESPONSE = "it does not answer"
+NOT_CONFIRMED = "Not confirmed"
 IN_TRANSIT_STATES = frozenset({DeliveryPhase.WAITING, DeliveryPhase.RETRY})
 
 
@@ -180,7 +182,10 @@ def _region_state(
         rule=str(candidates[0]["rule"]) if candidates else "",
         leg=leg,
     )
+    pending = str(place.get("pending", ""))
     if served is not None and (newest is None or served.dot == newest.dot):
+        if pending and served.kind is ServedKind.OBJECT:
+            return replace(base, state=NOT_CONFIRMED, tone="warn", why=pending)
         return replace(base, state=_version_label(served), tone="ok", has_newest=True)
     if newest is None:
         return replace(base, why=place["problem"])
@@ -192,6 +197,13 @@ def _region_state(
         newest, served, leg, holds_deletes=bool(place.get("holds_deletes"))
     ):
         return replace(base, state="Delete is held", tone="warn", why=DELETE_HELD)
+    if pending and not is_in_log(leg):
+        return replace(
+            base,
+            state=NOT_CONFIRMED if place["problem"] else "On its way",
+            tone="warn",
+            why=pending,
+        )
     if leg is None or leg.state is DeliveryPhase.NOT_MEANT:
         return _state_without_delivery(base, place, chosen, candidates)
     return _state_with_delivery(base, place, leg)
@@ -259,6 +271,8 @@ def _headline(
 
 
 def _missing_headline(place: Place) -> str:
+    if place.state == NOT_CONFIRMED:
+        return f"Not confirmed in {place.name} yet: {place.why}"
     if place.is_moving:
         return f"Not in {place.name} yet: {place.why}"
     if place.served is not None and place.served.kind is ServedKind.OBJECT:

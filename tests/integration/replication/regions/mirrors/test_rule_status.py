@@ -1,22 +1,32 @@
 """Every page, command and metric tells the same about a rule, and none is better than the copy."""
 
 import re
+from functools import partial
+from types import SimpleNamespace
+from urllib.parse import urlencode
 
 import pytest
 from django.test import Client
 
+from cluster.rpc import peer_threads
+from replication.log.sending import region_traffic
 from replication.log.status import rule_backlog
-from replication.regions.copying import selected_totals
+from replication.models import Delivery, Lane, ReplicationEventRecord
+from replication.regions.copying import deleted_delivery, selected_totals
 from replication.regions.delete_guard import held_deletes
 from replication.regions.sync_status import canaries, region_statements, undelivered
+from rs3gw.common import clock
 from tests.helpers import command_lines
+from tests.helpers.team_members import make_member
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, findings, page, work
 
 RULES = "replication/bucketreplicationconfig/"
 
 
 @pytest.fixture(autouse=True)
-def no_grace(monkeypatch):
+def no_waits(monkeypatch):
+    # The regions share their settings, so the trace must not ask one from another thread.
+    monkeypatch.setattr(peer_threads.threads, "submit", lambda _, call: call() or True)
     monkeypatch.setattr(canaries, "GRACE_SECONDS", 0.0)
 
 
@@ -143,7 +153,7 @@ def test_rule_is_not_up_to_date_behind_a_long_backlog_of_another_rule(regions, m
     assert status(us, "small")["state"] == "waiting"
 
 
-def test_deletes_held_at_the_destination_wait_for_a_decision_there(copied, settings):
+def test_deletes_held_at_the_destination_wait_for_a_decision_there(copied):
     us, eu = copied
     for key in "abc":
         us.put(f"app/{key}", key)
@@ -227,3 +237,116 @@ def test_deleted_copy_is_filled_again_when_a_new_object_makes_it_anew(copied):
     work(us, eu)
     ask_and_work()
     assert (eu.get("app/first"), status(us)["state"]) == ("1", "arrived")
+
+
+@pytest.fixture
+def keeping(copied):
+    """A paused rule that copies no deletes, and three objects that were deleted unsent."""
+    us, eu = copied
+    us.api("PATCH", "rules/out/", {"delete_markers": False, "version_deletes": False})
+    work(us, eu)
+    us.api("POST", "rules/out/pause/")
+    for key in ("a", "b/c-d", "c"):
+        us.put(f"app/{key}", "12345")
+        us.delete(f"app/{key}")
+    return us, eu
+
+
+def settle(us, eu):
+    work(us, eu)
+    with us.entered():
+        deleted_delivery.start_due()
+    work(us, eu)
+
+
+def test_kept_deleted_versions_are_counted_listed_and_warned_of(keeping):
+    us, eu = keeping
+    assert status(us)["deleted_versions"] == 3
+    assert "3 deleted versions (15 B) stay until the rule out has delivered" in findings(us)
+    assert "new writes are refused" in findings(us)
+    pages = [listed(us, query="?limit=1")]
+    while start := pages[-1]["next_start"]:
+        pages.append(listed(us, query=f"?{urlencode({'limit': 1, 'start': start})}"))
+    rows = [row for one in pages for row in one["results"] if row["change"] == "deleted_version"]
+    assert sorted(row["key"] for row in rows) == ["a", "b/c-d", "c"]
+
+    us.api("POST", "rules/out/resume/")
+    settle(us, eu)
+    assert (status(us)["state"], eu.get("app/c")) == ("arrived", "12345")
+    assert "deleted versions" not in findings(us)
+
+
+def test_backlog_is_given_up_only_by_somebody_who_has_seen_its_size(keeping):
+    us, eu = keeping
+    assert "are erased for good: 3" in page(us, "undelivered/give-up/?rule=out")
+    assert us.rest("POST", "rules/out/give-up/", {"objects": 1}).status_code == 400
+    assert status(us)["deleted_versions"] == 3
+
+    assert "Gave up" in run(us, "rules give-up out --yes")
+    us.api("POST", "rules/out/resume/")
+    us.put("app/later", "2")
+    settle(us, eu)
+    assert (status(us)["state"], status(us)["objects"]) == ("arrived", 0)
+    assert [eu.get(f"app/{key}") for key in ("first", "c", "later")] == ["1", 404, "2"]
+
+
+def test_write_that_was_given_up_counts_as_missing(copied):
+    us, eu = copied
+    us.put("app/skipped", "1")
+    with us.entered():
+        event = ReplicationEventRecord.objects.get(key="skipped")
+        lane = Lane.objects.get(destination=EU, shard=event.shard)
+        now = clock.utcnow()
+        Delivery.objects.create(
+            lane=lane, event=event, state="parked", cause="other", created_at=now
+        )
+        Lane.objects.filter(pk=lane.pk).update(cursor=event.position)
+    assert [(row["key"], row["cause"]) for row in listed(us)["results"]] == [("skipped", "parked")]
+    us.api(
+        "POST",
+        "failures/skip",
+        {"kind": "region", "destination": EU, "cause": "other", "reason": "No."},
+    )
+    assert (status(us)["cause"], eu.get("app/skipped")) == ("objects_missing", 404)
+
+
+def test_trace_does_not_confirm_a_version_whose_tags_wait(copied):
+    us, _ = copied
+    tags = "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>"
+    assert us.put("app/first", tags, {"tagging": ""}) == 200
+    trace = us.api("GET", "trace?bucket=app&key=first")
+    assert trace["status"] == "PENDING" and trace["headline"].startswith("Not confirmed")
+
+
+def test_backlog_and_list_of_another_member_are_added(copied, network, monkeypatch):
+    """The member's answers are this node's own, after a round trip through the wire format."""
+    us, _ = copied
+    network.is_cut = True
+    us.put("app/late", "12345")
+    us.work()
+
+    def ask(handler, _peers, endpoint, query):
+        answer = endpoint.answer.decode(endpoint.answer.encode(handler.function(None, query)))
+        return SimpleNamespace(answers={"node-2": answer})
+
+    for module in (region_traffic, undelivered):
+        monkeypatch.setattr(module, "call_many", partial(ask, module.handle_member_request))
+    assert (status(us)["objects"], status(us)["size_bytes"]) == (2, 10)
+    assert link(us)["evidence"]["waiting"] == 2
+    assert [row["key"] for row in listed(us)["results"]] == ["late"]
+
+
+def test_member_sees_only_own_rules_and_no_addresses(copied, network):
+    us, _ = copied
+    network.is_cut = True
+    us.put("app/late", "12345")
+    us.work()
+    with us.entered():
+        for path in ("/api/rules/out/undelivered/", "/admin/undelivered/?rule=out"):
+            own, other = Client(), Client()
+            own.force_login(make_member(f"ada{len(path)}", alice="owner"))
+            other.force_login(make_member(f"bo{len(path)}", bob="owner"))
+            text = own.get(path).text
+            assert "late" in text and "Connection refused" not in text and "(<bdi>node" not in text
+            assert other.get(path).status_code == 404
+        assert own.get("/admin/undelivered/give-up/?rule=out").status_code == 403
