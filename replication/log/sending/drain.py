@@ -267,14 +267,14 @@ class _LaneFlow(throttling.Flow):
     def _rates(self) -> dict[str, float]:
         return {n: throttling.lowest_limit(self.lane, [rule]) for n, rule in self._rules.items()}
 
-    def _is_stopped(self) -> bool:
+    def is_stopped(self) -> bool:
         is_outdated = any(
             2 * rate < self._planned_rates[name]
             and self._sizes_bytes[name] > rate * OUTDATED_BATCH_SECONDS
             for name, rate in self._rates().items()
         )
         is_paused = any(map(throttling.was_paused_since, self._rules.values()))
-        return is_outdated or is_paused or super()._is_stopped()
+        return is_outdated or is_paused or super().is_stopped()
 
     def checkpoint(self) -> None:
         super().checkpoint()

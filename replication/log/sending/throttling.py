@@ -454,7 +454,7 @@ class Flow:
         if not self._has_stopped and clock.monotonic() - self._checked_at >= REFRESH_SECONDS:
             self._checked_at = clock.monotonic()
             self.on_check()
-            if self._is_switched_off() or self._is_stopped():
+            if self._is_switched_off() or self.is_stopped():
                 self._has_stopped = True
         if self._has_stopped:
             raise TransferInterrupted
@@ -462,7 +462,7 @@ class Flow:
     def _is_switched_off(self) -> bool:
         return self._was_enabled and self._rule is not None and _enabled_rule(self._rule) is None
 
-    def _is_stopped(self) -> bool:
+    def is_stopped(self) -> bool:
         """Return whether the lane, its region or the rule is paused; other flows override this."""
         return is_paused(self.lane, self._rule.name if self._rule else "")
 

@@ -43,9 +43,9 @@ _WALKING_KINDS = (CopyKind.BACKFILL, CopyKind.RESYNC, CopyKind.VERIFY)
 class _JobFlow(throttling.Flow):
     """Flow control of a job. It stops when the job, its region or its rule is paused."""
 
-    job_id: int | None = None
+    job_id = 0
 
-    def _is_stopped(self) -> bool:
+    def is_stopped(self) -> bool:
         halted = CopyJob.objects.filter(pk=self.job_id).exclude(state=JobState.RUNNING)
         return (
             (self._rule is not None and throttling.was_paused_since(self._rule))
@@ -243,7 +243,7 @@ def _wait_for_limits(
     sender: Sender,
     batch: Sequence[OutgoingEvent],
     is_over: Callable[[], bool],
-    job_id: int | None = None,
+    job_id: int = 0,
 ) -> Send:
     """Wait until a batch may be sent, and return the function that sends it."""
     send = partial(sender.send, batch)

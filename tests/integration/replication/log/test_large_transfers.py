@@ -161,7 +161,7 @@ def test_paused_rule_sends_only_after_resume(region, bucket, taker):
     drain_all()
     carry_all()
     assert taker.keys == []
-    save_rule()
+    save_rule(is_paused=False)
     drain_all()
     carry_all()
     assert taker.keys == ["k"]

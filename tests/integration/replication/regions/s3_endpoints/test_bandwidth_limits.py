@@ -4,10 +4,11 @@ import os
 
 import pytest
 
+from replication.jobs import controls, turns
 from replication.log.sending import drain, lanes, large_transfers, throttling
 from replication.log.status import lane_counters
 from replication.log.writes import bandwidth_limits
-from replication.models import Lane
+from replication.models import CopyJob, Lane
 from rs3gw.common import clock
 from tests.integration.replication.fake_clock import Clock
 from tests.integration.replication.regions.s3_endpoints.servers import NodeServer
@@ -63,3 +64,21 @@ def test_halted_transfer_is_retried_without_marking_region_failed(far, monkeypat
     assert far.head("large") is None
     assert large_transfers.due_streams() == [waiting]
     assert far.waiting() == [("retry", "")]
+
+
+def test_paused_job_stops_in_the_middle_of_an_object(connect, monkeypatch):
+    far = connect("amazon")
+    lanes.ensure_lanes()
+    far.put("large", os.urandom(3 * MIB))
+    take = throttling.meter.take
+
+    def pause_at_first_piece(bounds, traffic, size_bytes):
+        if size_bytes > 4 * KIB and CopyJob.objects.get().state == "running":
+            controls.pause(CopyJob.objects.get(), author="test")
+        return take(bounds, traffic, size_bytes)
+
+    monkeypatch.setattr(throttling, "REFRESH_SECONDS", 0)
+    monkeypatch.setattr(throttling.meter, "take", pause_at_first_piece)
+    turns.run_time_slice(CopyJob.objects.get())
+    assert list(CopyJob.objects.values_list("state", "last_error")) == [("paused", "")]
+    assert far.head("large") is None
