@@ -14,7 +14,7 @@ from django.contrib import admin, messages
 from django.contrib.admin.helpers import ActionForm
 from django.db.models import QuerySet
 from django.http import HttpRequest
-from django.utils.html import format_html
+from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
 from cluster import selectors as cluster_selectors
@@ -62,9 +62,6 @@ class PeerLinkAdmin(AdminWithEstimates):
         "round_trip",
         "backlog_left",
         "first_copy",
-        "since",
-        "next_probe",
-        "forced",
     ]
     list_filter = ["kind", "traffic", "state"]
     search_fields = ["destination"]
@@ -97,8 +94,12 @@ class PeerLinkAdmin(AdminWithEstimates):
     def status(self, link: PeerLink) -> SafeString:
         """Return a badge for a link's state, and below it the cause of a failure."""
         lanes = _lanes_of([link]) if link.traffic == LinkTraffic.DATA else []
-        why = _why_failing(link, lanes)
-        return format_html("{}{}", _chip(link, lanes, why), truncated_cell(why) if why else "")
+        why, forced = _why_failing(link, lanes), self.forced(link)
+        lines = [why] if forced == "–" else [f"Forced {forced}.", why]
+        if link.state != LinkState.CLOSED and link.probe_at:
+            lines.append(f"Next probe at {link.probe_at:%H:%M:%S} UTC.")
+        below = format_html_join("", "{}", ([truncated_cell(one)] for one in lines if one))
+        return format_html("{}{}", _chip(link, lanes, why), below)
 
     @admin.display(description="Next probe")
     def next_probe(self, link: PeerLink) -> Any:
