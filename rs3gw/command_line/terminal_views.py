@@ -282,8 +282,10 @@ def _unknown_files(found: Response) -> Iterator[str]:
 def _with_outcome(job: Response) -> Response:
     """Return a job whose state and error say how it has ended, if it has missed its aim.
 
-    Such a job has the state `done`, which would mislead. Any other job is returned unchanged.
+    Such a job has the state `done`, which would mislead. A cancelled job says why it was stopped.
     """
+    if job.get("state") == "cancelled" and job.get("explanation"):
+        return {**job, "last_error": job["explanation"]}
     if job.get("outcome", "") in ("", "complete"):
         return job
     return {**job, "state": job["outcome"].replace("_", " "), "last_error": job.get("explanation")}
