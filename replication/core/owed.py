@@ -25,9 +25,24 @@ DELETE_KINDS = frozenset(
 )
 _EVERYTHING = ReplicationFilter()
 
-# For a delete marker and a region: the timestamp of the first write of its key, or 0 if that is
-# not known any more. None if the region has written the key itself.
-FirstWrite = Callable[[ReplicationEvent, str], int | None]
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HiddenVersions:
+    """What is known of the versions that a delete marker hides.
+
+    Attributes:
+        first_hlc: The time of the first write of the key; 0 if that is not known any more.
+        are_as_marked: Whether there is one version, which always had the marker's properties.
+        is_any_from_there: Whether the destination has written one of them itself.
+    """
+
+    first_hlc: int = 0
+    are_as_marked: bool = False
+    is_any_from_there: bool = False
+
+
+# Looks them up, for a delete marker and the name of a destination.
+HiddenBy = Callable[[ReplicationEvent, str], HiddenVersions]
 
 
 class Form(Enum):
@@ -48,8 +63,8 @@ class Owed:
     form: Form = Form.CHANGE
 
 
-def _unknown_first_write(_marker: ReplicationEvent, _region: str) -> int:
-    return 0
+def nothing_known(_marker: ReplicationEvent, _region: str) -> HiddenVersions:
+    return HiddenVersions()
 
 
 def owed(
@@ -57,7 +72,7 @@ def owed(
     event: ReplicationEvent,
     *,
     own_region: str,
-    first_write: FirstWrite = _unknown_first_write,
+    hidden_by: HiddenBy = nothing_known,
 ) -> Owed | None:
     """Return what a destination is owed for a change; None if nothing. A paused rule owes too.
 
@@ -65,7 +80,7 @@ def owed(
         ranked: The rules of the event's bucket to that destination, by priority.
     """
     for rule in ranked:
-        if not why_not_owed(rule, event, own_region=own_region, first_write=first_write):
+        if not why_not_owed(rule, event, own_region=own_region, hidden_by=hidden_by):
             return Owed(rule)
     if mark := kept_mark(event):
         deleted = replace(event, kind=EventKind.PUT_OBJECT, origin_region=mark.region)
@@ -82,7 +97,7 @@ def why_not_owed(
     event: ReplicationEvent,
     *,
     own_region: str,
-    first_write: FirstWrite = _unknown_first_write,
+    hidden_by: HiddenBy = nothing_known,
 ) -> str:
     """Return a readable reason why a rule does not send a change itself; "" if it does."""
     if event.bucket != rule.bucket:
@@ -102,7 +117,7 @@ def why_not_owed(
         return "it is older than the rule, which skips existing objects"
     if reason := _skipped_kind(rule, event) or _mismatch(rule.filter, event):
         return reason
-    if event.kind in DELETE_KINDS and not _was_delete_copied(rule, event, own_region, first_write):
+    if event.kind in DELETE_KINDS and not _was_delete_copied(rule, event, own_region, hidden_by):
         return "no rule copied this delete when it was made"
     return ""
 
@@ -179,7 +194,7 @@ def _withdrawn_hlc(delete: ReplicationEvent) -> int:
 
 
 def _was_delete_copied(
-    rule: Rule, event: ReplicationEvent, own_region: str, first_write: FirstWrite
+    rule: Rule, event: ReplicationEvent, own_region: str, hidden_by: HiddenBy
 ) -> bool:
     """Return whether a delete was made while a rule copied it, or else cannot hide an older copy.
 
@@ -189,27 +204,24 @@ def _was_delete_copied(
     at_ms = hlc.physical_ms(max(event.hlc, _withdrawn_hlc(event)))
     if rule.is_mirror or at_ms >= rule.places_since_ms:
         return True
-    periods = [
-        one
-        for one in rule.past.periods
-        if one.terms.forwards or event.written_in == own_region
-        # Other versions of the key may have had other tags, sizes and types.
-        if event.key.startswith(one.terms.filter.fixed_prefix())
-    ]
-    copying = [
-        one
-        for one in periods
-        if not (_skipped_kind(one.terms, event) or _mismatch(one.terms.filter, event))
-    ]
+    is_own = event.written_in == own_region
+    periods = [one for one in rule.past.periods if is_own or one.terms.forwards]
+    matching = [one for one in periods if not _mismatch(one.terms.filter, event)]
+    copying = [one for one in matching if not _skipped_kind(one.terms, event)]
     if any(one.since_ms <= at_ms < one.until_ms for one in copying):
         return True
     if event.kind != EventKind.PUT_DELETE_MARKER:
         return False
-    first_hlc = first_write(event, rule.region)
-    if first_hlc is None:
+    hidden = hidden_by(event, rule.region)
+    if hidden.is_any_from_there:
         return False
-    for period in periods:
-        if rule.has_place_of(period.terms) and hlc.physical_ms(first_hlc) < period.until_ms:
+    if not hidden.are_as_marked:
+        # Other versions of the key may have had other tags, sizes and types.
+        matching = [
+            p for p in periods if event.key.startswith(tuple(p.terms.filter.key_prefixes()))
+        ]
+    for period in matching:
+        if rule.has_place_of(period.terms) and hlc.physical_ms(hidden.first_hlc) < period.until_ms:
             return at_ms < period.since_ms and period in copying
     return True
 

@@ -6,18 +6,19 @@ from django.conf import settings
 
 from replication.core import owed
 from replication.core.events import ReplicationEvent
-from replication.core.owed import Form, Owed
+from replication.core.owed import Form, HiddenVersions, Owed
 from replication.core.rules import Rule
 from replication.log import entry_conversion
 from rs3gw.common import database
-from rs3gw.storage import key_heads, selectors
+from rs3gw.storage import key_heads, selectors, version_attributes
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
+from rs3gw.storage.version_attributes import VersionDot
 
 # How many deletes of a key are searched for the object that they hide.
 DELETES_MAX = 100
 _OLDEST = (
-    "SELECT hlc, context FROM storage_objectversion "
+    "SELECT context, actor, seq, hlc FROM storage_objectversion "
     "WHERE bucket_id = %s AND key = %s AND NOT (state = 'tombstone') ORDER BY hlc LIMIT 1"
 )
 _WRITERS_THERE = "SELECT actor FROM replication_appliedactor WHERE region = %s AND actor IN"
@@ -25,7 +26,7 @@ _WRITERS_THERE = "SELECT actor FROM replication_appliedactor WHERE region = %s A
 
 def owed_for(ranked: Sequence[Rule], event: ReplicationEvent) -> Owed | None:
     """Return what the rules of a bucket to one destination, by priority, owe it for a change."""
-    return owed.owed(ranked, event, own_region=settings.RS3GW_REGION, first_write=first_write)
+    return owed.owed(ranked, event, own_region=settings.RS3GW_REGION, hidden_by=hidden_by)
 
 
 def copying_rule(ranked: Sequence[Rule], event: ReplicationEvent) -> Rule | None:
@@ -50,12 +51,16 @@ def newest_state(bucket: Bucket, key: str, ranked: Sequence[Rule]) -> Entry | No
     return None
 
 
-def first_write(marker: ReplicationEvent, region: str) -> int | None:
-    """Look up an `owed.FirstWrite` in the index."""
-    writers = [actor for actor, _ in marker.context.items()]
-    if writers and database.fetch_where_in(_WRITERS_THERE, (region,), writers):
-        return None
+def hidden_by(marker: ReplicationEvent, region: str) -> HiddenVersions:
+    """Read from the index what a delete marker hides."""
+    seen = list(marker.context.items())
+    if database.fetch_where_in(_WRITERS_THERE, (region,), [actor for actor, _ in seen]):
+        return HiddenVersions(is_any_from_there=True)
     bucket = selectors.find_incarnation(marker.bucket_incarnation)
     oldest = bucket and database.fetch_one(_OLDEST, (bucket.pk, marker.key))
     # Only the first write of a key has seen no other.
-    return int(oldest[0]) if oldest and oldest[1] == "{}" else 0
+    if not oldest or oldest[0] != "{}":
+        return HiddenVersions()
+    _, actor, seq, first_hlc = oldest
+    is_alone = seen == [(actor, seq)] and not version_attributes.read(VersionDot(actor, seq))
+    return HiddenVersions(first_hlc=first_hlc, are_as_marked=is_alone)

@@ -22,7 +22,7 @@ from replication.log import entry_conversion, event_log
 from replication.log.bucket_owners import rules_for_event
 from replication.log.core.circuit_breaker import BreakerState, Outcome
 from replication.log.sending import event_transport, link_breakers
-from replication.log.status.owed_changes import first_write, owed_for
+from replication.log.status.owed_changes import hidden_by, owed_for
 from replication.log.status.selectors import bucket_rules
 from replication.log.writes import quorum_reads
 from replication.models import (
@@ -412,7 +412,7 @@ def _explain_rule_matches(rules: Sequence[Rule], entry: Entry, bucket: Bucket) -
     own = settings.RS3GW_REGION
     region = "another region" if version_status.is_replica(entry) else own
     event = entry_conversion.event_from_entry(entry, bucket, origin_region=region)
-    return explain_rules(rules, event, own_region=own, first_write=first_write)
+    return explain_rules(rules, event, own_region=own, hidden_by=hidden_by)
 
 
 def _region_queries(

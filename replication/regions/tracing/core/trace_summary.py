@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from replication.core.events import ReplicationEvent
-from replication.core.owed import FirstWrite, why_not_owed
+from replication.core.owed import HiddenBy, why_not_owed
 from replication.core.rules import Rule, sort_by_priority
 from replication.regions.tracing.core.key_locations import (
     DELETE_HELD,
@@ -39,13 +39,13 @@ class Explained:
 
 
 def explain_rules(
-    rules: Iterable[Rule], event: ReplicationEvent, *, own_region: str, first_write: FirstWrite
+    rules: Iterable[Rule], event: ReplicationEvent, *, own_region: str, hidden_by: HiddenBy
 ) -> list[Explained]:
     """Return what each rule, of any bucket, does with a change, by priority."""
     chosen: dict[str, str] = {}
     explained = []
     for rule in sort_by_priority(rules):
-        reason = why_not_owed(rule, event, own_region=own_region, first_write=first_write)
+        reason = why_not_owed(rule, event, own_region=own_region, hidden_by=hidden_by)
         if not reason and rule.region in chosen:
             reason = f"the rule {chosen[rule.region]} takes precedence"
         is_chosen = not reason

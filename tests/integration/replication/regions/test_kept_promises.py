@@ -271,6 +271,8 @@ def test_object_that_was_copied_by_its_tag_is_not_hidden_by_an_earlier_delete(pl
     plain.settle()
     plain.tag("a")
     plain.delete("a")
+    plain.put("never-copied")
+    plain.delete("never-copied")
     plain.edit(filter=ReplicationFilter())
     plain.settle()
     plain.repair()

@@ -4,6 +4,7 @@ import pytest
 
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ReplicationFilter
+from replication.core.owed import nothing_known
 from replication.core.rules import Rule
 from replication.regions.tracing.core.key_locations import (
     DeliveryPhase,
@@ -137,7 +138,7 @@ def test_trace_explains_why_each_rule_does_not_send_key():
         origin_region="us-east-1",
         created_at_ms=NOW_MS,
     )
-    found = explain_rules(rules, event, own_region="us-east-1", first_write=lambda *_: 0)
+    found = explain_rules(rules, event, own_region="us-east-1", hidden_by=nothing_known)
     assert {one.rule for one in found if one.is_chosen} == {"first", "elsewhere", "late"}
     reasons = {one.rule: one.reason for one in found}
     assert reasons == {
