@@ -77,8 +77,8 @@ def open_deliveries(bucket: str = "") -> QuerySet[Delivery]:
 
 def _set_aside(only_bucket: str) -> Iterator[tuple[str, Unsent]]:
     rows = open_deliveries(only_bucket)
-    columns = "lane", "lane__destination", "event__bucket", "event__bucket_incarnation"
-    columns += "state", "stream"
+    of_bucket = "event__bucket", "event__bucket_incarnation"
+    columns = "lane", "lane__destination", *of_bucket, "state", "stream"
     sums = Count("pk"), Sum("event__body_size_bytes"), Min("event__created_at")
     last_failed = Max("pk", filter=~Q(cause=""))
     groups = list(rows.values_list(*columns).order_by().annotate(*sums, last=last_failed))

@@ -23,7 +23,7 @@ class RuleStatusSerializer(Serializer):
 
     state = serializers.CharField(help_text=f"One of {', '.join(State)}.")
     cause = serializers.CharField(help_text=f"Empty if it has arrived, or one of {_CAUSES}.")
-    label = serializers.CharField(help_text="The state as the admin shows it.")
+    label = serializers.CharField(help_text="The state as the admin shows it.")  # type: ignore[assignment]
     reason = serializers.CharField(help_text="The cause in sentences; may be empty.")
     objects = serializers.IntegerField(
         help_text="Objects and changes that have not arrived; an estimate during a first copy."

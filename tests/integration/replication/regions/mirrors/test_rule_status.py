@@ -14,8 +14,10 @@ from replication.log.status import rule_backlog
 from replication.models import Delivery, Lane, ReplicationEventRecord
 from replication.regions.copying import deleted_delivery, selected_totals
 from replication.regions.delete_guard import held_deletes
+from replication.regions.expiry.expiry_waits import ExpiryWaits
 from replication.regions.sync_status import canaries, region_statements, undelivered
 from rs3gw.common import clock
+from rs3gw.storage import selectors
 from tests.helpers import command_lines
 from tests.helpers.team_members import make_member
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, findings, page, work
@@ -274,6 +276,22 @@ def test_kept_deleted_versions_are_counted_listed_and_warned_of(keeping):
     settle(us, eu)
     assert (status(us)["state"], eu.get("app/c")) == ("arrived", "12345")
     assert "deleted versions" not in findings(us)
+
+
+def test_overview_names_the_rule_that_expiries_wait_for(copied):
+    us, eu = copied
+    us.api("POST", "rules/out/pause/")
+    us.put("app/late", "12345")
+    with us.entered():
+        bucket, waits = selectors.get_bucket("app"), ExpiryWaits()
+        assert waits.waits_for_copy(bucket, selectors.find_entry(bucket, "late"), by_marker=False)
+        waits.save(())
+    assert "1 expired version (5 B) stays until the rule out has delivered" in findings(us)
+    assert "until the rule is resumed" in findings(us)
+
+    us.api("POST", "rules/out/resume/")
+    work(us, eu)
+    assert "expired version" not in findings(us)
 
 
 def test_backlog_is_given_up_only_by_somebody_who_has_seen_its_size(keeping):
