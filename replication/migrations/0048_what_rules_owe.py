@@ -7,7 +7,7 @@ from replication.core.rules import Rule
 
 
 def take_from_registers(apps, schema_editor):
-    """A node that was upgraded earlier may have written both fields already."""
+    """A node that was upgraded earlier may have written both fields, and a later save dropped them."""
     alias = schema_editor.connection.alias
     registers = apps.get_model("replication", "Register").objects.using(alias)
     rules = apps.get_model("replication", "BucketReplicationConfig").objects.using(alias)
@@ -18,7 +18,13 @@ def take_from_registers(apps, schema_editor):
             if home
             else {"scope": "rule", "name": name}
         )
-        written = registers.filter(**where).values_list("value", flat=True).first() or {}
+        register = registers.filter(**where).first()
+        written = (register and register.value) or {}
+        if written and "past" not in written:
+            earlier = register.revisions.filter(
+                value__has_key="past", value__created_ms=written.get("created_ms")
+            )
+            written = earlier.order_by("hlc").values_list("value", flat=True).last() or written
         value = {**row, "region": ""}
         for field in ("expiries", "past"):
             del value[field]

@@ -2,7 +2,7 @@
 
 import json
 from functools import partial
-from typing import Any
+from typing import Any, cast
 
 from django.conf import settings
 from django.db.models import QuerySet
@@ -25,7 +25,7 @@ from replication.models import (
     StorageClass,
     UnconfirmedKey,
 )
-from replication.regions.agreed import grant_rows, rule_owners
+from replication.regions.agreed import definitions, grant_rows, rule_owners
 from replication.regions.core.definition_values import RegionValue, RuleValue
 from rs3gw.common import clock, database, hlc
 from rs3gw.common.crypto import secretbox
@@ -150,6 +150,8 @@ def write_rule(name: str, value: RuleValue, *, home: str = "", since_ms: int = 0
     # Another region may have written this time, so limit it to the allowed clock skew.
     latest_ms = clock.now_ms() + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000)
     places_since_ms = min(value.get("places_since_ms", 0), latest_ms)
+    if stored is not None and "past" not in value:
+        value = _with_dropped_fields(name, home, value)
     columns = {
         **stored_options(name, value),
         "past": Rule.from_json(name, value).past.to_json(),
@@ -183,6 +185,17 @@ def write_rule(name: str, value: RuleValue, *, home: str = "", since_ms: int = 0
             new_rules.reconnect_and_resend(saved)
     if rule.is_enabled:
         link_breakers.probe_soon(link_breakers.region_key(region.name))
+
+
+def _with_dropped_fields(name: str, home: str, value: RuleValue) -> RuleValue:
+    """Return a rule that 0.6.0 has saved, with the fields which that release drops."""
+    kind, register = definitions.rule_register(name, home)
+    writes = kind.history(
+        register, value__has_key="past", value__created_ms=value.get("created_ms")
+    )
+    earlier = (writes and writes[-1].json) or {}
+    kept = {field: earlier[field] for field in ("expiries", "past") if field in earlier}
+    return cast("RuleValue", {**kept, **value})
 
 
 def credentials_of(region: ReplicationRegion) -> tuple[str, str]:

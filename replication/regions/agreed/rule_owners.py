@@ -41,7 +41,7 @@ def _last_revision_with_binding(name: str, home: str, value: RuleValue) -> RuleV
     """Return the revision that a node from before 1901a5e7 saved again without its binding."""
     kind, register = definitions.rule_register(name, home)
     for one in reversed(kind.history(register, value__has_key="owner_since_ms")):
-        earlier = one.value
+        earlier: RuleValue | None = one.value
         if earlier and all(earlier.get(f) == value.get(f) for f in ("bucket", "created_ms")):
             return earlier
     return None

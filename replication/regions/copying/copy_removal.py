@@ -105,7 +105,7 @@ def possibly_kept(
             payload={"headers": {"cause": cause}},
         )
         parcel = selection.parcel(delete)
-        rule, written_hlc = parcel and parcel.rule, answer.written_hlc.get(item, 0)
+        rule, written_hlc = parcel.rule if parcel else None, answer.written_hlc.get(item, 0)
         return rule is not None and has_copied_every_delete(rule, delete, written_hlc=written_hlc)
 
     return {item for item in gone if not is_owed(item)}

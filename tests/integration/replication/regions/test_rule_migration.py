@@ -23,6 +23,7 @@ def test_stored_rules_keep_their_meaning():
             "a@eu": {"is_mirror": True},
             "off": {"is_enabled": False, "revision": 2, "selects_since_ms": 5},
             "new": {},
+            "saved-again": {},
         }.items():
             model("replication", "BucketReplicationConfig").objects.create(
                 name=name, bucket="a", region=eu, **fields
@@ -36,6 +37,22 @@ def test_stored_rules_keep_their_meaning():
             actor=1,
             seq=1,
             updated_at=clock.utcnow(),
+        )
+        saved_again = model("replication", "Register").objects.create(
+            scope="rule",
+            name="saved-again",
+            value={"bucket": "a", "created_ms": 3},
+            hlc=2,
+            actor=2,
+            seq=1,
+            updated_at=clock.utcnow(),
+        )
+        saved_again.revisions.create(
+            value={"bucket": "a", "created_ms": 3, "expiries": False, "past": {}},
+            hlc=1,
+            actor=1,
+            seq=2,
+            created_at=clock.utcnow(),
         )
     finally:
         call_command("migrate", verbosity=0)

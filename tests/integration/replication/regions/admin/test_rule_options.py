@@ -205,7 +205,7 @@ def test_new_option_names_its_release_and_is_merged_by_itself():
         assert BucketReplicationConfig._meta.get_field(name).db_default is not NOT_PROVIDED
 
 
-@pytest.mark.parametrize("name", sorted(LATER_OPTIONS))
+@pytest.mark.parametrize("name", sorted(LATER_OPTIONS - {"expiries"}))
 def test_rule_saved_by_node_without_option_means_what_it_means_there(console, name):
     post(console, **chosen(name))
     register = definitions.RULES.read("out")
@@ -213,9 +213,22 @@ def test_rule_saved_by_node_without_option_means_what_it_means_there(console, na
 
     change_register(definitions.RULES, "out", register, older)
 
-    # Before 0.7.0, a rule that copies deletes also copies expiries.
-    meant = True if name == "expiries" else OPTIONS[name].default
-    assert getattr(BucketReplicationConfig.objects.get().to_rule(), name) == meant
+    assert getattr(BucketReplicationConfig.objects.get().to_rule(), name) == OPTIONS[name].default
+
+
+@pytest.mark.parametrize("expiries", [False, True])
+def test_rule_saved_by_0_6_0_keeps_its_choice_about_expiries_and_its_past(region, expiries):
+    place = {"name": "out", "bucket": "photos", "region": region}
+    rule_writes.save_rule(**place, expiries=expiries, delete_markers=False)
+    before = rule_writes.save_rule(**place, delete_markers=True).to_rule()
+    register = definitions.RULES.read("out")
+    older = {key: value for key, value in register.items() if key not in ("expiries", "past")}
+
+    change_register(definitions.RULES, "out", register, {**older, "priority": 3})
+
+    after = BucketReplicationConfig.objects.get().to_rule()
+    assert (after.priority, after.expiries, after.past) == (3, expiries, before.past)
+    assert after.past.periods
 
 
 def test_option_of_later_release_is_kept_in_register_and_ignored(console):
