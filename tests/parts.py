@@ -181,6 +181,14 @@ PARTS = (
         lane=Lane.COMPUTING,
     ),
     Part(
+        "rule-model",
+        "Through edits, expiries, outages and dead nodes, regions and a real MinIO get what a "
+        "model of the manual says, and no status is better. The model finds each mutant.",
+        When.IN_CI,
+        paths=("simulation/rules",),
+        lane=Lane.COMPUTING,
+    ),
+    Part(
         "tours",
         "Fixed lives of the whole product keep all laws, and reach every task and changing route.",
         When.IN_CI,
@@ -650,6 +658,13 @@ PARTS = (
         When.BY_HAND,
         command=".venv/bin/python -m tests.property.fuzz.schema --runs ${RUNS:-20}",
         needs=(Need.SCHEMA_TOOLS,),
+    ),
+    Part(
+        "new-rule-stories",
+        "Gives the model of rules new seeds for `MINUTES=10`. `SEED=7` replays and shortens one.",
+        When.BY_HAND,
+        command="MINUTES=${MINUTES:-10} .venv/bin/pytest -n0 -s --show-capture=no "
+        "tests/simulation/rules/test_drawn_stories.py",
     ),
     Part(
         "takeovers",

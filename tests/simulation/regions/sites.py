@@ -41,7 +41,7 @@ from rs3gw.s3.views import endpoint
 from rs3gw.storage import clock_shards
 from tests.integration.s3.signing import RawResponse, Signed, sha256
 
-US, EU = "us-east-1", "eu-west-1"
+US, EU, AP = "us-east-1", "eu-west-1", "ap-south-1"
 OTHER = {US: EU, EU: US}
 ACCOUNTS = ("alice", "bob", "carol")
 NAMES = ("app", "logs", "shop")

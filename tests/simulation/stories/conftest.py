@@ -2,22 +2,9 @@
 
 import pytest
 
-from replication.log.sending import pushed_progress
-from replication.log.writes import quorum_writes
 from tests.helpers.fixtures.body_lives import *  # noqa: F403
 from tests.helpers.fixtures.mirror_lives import *  # noqa: F403
 from tests.helpers.fixtures.region_worlds import *  # noqa: F403
-
-
-@pytest.fixture
-def pushes_in_this_thread(monkeypatch):
-    """Lets a write wait for other nodes, although no thread runs that would send it to them."""
-
-    def submit(pusher, write, **_):
-        pusher._deliver([write])
-
-    monkeypatch.setattr(quorum_writes.PeerPusher, "submit", submit)
-    monkeypatch.setattr(pushed_progress, "record", lambda *_: None)
 
 
 @pytest.fixture

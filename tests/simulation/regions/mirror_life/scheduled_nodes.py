@@ -26,13 +26,13 @@ from rs3gw.start.core.evidence import StartCommand
 from rs3gw.storage import clock_shards
 from tests.helpers import starts
 from tests.simulation.regions.mirror_life.node_memory import Memory
-from tests.simulation.regions.sites import BACKUP_KEY, EU, US, Network, Site
+from tests.simulation.regions.sites import AP, BACKUP_KEY, EU, US, Network, Site
 
 TICK_SECONDS = 10
 REQUEST_SECONDS = 0.002
 MESSAGES_PER_TICK = 12
 IDLE_SECONDS_MAX = 3600
-SUBNETS = {US: "127.0.1", EU: "127.0.2"}
+SUBNETS = {US: "127.0.1", EU: "127.0.2", AP: "127.0.3"}
 _rest = Client()
 
 
