@@ -32,7 +32,7 @@ _VALUES: Mapping[str, typed_fields.Unit | tuple[str, ...]] = {
     **dict.fromkeys(("disks limit", "what_if limit"), typed_fields.RATE),
     **dict.fromkeys(("disks after", "conflicts limit"), typed_fields.COUNT),
     "conflicts state": ("", "open", "auto", "resolved"),
-    "import_bucket addressing": ("path", "virtual"),
+    "import_bucket addressing": ("", "path", "virtual"),
     "mirror writes": ("main", "both"),
 }
 

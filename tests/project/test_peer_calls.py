@@ -30,6 +30,8 @@ LONG_RUNNING = {
     # Copies the whole region, or leaves it.
     "cluster/services/joining.py",
     "cluster/services/leaving.py",
+    # Its one thread writes the lanes' rows, and calls no peer.
+    "replication/log/sending/drain.py",
     # Gathers the writes for each member into batches.
     "replication/log/writes/quorum_writes.py",
     # Renews the members' promises while this node has clients.

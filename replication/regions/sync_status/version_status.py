@@ -104,7 +104,7 @@ def arrivals(
     changes = [_attribute_event(bucket, entry, one) for one in attributes]
     found = {}
     for route in routes:
-        rule = _rule_of_version(route, written, changes)
+        rule = _rule_of_version(route, written, changes) or _returned_by(route, bucket, entry)
         if rule is not None and _is_wanted_state(route, bucket, entry):
             owed = [written] if not changes or copying_rule([rule], written) else []
             owed += [one for one in changes if copying_rule(route.ranked, one)]
@@ -139,6 +139,12 @@ def _rule_of_version(
     rule = next((copying_rule(route.ranked, one) for one in tagged), None)
     is_brought_in = rule and rule.filter.depends_on_tags() and written.written_in != rule.region
     return rule if is_brought_in else None
+
+
+def _returned_by(route: Route, bucket: Bucket, entry: Entry) -> Rule | None:
+    """Return the mirror that gave a version back after it was lost here, however old it is."""
+    rule, stamp = route.ranked[0], Stamp(entry.actor, entry.seq, entry.hlc)
+    return rule if rule.is_mirror and route.evidence(rule, bucket).came_back(stamp) else None
 
 
 def _is_wanted_state(route: Route, bucket: Bucket, entry: Entry) -> bool:
