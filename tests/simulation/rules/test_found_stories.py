@@ -49,3 +49,14 @@ def test_story_passes_and_finds_its_mutant(new_rule_world, mutant):
     with pytest.MonkeyPatch.context() as patch:
         getattr(rule_mutants, mutant)(patch)
         assert failure_of(new_world, steps).startswith(f"{law}:")
+
+
+def test_trace_does_not_take_a_removed_copy_for_the_object(new_rule_world):
+    steps = [
+        ("add_rule", EU, {"tag": "red", "on_exit": "remove"}),
+        *(("put", 0, "a/1", "red", 40), ("wait", 2), ("tag", 0, "a/1", 0, ""), ("wait", 2)),
+        ("edit", EU, 0, {"tag": ""}),
+        # Each step asks for other statuses.
+        *[("mend", EU)] * 2,
+    ]
+    assert failure_of(partial(new_rule_world, Layout()), steps) == ""

@@ -183,7 +183,10 @@ def _region_state(
         leg=leg,
     )
     pending = str(place.get("pending", ""))
-    if served is not None and (newest is None or served.dot == newest.dot):
+    # A copy that a rule has removed keeps the dot of its object.
+    is_object = newest is not None and newest.kind is ServedKind.OBJECT
+    is_removed = is_object and served is not None and served.kind is not ServedKind.OBJECT
+    if served is not None and (newest is None or served.dot == newest.dot) and not is_removed:
         if pending and served.kind is ServedKind.OBJECT:
             return replace(base, state=NOT_CONFIRMED, tone="warn", why=pending)
         return replace(base, state=_version_label(served), tone="ok", has_newest=True)
