@@ -207,6 +207,8 @@ def _describe_region(
     now_ms: int,
 ) -> str:
     served = answer.served
+    if is_removed_copy(served, latest):
+        return f"{answer.name} does not have it; {answer.pending or 'a rule has removed its copy'}."
     if served is not None and (latest is None or served.dot == latest.dot):
         return _describe_same(answer, served)
     if latest is None:
@@ -238,6 +240,13 @@ def _describe_same(answer: KeyReport, served: ServedVersion) -> str:
         return f"It is deleted in {answer.name} too."
     doubt = answer.pending and f", but perhaps not in its present form: {answer.pending}"
     return f"{answer.name} has it{doubt}."
+
+
+def is_removed_copy(served: ServedVersion | None, latest: ServedVersion | None) -> bool:
+    """Return whether a rule has removed an object's copy, which keeps the object's dot."""
+    if served is None or latest is None or served.dot != latest.dot:
+        return False
+    return latest.kind is ServedKind.OBJECT and served.kind is not ServedKind.OBJECT
 
 
 def is_in_log(leg: DeliveryStatus | None) -> bool:

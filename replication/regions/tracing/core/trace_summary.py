@@ -15,6 +15,7 @@ from replication.regions.tracing.core.key_locations import (
     ServedVersion,
     is_delete_held,
     is_in_log,
+    is_removed_copy,
 )
 from rs3gw.common import json_codec
 
@@ -183,9 +184,7 @@ def _region_state(
         leg=leg,
     )
     pending = str(place.get("pending", ""))
-    # A copy that a rule has removed keeps the dot of its object.
-    is_object = newest is not None and newest.kind is ServedKind.OBJECT
-    is_removed = is_object and served is not None and served.kind is not ServedKind.OBJECT
+    is_removed = is_removed_copy(served, newest)
     if served is not None and (newest is None or served.dot == newest.dot) and not is_removed:
         if pending and served.kind is ServedKind.OBJECT:
             return replace(base, state=NOT_CONFIRMED, tone="warn", why=pending)

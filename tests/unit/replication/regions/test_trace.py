@@ -76,6 +76,7 @@ def test_trace_summary_names_pending_change_and_its_reason():
             DeliveryStatus(state=DeliveryPhase.DELIVERED),
             "not reached every node yet or was deleted since.",
         ),
+        (served(3, ServedKind.DELETED), None, "does not have it; a rule has removed its copy."),
         (None, None, "does not have it; no rule sends the newest version there."),
     ],
 )
