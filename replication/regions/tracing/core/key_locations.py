@@ -207,10 +207,8 @@ def _describe_region(
     now_ms: int,
 ) -> str:
     served = answer.served
-    if is_removed_copy(served, latest):
-        return f"{answer.name} does not have it; {answer.pending or 'a rule has removed its copy'}."
     if served is not None and (latest is None or served.dot == latest.dot):
-        return _describe_same(answer, served)
+        return _describe_same(answer, served, latest)
     if latest is None:
         return (
             f"{answer.name} {_no_response_text(answer) if answer.problem else 'does not have it'}."
@@ -235,7 +233,9 @@ def _describe_region(
     return f"{answer.name} {state}; {_missing_reason(leg, latest, now_ms)}."
 
 
-def _describe_same(answer: KeyReport, served: ServedVersion) -> str:
+def _describe_same(answer: KeyReport, served: ServedVersion, latest: ServedVersion | None) -> str:
+    if is_removed_copy(served, latest):
+        return f"{answer.name} does not have it; {answer.pending or 'a rule has removed its copy'}."
     if served.kind is not ServedKind.OBJECT:
         return f"It is deleted in {answer.name} too."
     doubt = answer.pending and f", but perhaps not in its present form: {answer.pending}"
