@@ -97,7 +97,31 @@ def measure(count):
         "the overview": _busy_ms(client.get, ["/admin/"] * REPEATS),
         "computing the sums of an old index, once": _busy_ms(compute_sums, [None]),
         "comparing the index with a peer's": _busy_ms(index_queries.run_query, questions),
+        **_measure_rule(client),
     }
+
+
+def _measure_rule(client):
+    """Return what the statuses of a rule cost whose first copy has not begun."""
+    from replication.regions.connections import region_writes
+    from replication.regions.rules import rule_writes
+    from rs3gw.common import process_state
+
+    def read(path):
+        # A status is otherwise kept for a second.
+        process_state.reset()
+        response = client.get(path)
+        assert response.status_code == 200, response.content
+
+    region = region_writes.save_region(name="far", endpoints=["127.0.0.1:9"], pairing_key="k" * 64)
+    rule_writes.save_rule(name="all", bucket=BUCKET, region=region)
+    paths = {
+        "a rule's status": "/api/rules/all/",
+        "a page of what it has not delivered": "/api/rules/all/undelivered/",
+    }
+    found = {name: _busy_ms(read, [path] * REPEATS) for name, path in paths.items()}
+    region_writes.delete_region(region=region, rules=["all"])
+    return found
 
 
 def _admin():
