@@ -29,7 +29,7 @@ from replication.regions.sending import lane_progress
 from rs3gw.common import cache, clock
 from rs3gw.common.cache import Expiring
 from rs3gw.common.prepared_query import prepared
-from rs3gw.storage import version_attributes
+from rs3gw.storage import key_heads, rows, version_attributes
 from rs3gw.storage.core.attribute_merging import Attribute
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import Stamp
@@ -107,7 +107,8 @@ def arrivals(
         rule = _rule_of_version(route, written, changes) or _returned_by(route, bucket, entry)
         if rule is not None and _is_wanted_state(route, bucket, entry):
             owed = [written] if not changes or copying_rule([rule], written) else []
-            owed += [one for one in changes if copying_rule(route.ranked, one)]
+            later = [*changes, *_uncovering_deletes(route, bucket, entry)]
+            owed += [one for one in later if copying_rule(route.ranked, one)]
             stamps = [Stamp(one.actor, one.seq, one.hlc) for one in owed]
             found[route.region] = (
                 rule,
@@ -152,6 +153,16 @@ def _is_wanted_state(route: Route, bucket: Bucket, entry: Entry) -> bool:
         return True
     state = owed_changes.newest_state(bucket, entry.key, route.ranked)
     return state is not None and (state.actor, state.seq) == (entry.actor, entry.seq)
+
+
+def _uncovering_deletes(route: Route, bucket: Bucket, entry: Entry) -> list[ReplicationEvent]:
+    """Return the later deletes of versions, after which an S3 endpoint needs this one again."""
+    if route.gets_all_versions or not bucket.versioning:
+        return []
+    values = key_heads.newest_values(bucket.pk, entry.key, owed_changes.DELETES_MAX)
+    row_ids = [one.row_id for one in values if one.hlc > entry.hlc]
+    later = rows.intact_entries(rows.read_rows(row_ids)) if row_ids else ()
+    return [entry_conversion.stored_event(one, bucket) for one in later if one.is_tombstone]
 
 
 def _read_routes(bucket_name: str) -> Iterator[Route]:

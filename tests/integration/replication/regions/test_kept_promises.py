@@ -16,7 +16,7 @@ from replication.regions.expiry import expiry_waits
 from replication.regions.rules import rule_preview, rule_writes
 from replication.regions.unsent import deleted_versions
 from rs3gw.common import clock
-from rs3gw.storage import listing, selectors
+from rs3gw.storage import key_heads, listing, selectors
 from tests.helpers.fixtures.s3_endpoint import connect, node  # noqa: F401
 from tests.helpers.fixtures.two_regions import regions  # noqa: F401
 from tests.integration.replication.regions.kept_promises import Source
@@ -152,6 +152,20 @@ def test_object_that_a_marker_hides_before_it_was_sent_reaches_an_archive(plain)
     plain.delete("by-lane")
     plain.settle()
     assert sorted(plain.copies()) == ["by-job", "by-lane"]
+
+
+@pytest.mark.parametrize("plain", ["endpoint"], indirect=True)
+@pytest.mark.parametrize("cover", ["put", "delete"])
+def test_version_that_shows_again_is_owed_to_an_endpoint_again(plain, cover):
+    plain.keep_versions()
+    plain.put("a", metadata={"age": "old"})
+    getattr(plain, cover)("a")
+    plain.settle()
+    [newest, _] = key_heads.newest_entries_of_key(plain.bucket.pk, "a", 2)
+    plain.delete("a", newest.version_id)
+    assert (plain.status("a"), plain.expire()) == ("PENDING", ["a"])
+    plain.settle()
+    assert plain.metadata("a") == {"age": "old"}
 
 
 def test_nothing_is_kept_of_an_object_that_has_arrived_or_whose_delete_is_copied(source):
