@@ -22,6 +22,7 @@ PLAIN = {
     *("quota_objects", "soft_events", "hard_events", "count", "part_number", "limit", "offset"),
     *("port", "priority", "queue_limit", "compression_level", "files", "lane", "shard", "weight"),
     *("after", "cursor", "keep", "keep_weeks", "keep_months", "disks", "nodes"),
+    *("earlier_deletes", "objects"),
 }
 # For each unit, a text and its number.
 SAMPLES = {

@@ -75,7 +75,7 @@ class UndeliveredQuerySerializer(Serializer):
     )
 
 
-class GiveUpSerializer(Serializer):
+class SeenBacklogSerializer(Serializer):
     """The backlog that you have seen."""
 
     objects = serializers.IntegerField(
@@ -92,7 +92,7 @@ class UndeliveredActions(NamedViewSet):
         rule = self.get_object().to_rule()
         return page_for_caller(undelivered.read_page(rule, data["start"], data["limit"]))
 
-    @operation(body=GiveUpSerializer, answer=RuleStatusSerializer)
+    @operation(body=SeenBacklogSerializer, answer=RuleStatusSerializer)
     @action(detail=True, methods=["post"], url_path="give-up", access=_OPERATORS)
     def give_up(self, request: Request, data: Data, name: str) -> Any:
         """Give up what a rule has not delivered: it then skips all objects that exist now."""

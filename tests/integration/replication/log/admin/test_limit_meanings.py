@@ -25,7 +25,7 @@ RULE = {"name": "out", "bucket": "photos", "region": "eu-west-1"}
 def _stored(bucket, region):
     """Store a rule's limit and one for all regions in the form of 0.5.0."""
     rule_writes.save_rule(
-        name="out", bucket="photos", region=region, bandwidth_bytes_per_second=RATE
+        name="out", bucket="photos", region=region, bandwidth_bytes_per_second=RATE, expiries=True
     )
     value = dict(definitions.RULES.read("out"))
     del value["limit_per_node"]

@@ -87,7 +87,12 @@ def waiting():
 
 
 def add_rule(region):
-    save_rule(name="mirror", bucket="photos", region=ReplicationRegion.objects.get(name=region))
+    save_rule(
+        name="mirror",
+        bucket="photos",
+        region=ReplicationRegion.objects.get(name=region),
+        expiries=True,
+    )
 
 
 def start_mirror(regions, **terms):
