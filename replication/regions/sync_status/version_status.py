@@ -79,28 +79,46 @@ def is_replica(entry: Entry) -> bool:
     return entry.actor in _remote_writers.get() or entry.is_stand_in
 
 
-def replication_status(bucket: Bucket, entry: Entry) -> ReplicationStatus | None:
+def replication_statuses(bucket: Bucket, page: Sequence[Entry]) -> list[ReplicationStatus | None]:
+    """Return the status of each version on a page."""
+    dots = [(one.actor, one.seq) for one in page] if routes_of(bucket.name) else []
+    changed = version_attributes.dots_with_attributes(dots)
+    return [
+        replication_status(bucket, one, is_unchanged=(one.actor, one.seq) not in changed)
+        for one in page
+    ]
+
+
+def replication_status(
+    bucket: Bucket, entry: Entry, *, is_unchanged: bool = False
+) -> ReplicationStatus | None:
     """Return the replication status of a version; None if no destination is owed it."""
     if is_replica(entry):
         return ReplicationStatus(ArrivalStatus.REPLICA)
-    regions = {region: one.status for region, (_, one) in arrivals(bucket, entry).items()}
+    found = arrivals(bucket, entry, is_unchanged=is_unchanged)
+    regions = {region: one.status for region, (_, one) in found.items()}
     status = overall_status(regions.values())
     return None if status is None else ReplicationStatus(status, regions)
 
 
 def arrivals(
-    bucket: Bucket, entry: Entry, routes: Sequence[Route] | None = None
+    bucket: Bucket,
+    entry: Entry,
+    routes: Sequence[Route] | None = None,
+    *,
+    is_unchanged: bool = False,
 ) -> dict[str, tuple[Rule, Arrival]]:
     """Return, for each destination that is owed a version, the rule and whether it has arrived.
 
     Args:
         routes: Ask only these of the bucket's routes.
+        is_unchanged: Whether the caller knows that its tags and locks were never changed.
     """
     routes = routes_of(bucket.name) if routes is None else routes
     if not routes:
         return {}
     written = entry_conversion.stored_event(entry.as_written(), bucket)
-    attributes = version_attributes.read(VersionDot(entry.actor, entry.seq))
+    attributes = [] if is_unchanged else version_attributes.read(VersionDot(entry.actor, entry.seq))
     changes = [_attribute_event(bucket, entry, one) for one in attributes]
     found = {}
     for route in routes:

@@ -28,7 +28,7 @@ from rs3gw.s3.admin.addresses import admin_url, requested_bucket, require_permis
 from rs3gw.s3.admin.bucket_head import head_of
 from rs3gw.s3.admin.copy_pages import replica_page_context
 from rs3gw.s3.admin.finding_pages import first_folder_sizes
-from rs3gw.s3.admin.rows import DELIMITER, breadcrumbs, encode_key, folder_row, object_row
+from rs3gw.s3.admin.rows import DELIMITER, breadcrumbs, encode_key, folder_row, object_rows
 from rs3gw.s3.member_access import current_actor
 from rs3gw.s3.objects import admin_actions
 from rs3gw.s3.objects.bulk_jobs import KINDS
@@ -128,7 +128,7 @@ def browse(request: HttpRequest) -> HttpResponse:
         "folders": [(folder_row(bucket, prefix, group), sizes.get(group)) for group in groups],
         "deleted_codes": gone,
         "sizes_url": sizes_url,
-        "items": [object_row(bucket, entry, prefix=prefix) for entry in entries],
+        "items": object_rows(bucket, entries, prefix=prefix),
         "has_deleted": has_deleted,
         "has_marks": bucket.name in replication.regions_by_bucket([bucket.name]),
         "is_later_page": bool(after),

@@ -26,7 +26,7 @@ from rs3gw.s3.admin.rows import (
     ObjectRow,
     breadcrumbs,
     download_url,
-    object_row,
+    object_rows,
     parent_folder,
     replication_badges,
 )
@@ -213,7 +213,7 @@ def _version_rows(bucket: Bucket, key: str) -> list[ObjectRow]:
     entries = listing.list_versions(
         bucket=bucket, prefix=key, is_visible=is_visible, max_keys=VERSIONS_SHOWN
     ).entries
-    return [object_row(bucket, entry, is_version=True) for entry in entries if entry.key == key]
+    return object_rows(bucket, [one for one in entries if one.key == key], are_versions=True)
 
 
 def _details_context(bucket: Bucket, entry: Entry, version_id: str | None) -> dict[str, object]:

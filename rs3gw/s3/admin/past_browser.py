@@ -27,7 +27,7 @@ from rs3gw.s3.admin.rows import (
     breadcrumbs,
     encode_key,
     folder_row,
-    object_row,
+    object_rows,
 )
 from rs3gw.s3.member_access import current_actor
 from rs3gw.s3.objects import restoring
@@ -114,11 +114,8 @@ def _folder_as_of(
             replace(folder_row(bucket, prefix, one), url=url(one)) for one in keys.common_prefixes
         ],
         "items": [
-            (
-                object_row(bucket, one, prefix=prefix, is_version=True),
-                *_change_badge(one, now.get(one.key)),
-            )
-            for one in keys.entries
+            (row, *_change_badge(row.entry, now.get(row.entry.key)))
+            for row in object_rows(bucket, keys.entries, prefix=prefix, are_versions=True)
         ],
         "here_url": url(prefix),
         "resume_url": next_row

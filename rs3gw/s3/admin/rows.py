@@ -1,5 +1,6 @@
 """Rows and breadcrumbs of the pages about buckets and objects."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from urllib.parse import quote
 
@@ -7,6 +8,7 @@ from django.utils.http import urlencode
 
 from replication.regions.core.arrival import ArrivalStatus
 from replication.regions.sync_status import version_status
+from replication.regions.sync_status.version_status import ReplicationStatus
 from rs3gw.s3.admin.addresses import admin_url
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
@@ -58,7 +60,10 @@ class ObjectRow:
 
 def replication_badges(bucket: Bucket, entry: Entry) -> tuple[ReplicationBadge, ...]:
     """Return the replication state of a version for each region."""
-    arrival = version_status.replication_status(bucket, entry)
+    return _badges(entry, version_status.replication_status(bucket, entry))
+
+
+def _badges(entry: Entry, arrival: ReplicationStatus | None) -> tuple[ReplicationBadge, ...]:
     if arrival is None or entry.is_delete_marker:
         return ()
     if arrival.status == ArrivalStatus.REPLICA:
@@ -91,20 +96,24 @@ def folder_row(bucket: Bucket, prefix: str, group: str) -> FolderRow:
     return FolderRow(name, encode_key(group), admin_url("browse", bucket=bucket.name, prefix=group))
 
 
-def object_row(
-    bucket: Bucket, entry: Entry, *, prefix: str = "", is_version: bool = False
-) -> ObjectRow:
-    version_id = entry.version_id if is_version else None
-    query = {"bucket": bucket.name, "key": entry.key, "version_id": version_id}
-    return ObjectRow(
-        entry=entry,
-        name=entry.key[len(prefix) :],
-        code=encode_key(entry.key),
-        url=admin_url("object", **query),
-        download_url=download_url(bucket, entry.key, version_id),
-        delete_url=admin_url("delete-objects", **query),
-        marks=replication_badges(bucket, entry),
-    )
+def object_rows(
+    bucket: Bucket, page: Sequence[Entry], *, prefix: str = "", are_versions: bool = False
+) -> list[ObjectRow]:
+    found = []
+    for entry, status in zip(page, version_status.replication_statuses(bucket, page), strict=True):
+        version_id = entry.version_id if are_versions else None
+        query = {"bucket": bucket.name, "key": entry.key, "version_id": version_id}
+        row = ObjectRow(
+            entry=entry,
+            name=entry.key[len(prefix) :],
+            code=encode_key(entry.key),
+            url=admin_url("object", **query),
+            download_url=download_url(bucket, entry.key, version_id),
+            delete_url=admin_url("delete-objects", **query),
+            marks=_badges(entry, status),
+        )
+        found.append(row)
+    return found
 
 
 def encode_key(key: str) -> str:
