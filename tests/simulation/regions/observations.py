@@ -38,7 +38,7 @@ class Seen:
 def buckets_of(site, ever_locked):
     """Return the buckets of a site by region and name. Only `ever_locked` can have a lock."""
     with site.entered():
-        rows = Bucket.objects.exclude(state="deleted").filter(alias_of=None)
+        rows = Bucket.objects.exclude(state__in=["deleted", "internal"]).filter(alias_of=None)
         return {
             (site.region, name): _read(site, name, Seen(owner, bool(versioning)), ever_locked)
             for name, owner, versioning in rows.values_list("name", "owner", "versioning")
