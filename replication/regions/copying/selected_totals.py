@@ -23,7 +23,9 @@ def counts_only_selected(job: CopyJob, selection: Selection) -> bool:
     """Return whether a job's progress leaves out the versions that its rule does not select."""
     ranked = selection.ranked
     is_narrow = len(ranked) > 1 or ranked[0].filter != ReplicationFilter() or ranked[0].since_hlc
-    return job.kind == CopyKind.BACKFILL and bool(job.rule and is_narrow)
+    return (
+        job.kind == CopyKind.BACKFILL and bool(job.rule and is_narrow) and not ranked[0].is_mirror
+    )
 
 
 def selected(entries: Sequence[Entry], expected: Iterable[Original]) -> list[Entry]:

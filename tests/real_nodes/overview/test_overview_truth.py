@@ -188,7 +188,8 @@ def test_views_agree_while_members_fail(regions):
     cluster.kill_process(member, "worker")
     regions.expect(us_2, "critical", "the worker has been down", out_of_sync=[EU])
     cluster.kill_process(member, "web")
-    regions.expect(us, "critical", f"{member} has not answered", out_of_sync=[member])
+    # The member may have writes that it has sent to nobody.
+    regions.expect(us, "critical", f"{member} has not answered", out_of_sync=[member, EU])
     regions.expect(eu, "ok", f"{US} has 1 of 2 nodes up", rs3gw_region_reachable=1)
 
     cluster.kill(us["node_id"])
