@@ -72,9 +72,8 @@ def test_highest_priority_matching_rule_is_chosen(found, key, rng):
     rng.shuffle(shuffled)
     chosen = owed(sort_by_priority(shuffled), event(key=key), own_region=HERE)
     matching = [r for r in found if r.is_enabled and key.startswith(r.filter.key_prefix)]
-    assert (chosen and chosen.rule) == max(
-        matching, key=lambda r: (r.priority, -ord(r.name)), default=None
-    )
+    copying = chosen.rule if chosen and chosen.form is Form.CHANGE else None
+    assert copying == max(matching, key=lambda r: (r.priority, -ord(r.name)), default=None)
 
 
 @given(st.lists(rules, max_size=4, unique_by=lambda rule: rule.name), keys)
