@@ -98,7 +98,7 @@ OF_STAFF = [
 # Why the other routes that admit members need no refusal; patterns of method and path.
 WITHOUT_REFUSAL = {
     "they only read": r"POST /admin/(jsi18n/|search/|usage/|buckets/|inner/|settings/|tasks/)?"
-    r"|POST /admin/(diagnosis|docs|docs/files)/"
+    r"|POST /admin/(diagnosis|docs|docs/files|undelivered)/"
     r"|POST /api/(docs/|files/)?"
     r"|POST .*/(preview|presign|space|space/next|download|choose|find|folder-sizes|browse)/",
     "they take access away": r"DELETE /api/(access-keys|teams)/.*|POST /admin/teams/leave/"
@@ -106,7 +106,7 @@ WITHOUT_REFUSAL = {
     "they stop a job": r"POST /api/jobs/files/(cancel|pause)/",
     "people must be able to log in": r"\w+ /(api/tokens|admin/password_change)/.*",
     "members are refused in any region": r"PATCH /api/(access-keys|buckets)/files/"
-    r"|POST /api/(jobs|teams|rules/files/\w+)/",
+    r"|POST /api/(jobs|teams|rules/files/[\w-]+)/",
 }
 # Staff operate a standby: below these paths they change settings, nodes and logins, but no objects.
 OPERATED_BY_STAFF = re.compile(
@@ -121,6 +121,7 @@ OPERATED_BY_STAFF = re.compile(
     | storage-classes | teams/new | test-object | token | trace | unknown-files | week | work
     | buckets/files/(backpressure | conflict-resolution | consistency | delete-guard)
     | buckets/(open | close) | encryption-keys/test | rehearsal | instances | takeover
+    | undelivered/give-up
     )/""",
     re.VERBOSE,
 )
