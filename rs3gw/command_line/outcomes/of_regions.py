@@ -215,6 +215,9 @@ OUTCOMES: Outcomes = {
     "rules create": _rule_outcome,
     "rules pause": _rule_outcome,
     "rules resume": _rule_outcome,
+    "rules give-up": Outcome(
+        "Gave up the backlog of {name}, which now copies only later changes.", _FOLLOW_RULE
+    ),
     "rules delete": Outcome(
         "Deleted the rule {name}, whose copies stay.", "see the others with `rs3gw rules`."
     ),
