@@ -60,11 +60,13 @@ from replication.regions.s3_endpoints.resumable_uploads import RemoteObject
 from replication.regions.transforms.core.event_rewriting import bucket_mapping, destination_key
 from rs3gw.common import clock, hlc
 from rs3gw.common.s3_client.error_responses import is_absent
-from rs3gw.storage import key_heads, rows, selectors, unseen_writes
+from rs3gw.storage import key_heads, rows, selectors, unseen_writes, version_attributes
+from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import causal_context
 from rs3gw.storage.core.upload_check import describe_mismatch
 from rs3gw.storage.models import Bucket, ClockShard
+from rs3gw.storage.version_attributes import VersionDot
 
 # If a claim is older than this, another node may have claimed the key.
 CLAIM_SAFE_SECONDS = key_claims.CLAIM_SECONDS / 2
@@ -84,7 +86,8 @@ class KeyUpdate:
         gone_versions: Ids of versions that were permanently deleted.
         has_new_tags: Whether the tags there must be compared even if the object is the same.
         was_deleted: Whether a delete of the key is among the changes that are sent.
-        is_leaving: Whether the removal of a copy that no longer matches is among them.
+        is_withdrawn: Whether an edit or another region has ordered the removal of the copy.
+        left_hlc: The time of the last of them that took the object out of the rule; 0 for none.
         deleted_version: A version that was deleted here before it was sent, and is still owed.
     """
 
@@ -94,7 +97,8 @@ class KeyUpdate:
     gone_versions: Collection[str] = ()
     has_new_tags: bool = False
     was_deleted: bool = False
-    is_leaving: bool = False
+    is_withdrawn: bool = False
+    left_hlc: int = 0
     deleted_version: Entry | None = None
 
 
@@ -213,6 +217,13 @@ def _matches_rule(update: KeyUpdate, entry: Entry) -> bool:
     return update.rule.filter.accepts(object_properties(event_for_version(update.bucket, entry)))
 
 
+def _has_left(update: KeyUpdate, entry: Entry) -> bool:
+    """Return whether a copy is to be removed. A later write or tag voids an earlier removal."""
+    changes = version_attributes.read(VersionDot(entry.actor, entry.seq))
+    tagged_hlc = max((one.stamp.hlc for one in changes if one.name == TAGGING), default=0)
+    return update.is_withdrawn or update.left_hlc >= max(entry.hlc, tagged_hlc)
+
+
 def _update_remote_key(
     remote: RemoteKey, update: KeyUpdate, ready: _PreparedUpload | None
 ) -> tuple[int, Step]:
@@ -230,7 +241,7 @@ def _update_remote_key(
     if _is_delete(entry):
         return 0, _delete(remote, found, mark)
     if not _matches_rule(update, entry):
-        is_leaving = update.is_leaving and _is_written_by_this_region(remote, update, found)
+        is_leaving = _has_left(update, entry) and _is_written_by_this_region(remote, update, found)
         return 0, _delete(remote, found, mark) if is_leaving else Step.NOTHING
     wanted = copy_identity(entry, rule)
     step = next_step(wanted, found)

@@ -166,6 +166,7 @@ def _key_update_for(group: Sequence[OutgoingEvent], source: Bucket, rule: Rule) 
         gone_versions=tuple(gone),
         has_new_tags=any(event.kind == EventKind.PUT_OBJECT_TAGGING for event in events),
         was_deleted=any(event.kind in DELETE_KINDS for event in events),
-        is_leaving=is_withdrawn or any(parcel.is_leaving for parcel in group),
+        is_withdrawn=is_withdrawn,
+        left_hlc=max((parcel.event.hlc for parcel in group if parcel.is_leaving), default=0),
         deleted_version=max(kept, key=lambda entry: entry.hlc, default=None),
     )

@@ -116,7 +116,10 @@ def object_for_tag_change(event: ReplicationEvent, rule: Rule) -> ReplicationEve
     if event.kind != EventKind.PUT_OBJECT_TAGGING or not rule.filter.depends_on_tags():
         return None
     version = _retagged_version_event(event, rule)
-    return None if version is None else event_rewriting.restoration_event(version, event.hlc)
+    # The version has its present tags, which may be later ones.
+    if version is None or not rule.filter.accepts(object_properties(version)):
+        return None
+    return event_rewriting.restoration_event(version, event.hlc)
 
 
 def copy_removal_event(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:

@@ -277,6 +277,25 @@ def test_object_that_left_the_filter_while_the_rule_was_off_keeps_its_copy(sourc
     assert shown(source) == "ab"
 
 
+def test_copy_that_a_tag_has_brought_in_stays_when_the_editor_keeps_it(plain):
+    plain.edit(filter=ReplicationFilter.from_json({"tags": {"copy": "yes"}}), on_exit=OnExit.REMOVE)
+    plain.put("a")
+    plain.tag("a", copy="yes")
+    plain.settle()
+    plain.edit(filter=ReplicationFilter.prefix("other/"), left=OnDeselect.KEEP)
+    plain.settle()
+    assert shown(plain) == "a"
+
+
+def test_tag_that_was_taken_back_brings_no_object_in(plain):
+    plain.edit(filter=ReplicationFilter.from_json({"tags": {"copy": "yes"}}))
+    plain.put("a")
+    plain.tag("a", copy="yes")
+    plain.tag("a", copy="no")
+    plain.settle()
+    assert shown(plain) == ""
+
+
 def test_object_that_was_copied_by_its_tag_is_not_hidden_by_an_earlier_delete(plain):
     plain.keep_versions()
     rule_writes.delete_rule(rule=plain.rule)
