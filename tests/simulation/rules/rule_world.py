@@ -243,7 +243,7 @@ class RuleWorld:
         for route in self._routes.values():
             route.observe(dict(self._read(route)))
         for route in self._routes.values():
-            for version in () if route.upstream else expired:
+            for version in () if route.upstream else filter(route.is_owed, expired):
                 assert not (lack := route.lack_of(version)), f"nowhere: it has expired, and {lack}"
 
     def _read(self, route):
@@ -341,7 +341,9 @@ class RuleWorld:
                     f"header: {node.name} answers {version} with the status {status}"
                 )
                 for route in routes:
-                    if "COMPLETED" in (status, headers.get(f"x-rs3gw-replication-{route}")):
+                    # The overall status speaks for the destinations that are owed the version.
+                    overall = route.is_owed(version) and status
+                    if "COMPLETED" in (overall, headers.get(f"x-rs3gw-replication-{route}")):
                         self._claim("header", node, [route.lack_of(version)])
 
     def _test_trace(self, node, routes, turn):
