@@ -175,6 +175,7 @@ class RuleWorld:
         clock.sleep(STATUS_SECONDS)
         names = {row["region"]: row["name"] for row in node.api("GET", "rules/")["results"]}
         for route, rule in rules.items():
+            self._paused -= route.rules.keys()
             route.replace_all(replace(rule, name=names[route.destination]))
 
     def compare(self, destination):
