@@ -6,11 +6,11 @@ from django.conf import settings
 
 from replication.core import owed
 from replication.core.events import ReplicationEvent
-from replication.core.owed import Form, HiddenVersions, Owed
+from replication.core.owed import Form, HiddenVersions, Owed, object_properties
 from replication.core.rules import Rule
 from replication.log import entry_conversion
 from rs3gw.common import database
-from rs3gw.storage import key_heads, selectors, version_attributes
+from rs3gw.storage import key_heads, rows, selectors, version_attributes
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.version_attributes import VersionDot
@@ -48,6 +48,22 @@ def newest_state(bucket: Bucket, key: str, ranked: Sequence[Rule]) -> Entry | No
                 return entry
         elif not entry.is_tombstone and selectors.find_entry(bucket, key, entry.version_id):
             return entry
+    return None
+
+
+def delete_after_exit(change: ReplicationEvent) -> ReplicationEvent | None:
+    """Return the delete of an object that was gone before its exit from a rule could be sent.
+
+    None unless the object was deleted as the change had left it.
+    """
+    bucket = selectors.find_incarnation(change.bucket_incarnation)
+    if bucket is None:
+        return None
+    values = key_heads.read_version(bucket.pk, change.key, change.version_id)
+    for entry in rows.read_entries([one.row_id for one in values if one.is_tombstone]):
+        delete = entry_conversion.stored_event(entry, bucket)
+        if entry.hlc > change.hlc and object_properties(delete) == object_properties(change):
+            return delete
     return None
 
 

@@ -23,6 +23,7 @@ from botocore.exceptions import ConnectionError as BotocoreConnectionError
 from botocore.exceptions import HTTPClientError
 from django.conf import settings
 
+from replication.core.events import ReplicationEvent
 from replication.core.failure_causes import Cause
 from replication.core.owed import object_properties
 from replication.core.rules import Rule
@@ -87,7 +88,7 @@ class KeyUpdate:
         has_new_tags: Whether the tags there must be compared even if the object is the same.
         was_deleted: Whether a delete of the key is among the changes that are sent.
         is_withdrawn: Whether an edit or another region has ordered the removal of the copy.
-        left_hlc: The time of the last of them that took the object out of the rule; 0 for none.
+        exit: The last of the changes that took the object out of its rule.
         deleted_version: A version that was deleted here before it was sent, and is still owed.
     """
 
@@ -98,7 +99,7 @@ class KeyUpdate:
     has_new_tags: bool = False
     was_deleted: bool = False
     is_withdrawn: bool = False
-    left_hlc: int = 0
+    exit: ReplicationEvent | None = None
     deleted_version: Entry | None = None
 
 
@@ -217,11 +218,17 @@ def _matches_rule(update: KeyUpdate, entry: Entry) -> bool:
     return update.rule.filter.accepts(object_properties(event_for_version(update.bucket, entry)))
 
 
-def _has_left(update: KeyUpdate, entry: Entry) -> bool:
+def _has_left(update: KeyUpdate, entry: Entry | None) -> bool:
     """Return whether a copy is to be removed. A later write or tag voids an earlier removal."""
+    if entry and update.is_withdrawn:
+        return True
+    if update.exit is None:
+        return False
+    if entry is None:
+        return owed_changes.delete_after_exit(update.exit) is not None
     changes = version_attributes.read(VersionDot(entry.actor, entry.seq))
     tagged_hlc = max((one.stamp.hlc for one in changes if one.name == TAGGING), default=0)
-    return update.is_withdrawn or update.left_hlc >= max(entry.hlc, tagged_hlc)
+    return update.exit.hlc >= max(entry.hlc, tagged_hlc)
 
 
 def _update_remote_key(
@@ -234,13 +241,11 @@ def _update_remote_key(
             _delete_remote_version(remote, version_id)
     entry = _owed_state(update)
     found, mark = _read_remote(remote, update, None if entry and _is_delete(entry) else entry)
-    if entry is None:
-        # The delete is among the changes, and its record has gone with its bucket.
-        is_owed = update.was_deleted and not key_heads.has_values(update.bucket.pk, update.key)
-        return 0, _delete(remote, found, mark) if is_owed else Step.NOTHING
-    if _is_delete(entry):
+    # The record of a delete that is among the changes may have gone with its bucket.
+    is_gone = update.was_deleted and not key_heads.has_values(update.bucket.pk, update.key)
+    if _is_delete(entry) if entry else is_gone:
         return 0, _delete(remote, found, mark)
-    if not _matches_rule(update, entry):
+    if entry is None or not _matches_rule(update, entry):
         is_leaving = _has_left(update, entry) and _is_written_by_this_region(remote, update, found)
         return 0, _delete(remote, found, mark) if is_leaving else Step.NOTHING
     wanted = copy_identity(entry, rule)

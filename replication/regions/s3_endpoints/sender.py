@@ -158,6 +158,7 @@ def _key_update_for(group: Sequence[OutgoingEvent], source: Bucket, rule: Rule) 
     kept = [
         entry_conversion.entry_from_event(e, source) for e in events if BEFORE_DELETE in e.payload
     ]
+    exits = [parcel.event for parcel in group if parcel.is_leaving]
     is_withdrawn = any(is_removed(entry_conversion.placement_decision(event)) for event in events)
     return KeyUpdate(
         bucket=source,
@@ -167,6 +168,6 @@ def _key_update_for(group: Sequence[OutgoingEvent], source: Bucket, rule: Rule) 
         has_new_tags=any(event.kind == EventKind.PUT_OBJECT_TAGGING for event in events),
         was_deleted=any(event.kind in DELETE_KINDS for event in events),
         is_withdrawn=is_withdrawn,
-        left_hlc=max((parcel.event.hlc for parcel in group if parcel.is_leaving), default=0),
+        exit=max(exits, key=lambda event: event.hlc, default=None),
         deleted_version=max(kept, key=lambda entry: entry.hlc, default=None),
     )

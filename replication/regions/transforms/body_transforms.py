@@ -23,6 +23,7 @@ from replication.core.filters import ObjectProperties
 from replication.core.owed import object_properties
 from replication.core.rules import Rule
 from replication.log import entry_conversion
+from replication.log.status import owed_changes
 from replication.log.writes import new_bodies
 from replication.regions.transforms.core import event_rewriting
 from replication.regions.transforms.core.event_rewriting import Step
@@ -125,8 +126,11 @@ def object_for_tag_change(event: ReplicationEvent, rule: Rule) -> ReplicationEve
 def copy_removal_event(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
     """Return the event that removes the copy of an object that no longer matches, if it has one."""
     if event.kind == EventKind.PUT_OBJECT_TAGGING:
-        version = _retagged_version_event(event, rule)
-        return None if version is None else event_rewriting.withdrawal_event(version, event.hlc)
+        if version := _retagged_version_event(event, rule):
+            return event_rewriting.withdrawal_event(version, event.hlc)
+        delete = owed_changes.delete_after_exit(event)
+        is_ours = delete is not None and delete.written_in != rule.region
+        return entry_conversion.as_copy(delete) if delete and is_ours else None
     if event.kind != EventKind.PUT_OBJECT or not event.context:
         return None
     # The write replaces the older copy there, but stays hidden itself.

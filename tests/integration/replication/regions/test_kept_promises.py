@@ -287,6 +287,31 @@ def test_copy_that_a_tag_has_brought_in_stays_when_the_editor_keeps_it(plain):
     assert shown(plain) == "a"
 
 
+@pytest.mark.parametrize(("last_tag", "left"), [("no", "b"), ("yes", "ab")])
+def test_copy_is_removed_although_its_object_is_deleted_before_that_is_sent(source, last_tag, left):
+    for key in "ab":
+        source.tag(key, copy="yes")
+    by_tag = ReplicationFilter.from_json({"tags": {"copy": "yes"}})
+    source.edit(**ARCHIVE, filter=by_tag, on_exit=OnExit.REMOVE, left=OnDeselect.KEEP)
+    source.settle()
+    source.tag("a", copy="no")
+    source.tag("a", copy=last_tag)
+    source.delete("a", selectors.find_entry(source.bucket, "a").version_id)
+    source.settle()
+    assert shown(source) == left
+
+
+def test_copy_is_removed_although_what_replaced_its_object_is_deleted(plain):
+    plain.edit(filter=ReplicationFilter.from_json({"tags": {"copy": "yes"}}), on_exit=OnExit.REMOVE)
+    plain.put("a", tags={"copy": "yes"})
+    plain.settle()
+    assert shown(plain) == "a"
+    plain.put("a")
+    plain.delete("a")
+    plain.settle()
+    assert shown(plain) == ""
+
+
 def test_tag_that_was_taken_back_brings_no_object_in(plain):
     plain.edit(filter=ReplicationFilter.from_json({"tags": {"copy": "yes"}}))
     plain.put("a")
