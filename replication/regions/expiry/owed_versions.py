@@ -30,11 +30,11 @@ from rs3gw.storage.models import Bucket
 
 
 def rules_delaying_expiry(bucket: Bucket, version: Entry, *, by_marker: bool) -> list[Rule]:
-    """Return the rules that have yet to deliver a version, and would not copy its expiry.
+    """Return the rules that have yet to deliver a version or marker, and do not copy its expiry.
 
     Where nobody can tell, the expiry does not wait, and `keep_unsent` keeps the version.
     """
-    if version.is_delete_marker or not version_status.routes_of(bucket.name):
+    if not version_status.routes_of(bucket.name):
         return []
     expiry = replace(
         version,

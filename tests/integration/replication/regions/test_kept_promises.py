@@ -111,6 +111,18 @@ def test_expiry_waits_for_the_copy_and_leaves_it_alone(source, options):
     assert shown(source) == "abc"
 
 
+def test_delete_marker_does_not_expire_before_it_has_arrived(plain):
+    plain.keep_versions()
+    plain.put("a")
+    plain.settle()
+    plain.delete("a")
+    for _ in range(3):
+        plain.expire()
+    ReplicationEventRecord.objects.all().delete()
+    plain.repair()
+    assert shown(plain) == ""
+
+
 def test_expiry_that_is_copied_waits_for_nothing(source):
     source.edit(expiries=True)
     source.put("c")
