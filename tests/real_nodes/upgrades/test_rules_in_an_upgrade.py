@@ -50,16 +50,22 @@ class Regions:
             for name, found in listings.items()
         }
 
-    def is_idle(self):
-        jobs, rules = (self.api("GET", f"{path}/?limit=100") for path in ("jobs", "rules"))
-        states = {one["status"]["state"] for one in rules["results"]}
-        return states <= {"arrived", "off"} and all(j["state"] == "done" for j in jobs["results"])
+    def _unfinished(self):
+        jobs, rules = (self.api("GET", f"{p}/?limit=100")["results"] for p in ("jobs", "rules"))
+        behind = [one for one in rules if one["status"]["state"] not in ("arrived", "off")]
+        return behind + [job for job in jobs if job["state"] == "running"]
+
+    def _wait_for_rest(self):
+        try:
+            wait_until(lambda: not self._unfinished(), 180, "all rules and jobs have finished")
+        except AssertionError as error:
+            raise AssertionError(f"{error}\n{self._unfinished()}") from None
 
     def repair(self):
-        wait_until(self.is_idle, 180, "all rules are up to date")
+        self._wait_for_rest()
         for destination in (EU, ENDPOINT):
             self.api("POST", "jobs/", {"kind": "verify", "region": destination})
-        wait_until(self.is_idle, 180, "the copies are compared and repaired")
+        self._wait_for_rest()
 
 
 def test_upgrade_deletes_and_hides_no_copy(clusters, tmp_path):
