@@ -46,7 +46,9 @@ _VERSION_KINDS = (EventKind.PUT_OBJECT, EventKind.PUT_DELETE_MARKER)
 _LANES = (
     "SELECT l.destination, c.actor, c.seq, (SELECT e.seq FROM replication_replicationeventrecord e "
     "WHERE e.shard = l.shard AND e.position > l.cursor AND e.actor = c.actor "
-    "ORDER BY e.position LIMIT 1) "
+    "ORDER BY e.position LIMIT 1), c.position > l.cursor AND NOT EXISTS (SELECT 1 "
+    "FROM replication_replicationeventrecord e "
+    "WHERE e.shard = c.shard AND e.position = c.position) "
     "FROM replication_lane l JOIN storage_clockshard c ON c.shard = l.shard "
     "WHERE l.destination_kind = 'region' AND l.state <> 'resync'"
 )
@@ -86,8 +88,11 @@ def read_local_progress() -> dict[str, dict[int, Progress]]:
         return {}
     undelivered, end = _undelivered_changes()
     report: dict[str, dict[int, Progress]] = {}
-    for region, actor, last_seq, next_seq in lanes:
-        through = last_seq if next_seq is None else next_seq - 1
+    is_writing = database.thread_connection().in_atomic_block
+    for region, actor, last_seq, next_seq, lacks_last in lanes:
+        # A delete asks after it has taken its number, and before it is in the log.
+        logged_seq = last_seq - 1 if is_writing and lacks_last else last_seq
+        through = logged_seq if next_seq is None else next_seq - 1
         waiting, failed = (
             tuple(numbers_to_ranges(undelivered.get((region, actor, is_failed), ())))
             for is_failed in (False, True)

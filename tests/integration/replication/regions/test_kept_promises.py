@@ -14,8 +14,9 @@ from replication.regions.agreed import definitions
 from replication.regions.copying import compare_and_copy, deleted_delivery
 from replication.regions.expiry import expiry_waits
 from replication.regions.rules import rule_preview, rule_writes
+from replication.regions.sending import lane_progress
 from replication.regions.unsent import deleted_versions
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.storage import key_heads, listing, selectors
 from tests.helpers.fixtures.s3_endpoint import connect, node  # noqa: F401
 from tests.helpers.fixtures.two_regions import regions  # noqa: F401
@@ -187,6 +188,15 @@ def test_nothing_is_kept_of_an_object_that_has_arrived_or_whose_delete_is_copied
     assert source.status("a") == "COMPLETED"
     source.delete("a", selectors.find_entry(source.bucket, "a").version_id)
     assert list(deleted_versions.routes()) == []
+
+
+def test_delete_that_asks_what_has_arrived_does_not_count_as_sent_itself(source):
+    source.edit(**ARCHIVE)
+    source.settle()
+    process_state.reset()
+    source.delete("a", selectors.find_entry(source.bucket, "a").version_id)
+    [delete] = key_heads.newest_entries_of_key(source.bucket.pk, "a", 1)
+    assert lane_progress.of_writer(source.rule.to_rule(), delete.actor).through < delete.seq
 
 
 def test_backlog_that_is_given_up_holds_nothing(source):
