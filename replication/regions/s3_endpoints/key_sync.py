@@ -243,6 +243,8 @@ def _update_remote_key(
     found, mark = _read_remote(remote, update, None if entry and _is_delete(entry) else entry)
     # The record of a delete that is among the changes may have gone with its bucket.
     is_gone = update.was_deleted and not key_heads.has_values(update.bucket.pk, update.key)
+    if entry and outlives_marker(update.bucket, entry, found, rule):
+        return 0, Step.NOTHING
     if _is_delete(entry) if entry else is_gone:
         return 0, _delete(remote, found, mark)
     if entry is None or not _matches_rule(update, entry):
@@ -317,6 +319,24 @@ def keeps_newer_version(
     values = key_heads.read_version(entry.bucket_id, entry.key, there.version_id)
     deletes = (stored_event(one, bucket) for one in rows.read_entries([v.row_id for v in values]))
     return not any(owed_changes.copying_rule(rules_beside(rule), one) for one in deletes)
+
+
+def outlives_marker(
+    bucket: Bucket, entry: Entry, found: DestinationState | None, rule: Rule
+) -> bool:
+    """Return whether an entry is a delete marker that must leave the endpoint's object alone.
+
+    That object's version is gone here. It is either newer than the marker, or the marker is older
+    than the rule's terms and was taken for that of a key without copies.
+    """
+    if not entry.is_delete_marker or found is None or not (found.identity and found.is_known):
+        return False
+    if keeps_newer_version(bucket, entry, found, rule):
+        return True
+    if hlc.physical_ms(entry.hlc) >= rule.places_since_ms:
+        return False
+    hidden = owed_changes.hidden_by(stored_event(entry, bucket), rule.region)
+    return found.identity.hlc < hidden.first_hlc
 
 
 def _delete(remote: RemoteKey, found: DestinationState | None, mark: CopyMark) -> Step:

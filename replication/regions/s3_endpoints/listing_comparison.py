@@ -35,6 +35,7 @@ from replication.regions.s3_endpoints.key_sync import (
     has_tags,
     head_or_none,
     keeps_newer_version,
+    outlives_marker,
     rules_beside,
 )
 from replication.regions.s3_endpoints.outgoing import copy_identity, event_for_version
@@ -262,9 +263,8 @@ def _remote_object_differs(
             copy.at(one.key), source, one.entry.key, head, one.entry, one.rule
         )
     wanted = one.identity
-    if wanted is not None and keeps_newer_version(source, one.entry, found, one.rule):
-        return False
-    return is_out_of_date(wanted, found)
+    keeps = outlives_marker if wanted is None else keeps_newer_version
+    return not keeps(source, one.entry, found, one.rule) and is_out_of_date(wanted, found)
 
 
 def _head(copy: Copy, key: str) -> RemoteObject | None:

@@ -47,6 +47,7 @@ class Version:
         tags: Each tag that it has had, the present one last. A marker has that of what it hides.
         is_expiry: Whether lifecycle has made this marker.
         has_expired: Whether lifecycle has deleted it for good.
+        is_forgotten: Whether it has been gone for so long that its source has no record of it.
     """
 
     number: int
@@ -57,6 +58,7 @@ class Version:
     is_expiry: bool = False
     is_live: bool = True
     has_expired: bool = False
+    is_forgotten: bool = False
 
     def __repr__(self):
         return f"{'delete' if self.is_marker else 'object'} {self.number} of {self.key}"
@@ -156,6 +158,10 @@ class Bucket:
         for route in self.routes:
             route.note_erasure(version)
         self.review(version.key)
+
+    def forget(self):
+        for version in self.versions:
+            version.is_forgotten = not version.is_live
 
     def tag(self, version, tag):
         version.tags.append(tag)
@@ -326,9 +332,10 @@ class Route:
             return
         is_first = not any(map(marker.key.startswith, self._former_prefixes))
         is_certain = self._bucket.has_versions and marker.number >= rule.skips_before
+        protected = [held for held in self.held if self.has_newest_only or not held.is_forgotten]
         if is_certain and (is_first or is_chosen) and not self.upstream:
             one.marking = Duty.MUST
-        elif is_chosen or not any(held.key == marker.key for held in self.held):
+        elif is_chosen or not any(held.key == marker.key for held in protected):
             one.marking = Duty.MAY
 
     # What follows from it

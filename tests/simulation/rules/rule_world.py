@@ -233,6 +233,7 @@ class RuleWorld:
         """Lifecycle runs, and the log and the tombstones are cleaned up."""
         self._tick()
         clock.sleep(days * DAY_SECONDS)
+        self._bucket.forget()
         self.wait(2)
         clock.sleep(3600)
         self.wait(2)

@@ -181,6 +181,36 @@ def test_version_that_shows_again_is_owed_to_an_endpoint_again(plain, cover):
     assert plain.metadata("a") == {"age": "old"}
 
 
+def test_marker_that_shows_again_removes_no_later_copy(plain):
+    plain.keep_versions()
+    plain.edit(version_deletes=False)
+    plain.put("a")
+    plain.delete("a")
+    later = plain.put("a")
+    plain.settle()
+    plain.delete("a", later.version_id)
+    plain.settle()
+    assert (plain.repair().differing, shown(plain)) == (0, "a")
+    plain.forget_deletes()
+    assert (plain.repair().differing, shown(plain)) == (0, "a")
+
+
+@pytest.mark.parametrize("plain", ["endpoint"], indirect=True)
+def test_earlier_marker_removes_no_copy_of_a_forgotten_version(plain):
+    plain.keep_versions()
+    plain.edit(version_deletes=False)
+    first = plain.put("a")
+    plain.settle()
+    plain.delete("a", first.version_id)
+    plain.forget_deletes()
+    plain.edit(is_enabled=False)
+    plain.put("a")
+    plain.delete("a")
+    plain.edit(is_enabled=True)
+    plain.settle()
+    assert (plain.repair().differing, shown(plain)) == (0, "a")
+
+
 def test_nothing_is_kept_of_an_object_that_has_arrived_or_whose_delete_is_copied(source):
     source.delete("c", source.put("c").version_id)
     source.edit(**ARCHIVE)
