@@ -155,3 +155,9 @@ def _build_index(rows: Sequence[_ParsedRow]) -> RegionRules:
         saved_elsewhere=[r.rule.name for r in rows if r.saved_in not in local],
         changed_at_ms=max((rule.selects_since_ms for rule in ranked), default=0),
     )
+
+
+def rules_beside(rule: Rule) -> Sequence[Rule]:
+    """Return a rule, and then the other enabled rules of its route."""
+    others = rules_to_region(rule.region).by_bucket.get(rule.bucket, ())
+    return [rule, *(one for one in others if one.name != rule.name and one.shares_route_with(rule))]

@@ -40,8 +40,10 @@ from replication.regions.transforms import copy_policies
 from replication.regions.transforms.core.event_rewriting import (
     body_steps,
     check_rule,
+    may_orphan_copies,
 )
 from rs3gw.common import clock, hlc
+from rs3gw.storage import selectors
 from rs3gw.storage.models import ClockShard
 
 
@@ -363,6 +365,10 @@ def _removes_copies(former: Rule, wanted: Rule, left: OnDeselect | None) -> bool
     """Return whether an edit leaves copies to remove; raise `ObjectsLeave` if undecided."""
     if left == OnDeselect.KEEP:
         return False
+    bucket = selectors.find_bucket(former.bucket)
+    if left == OnDeselect.REMOVE and bucket and bucket.versioning:
+        # The count leaves out older versions.
+        return may_orphan_copies(former, wanted)
     unmatched = rule_preview.copies_no_longer_selected(wanted)
     if unmatched.is_any and left is None:
         raise ObjectsLeave(

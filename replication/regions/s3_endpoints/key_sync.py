@@ -14,7 +14,7 @@ Parts of a large object are uploaded before the claim; only the completion happe
 """
 
 import contextlib
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Any
@@ -29,7 +29,8 @@ from replication.core.owed import object_properties
 from replication.core.rules import Rule
 from replication.log.entry_conversion import stored_event
 from replication.log.errors import EventRefused, ReadRefused
-from replication.log.status import owed_changes, rule_index
+from replication.log.status import owed_changes
+from replication.log.status.rule_index import rules_beside
 from replication.log.writes import key_claims
 from replication.models import AppliedActor
 from replication.regions.s3_endpoints import copy_marks, endpoint_connection, resumable_uploads
@@ -201,12 +202,6 @@ def _owed_state(update: KeyUpdate) -> Entry | None:
     """Return the object or the delete that a key is to show at the endpoint; None for neither."""
     state = owed_changes.newest_state(update.bucket, update.key, rules_beside(update.rule))
     return max(filter(None, (state, update.deleted_version)), key=lambda e: e.hlc, default=None)
-
-
-def rules_beside(rule: Rule) -> Sequence[Rule]:
-    """Return the rules of a rule's route, because any of them may owe a delete."""
-    others = rule_index.rules_to_region(rule.region).by_bucket.get(rule.bucket, ())
-    return [rule, *(one for one in others if one.name != rule.name and one.shares_route_with(rule))]
 
 
 def _is_delete(entry: Entry) -> bool:

@@ -17,6 +17,7 @@ from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused, EventRefused
 from replication.log.senders import Original
 from replication.log.status import owed_changes
+from replication.log.status.rule_index import rules_beside
 from replication.regions.core.copy_comparison import ATTRIBUTE, ComparisonResponse, KeyRange
 from replication.regions.s3_endpoints.copy_marks import CopyMark
 from replication.regions.s3_endpoints.core import (
@@ -36,7 +37,6 @@ from replication.regions.s3_endpoints.key_sync import (
     head_or_none,
     keeps_newer_version,
     outlives_marker,
-    rules_beside,
 )
 from replication.regions.s3_endpoints.outgoing import copy_identity, event_for_version
 from replication.regions.s3_endpoints.resumable_uploads import RemoteObject

@@ -21,11 +21,11 @@ from replication.log import bucket_state, entry_conversion
 from replication.log.bucket_state import SHARD_MASK
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.batch_results import DELIVERED_CODES
-from replication.log.event_log import LogEntry
 from replication.log.senders import OutgoingEvent
 from replication.log.sending import event_transport
 from replication.log.sending.event_transport import PeerSender, send_bodies_and_batch
-from replication.log.status import member_progress
+from replication.log.status import member_progress, rule_index
+from replication.log.status.owed_changes import copying_rule
 from replication.regions.agreed import mirror_terms
 from replication.regions.agreed.secrets_between_regions import seal_for_region
 from replication.regions.refusals import refused_buckets
@@ -36,9 +36,10 @@ from rs3gw.bodies.transfers.stream_encoding import StreamEncoding
 from rs3gw.common import database
 from rs3gw.common.errors import SealError
 from rs3gw.common.vector_clock import VectorClock
+from rs3gw.storage import rows
 from rs3gw.storage.errors import BodyMissing
 
-_VERSION = "SELECT 1 FROM storage_objectversion WHERE actor = %s AND seq = %s"
+_VERSION = "SELECT id FROM storage_objectversion WHERE actor = %s AND seq = %s"
 _DATA_NOT_SENT = "it refuses the bucket, so this large object was not sent"
 # The result code and the reason for an event that the other region's answer does not mention.
 _UNANSWERED = ("retry", reason_text(Cause.NO_ANSWER))
@@ -138,7 +139,7 @@ class RegionSender(PeerSender):
         )
         if event is not None and rule:
             event = copy_policies.rewrite_for_copy(event, rule)
-        if event is None or (rule and _is_removed_write_before_rule(parcel.entry, rule)):
+        if event is None or (rule and _is_outdated_write(parcel, rule)):
             return "superseded", ""
         is_large = event.body_size_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES
         if is_large and rule and refused_buckets.refusal_for_rule(rule):
@@ -164,23 +165,28 @@ class RegionSender(PeerSender):
             return "parked", reason_text(Cause.CANNOT_SEND, f"{type(error).__name__}: {error}")
 
 
-def _is_removed_write_before_rule(logged: LogEntry, rule: Rule) -> bool:
-    """Return whether the log repeats a write from before a rule's terms that is gone here.
+def _is_outdated_write(parcel: OutgoingEvent, rule: Rule) -> bool:
+    """Return whether the log repeats a write from before a rule's terms that is not owed any more.
 
-    The destination would keep it, because it does not get the earlier delete.
+    It is gone here, or has other tags. The destination would keep it, because it gets neither an
+    earlier delete nor an earlier removal.
     """
-    event = logged.event
-    return (
-        event.kind == EventKind.PUT_OBJECT
-        and bool(logged.row_id)
-        and event.created_at_ms < rule.places_since_ms
-        and not _is_stored(event)
-    )
+    event = parcel.entry.event
+    is_logged_write = event.kind == EventKind.PUT_OBJECT and parcel.entry.row_id
+    if not is_logged_write or event.created_at_ms >= rule.places_since_ms:
+        return False
+    row_id = _row_id(event)
+    if not row_id or parcel.is_leaving or not rule.filter.depends_on_tags():
+        return not row_id
+    [stored] = rows.read_entries([row_id])
+    present = replace(event, payload={**event.payload, "tags": dict(stored.headers.tags)})
+    return copying_rule(rule_index.rules_beside(rule), present) is None
 
 
-def _is_stored(event: ReplicationEvent) -> bool:
-    """Return whether the version that an event wrote is still in this node's index."""
-    return database.fetch_one(_VERSION, (event.actor, event.seq)) is not None
+def _row_id(event: ReplicationEvent) -> int:
+    """Return the row of the version that an event wrote; 0 if it has left this node's index."""
+    row = database.fetch_one(_VERSION, (event.actor, event.seq))
+    return row[0] if row else 0
 
 
 def _results_per_source_event(
@@ -197,7 +203,7 @@ def _results_per_source_event(
         for event in sent if isinstance(sent, list) else ():
             answer = by_dot.get((event.actor, event.seq))
             code, reason = (answer.code, answer.reason) if answer else _UNANSWERED
-            if code == "need_body" and not (_is_stored(event) or BEFORE_DELETE in event.payload):
+            if code == "need_body" and not (_row_id(event) or BEFORE_DELETE in event.payload):
                 # The version was deleted or replaced here before its bytes were sent.
                 code, reason = "superseded", ""
             if code not in DELIVERED_CODES:

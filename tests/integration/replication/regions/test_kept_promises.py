@@ -364,6 +364,29 @@ def test_copy_is_removed_although_what_replaced_its_object_is_deleted(plain):
     assert shown(plain) == ""
 
 
+def test_wider_rule_copies_no_object_that_has_lost_its_tag_before(plain):
+    plain.edit(filter=ReplicationFilter.prefix("other/"))
+    plain.put("a", tags={"copy": "yes"})
+    plain.tag("a", copy="no")
+    plain.settle()
+    plain.edit(filter=ReplicationFilter.from_json({"tags": {"copy": "yes"}}))
+    plain.settle()
+    assert shown(plain) == ""
+
+
+@pytest.mark.parametrize("plain", ["region"], indirect=True)
+def test_editor_can_remove_the_copies_of_older_versions(plain):
+    plain.keep_versions()
+    plain.edit(filter=ReplicationFilter.from_json({"tags": {"copy": "yes"}}))
+    plain.put("a", tags={"copy": "yes"})
+    plain.put("a")
+    plain.settle()
+    assert shown(plain) == "a"
+    plain.edit(filter=ReplicationFilter.prefix("other/"), left=OnDeselect.REMOVE)
+    plain.settle()
+    assert shown(plain) == ""
+
+
 def test_tag_that_was_taken_back_brings_no_object_in(plain):
     plain.edit(filter=ReplicationFilter.from_json({"tags": {"copy": "yes"}}))
     plain.put("a")
