@@ -227,15 +227,21 @@ def _removal_context(job: CopyJob, bucket: Bucket) -> _FormerCopies:
 
 def _copy_removal_events(copies: _FormerCopies, page: Page) -> Iterator[OutgoingEvent]:
     """Yield the events that withdraw the copies of a page."""
+    edited_hlc = last_selection_change_hlc(copies.former)
     for _, of_key in groupby(page.entries, lambda entry: entry.key):
-        versions = [entry for entry in of_key if not entry.is_tombstone]
+        stored = [entry for entry in of_key if not entry.is_tombstone]
+        # A later write was sent only if its node had not heard of the edit. So it takes no other
+        # copy away, as one without a version id would.
+        versions = [one for one in stored if one.hlc < edited_hlc or one.version_id != NULL_VERSION]
+        earlier = [one for one in versions if one.hlc < edited_hlc]
+        newest = max(earlier, key=lambda one: (one.is_latest, one.hlc), default=None)
         sent = [(entry, _former_rule_that_sent(copies, entry)) for entry in versions]
         withdrawn = [(entry, rule) for entry, rule in sent if rule is not None]
-        withdraws_newest = any(entry.is_latest for entry, _ in withdrawn)
+        withdraws_newest = any(entry is newest for entry, _ in withdrawn)
         if copies.shows_newest and not withdraws_newest:
             continue
         for entry, rule in withdrawn:
-            hides_older = entry.is_latest and len(withdrawn) < len(versions)
+            hides_older = entry is newest and len(withdrawn) < len(versions)
             changes = page.changes.get((entry.actor, entry.seq), ())
             decided = last_selection_change_hlc(
                 [*copies.ranked, *copies.former], last_tag_change_hlc(changes)

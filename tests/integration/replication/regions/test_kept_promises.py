@@ -387,6 +387,16 @@ def test_editor_can_remove_the_copies_of_older_versions(plain):
     assert shown(plain) == ""
 
 
+def test_write_after_an_edit_does_not_let_its_job_remove_a_copy_that_matches(source):
+    source.tag("a", copy="yes")
+    source.settle()
+    by_tag = ReplicationFilter.from_json({"tags": {"copy": "yes"}})
+    source.edit(filter=by_tag, left=OnDeselect.REMOVE)
+    source.put("a")
+    source.settle()
+    assert shown(source) == "a"
+
+
 def test_tag_that_was_taken_back_brings_no_object_in(plain):
     plain.edit(filter=ReplicationFilter.from_json({"tags": {"copy": "yes"}}))
     plain.put("a")
