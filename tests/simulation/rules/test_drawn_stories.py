@@ -10,7 +10,7 @@ from time import monotonic
 
 import pytest
 
-from tests.simulation.regions.sequences import shortened
+from tests.simulation.regions.sequences import failure_of, shortened
 from tests.simulation.rules.rule_stories import KEYS, story_of
 
 # Three nodes with a dead one and MinIO; a chain; a bucket without versions with two destinations.
@@ -26,11 +26,21 @@ def chosen_seeds():
     return takewhile(lambda _: monotonic() < deadline, new_seeds) if MINUTES else SEEDS
 
 
-def report(seed, layout, steps, message):
-    """Describe a failure, without the steps about keys that its message does not name."""
+def concerning(steps, message):
+    """Return the steps without those about keys that a failure's message does not name."""
     named = {key for key in KEYS if key in message}
     others = [key for key in KEYS if named and key not in named]
-    lines = [f"{step}," for step in steps if not any(key in step for key in others)]
+    return [step for step in steps if not any(key in step for key in others)]
+
+
+def shortest(new_world, steps, message):
+    fewer = concerning(steps, message)
+    is_same = failure_of(new_world, fewer).partition(":")[0] == message.partition(":")[0]
+    return shortened(new_world, fewer if is_same else steps, message)
+
+
+def report(seed, layout, steps, message):
+    lines = [f"{step}," for step in concerning(steps, message)]
     return "\n".join([f"Seed {seed}: {message}", str(layout), *lines])
 
 
@@ -50,7 +60,7 @@ def test_copies_and_statuses_agree_with_the_model(new_rule_world, caplog):
             claims += world.claims
         print(f"Seed {seed}: {message or 'passed'}", flush=True)  # noqa: T201  (runs are long)
         if message and NAMED_SEED:
-            steps, message = shortened(partial(new_rule_world, layout), steps, message)
+            steps, message = shortest(partial(new_rule_world, layout), steps, message)
         if message:
             failures.append(report(seed, layout, steps, message))
     if failures:
