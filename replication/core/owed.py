@@ -170,6 +170,10 @@ def _mismatch(objects: ReplicationFilter, event: ReplicationEvent) -> str:
     return "" if objects == _EVERYTHING else objects.mismatch(object_properties(event))
 
 
+def _may_select(terms: RuleOptions, key: str) -> bool:
+    return key.startswith(tuple(terms.filter.key_prefixes()))
+
+
 def _skipped_kind(terms: RuleOptions, event: ReplicationEvent) -> str:
     if event.kind in ATTRIBUTE_KINDS:
         is_skipped = event.payload.get("of_replica", False) and not terms.replica_changes
@@ -217,9 +221,7 @@ def _was_delete_copied(
         return False
     if not hidden.are_as_marked:
         # Other versions of the key may have had other tags, sizes and types.
-        matching = [
-            p for p in periods if event.key.startswith(tuple(p.terms.filter.key_prefixes()))
-        ]
+        matching = [one for one in periods if _may_select(one.terms, event.key)]
     for period in matching:
         if rule.has_place_of(period.terms) and hlc.physical_ms(hidden.first_hlc) < period.until_ms:
             return at_ms < period.since_ms and period in copying
@@ -229,6 +231,9 @@ def _was_delete_copied(
 def _removes_copy(rule: Rule, event: ReplicationEvent, own_region: str) -> bool:
     """Return whether a change that no rule selects takes an object out of a rule that removes."""
     if rule.on_exit != OnExit.REMOVE:
+        return False
+    earlier = (one.terms for one in rule.past.periods)
+    if not any(_may_select(one, event.key) for one in (rule, *earlier)):
         return False
     if why_not_owed(replace(rule, filter=_EVERYTHING), event, own_region=own_region):
         return False

@@ -599,10 +599,13 @@ def _apply_event(event: ReplicationEvent, state: _BatchState) -> tuple[str, int 
     if state.is_member or (entry_conversion.is_copy(event) and code != "applied"):
         return code, None
     is_new_copy = entry_conversion.is_copy(event) and event.kind != EventKind.CREATE_BUCKET
-    if is_new_copy or entry_conversion.placement_decision(event) != HERE:
+    # An object takes the place of the removal that has stood for it, under the same dot.
+    is_logged = (event.actor, event.seq) in state.logged
+    is_restored = is_logged and code == "applied" and event.kind == EventKind.PUT_OBJECT
+    if is_new_copy or is_restored or entry_conversion.placement_decision(event) != HERE:
         # The later state or place of a change replaces the earlier one in the log too.
         event_log.remove_event(event)
-    elif (event.actor, event.seq) in state.logged:
+    elif is_logged:
         return code, None
     shard = shard_of(event)
     position = rows.allocate_position(shard)

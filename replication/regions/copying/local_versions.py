@@ -28,7 +28,7 @@ from rs3gw.common import database, hlc, identity
 from rs3gw.common.logs import request_ids
 from rs3gw.storage import clock_shards, rows
 from rs3gw.storage.core.attribute_merging import TAGGING, Attribute
-from rs3gw.storage.core.copy_wanted import HERE
+from rs3gw.storage.core.copy_wanted import HERE, is_removed
 from rs3gw.storage.core.kept_marks import KeptMark
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import Stamp
@@ -245,7 +245,7 @@ def _source_events_for_entry(selection: Selection, page: Page, entry: Entry) -> 
     if any(rule.region == region for rule in selection.ranked):
         entry = _with_mark_of_deleted_bucket(selection.bucket, entry)
     event = entry_conversion.event_from_entry(entry, selection.bucket, origin_region=region)
-    if not entry.is_tombstone:
+    if not (entry.is_tombstone or is_removed(entry.placing)):
         event = restoration_event(
             event, last_selection_change_hlc(selection.ranked, last_tag_change_hlc(changes))
         )

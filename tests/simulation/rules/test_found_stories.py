@@ -5,7 +5,7 @@ from functools import partial
 import pytest
 
 from tests.simulation.regions.sequences import failure_of
-from tests.simulation.regions.sites import EU
+from tests.simulation.regions.sites import AP, EU, US
 from tests.simulation.rules import rule_mutants
 from tests.simulation.rules.rule_stories import Layout
 
@@ -60,3 +60,13 @@ def test_trace_does_not_take_a_removed_copy_for_the_object(new_rule_world):
         *[("mend", EU)] * 2,
     ]
     assert failure_of(partial(new_rule_world, Layout()), steps) == ""
+
+
+@pytest.mark.parametrize("is_forwarded_by_job", [False, True])
+def test_object_that_replaces_its_removal_is_forwarded(new_rule_world, is_forwarded_by_job):
+    removal = [("add_rule", EU, {"tag": "red", "on_exit": "remove"}), PUT, PUT, ("wait", 2)]
+    forwarding = [("add_rule", AP, {}), ("wait", 2)]
+    steps = removal + forwarding if is_forwarded_by_job else forwarding + removal
+    steps += [("edit", EU, 0, {"tag": ""}), ("wait", 4)]
+    layout = Layout(routes=((US, EU), (EU, AP)))
+    assert failure_of(partial(new_rule_world, layout), steps) == ""

@@ -72,8 +72,9 @@ def test_highest_priority_matching_rule_is_chosen(found, key, rng):
     rng.shuffle(shuffled)
     chosen = owed(sort_by_priority(shuffled), event(key=key), own_region=HERE)
     matching = [r for r in found if r.is_enabled and key.startswith(r.filter.key_prefix)]
-    copying = chosen.rule if chosen and chosen.form is Form.CHANGE else None
-    assert copying == max(matching, key=lambda r: (r.priority, -ord(r.name)), default=None)
+    assert (chosen and chosen.rule) == max(
+        matching, key=lambda r: (r.priority, -ord(r.name)), default=None
+    )
 
 
 @given(st.lists(rules, max_size=4, unique_by=lambda rule: rule.name), keys)
@@ -185,3 +186,9 @@ def test_bucket_has_one_destination_bucket_per_region():
     first = Rule(name="a", bucket="photos", region=THERE, destination_bucket="copies")
     with pytest.raises(ValueError, match="the rule a already"):
         check_rule(Rule(name="b", bucket="photos", region=THERE), [first])
+
+
+@given(rules, keys)
+def test_destination_learns_no_key_outside_the_prefix_of_its_rule(rule, key):
+    if owed([rule], event(key=key), own_region=HERE):
+        assert key.startswith(rule.filter.key_prefix)
