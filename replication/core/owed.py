@@ -53,6 +53,8 @@ class Form(Enum):
     REMOVAL = auto()
     # The object was deleted here. Its copy stays, and is marked so that it gains no readers.
     NOTICE = auto()
+    # The delete stays here, but an older version shows again, which an S3 endpoint may lack.
+    UNCOVERED = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,6 +168,10 @@ def kept_mark(event: ReplicationEvent) -> KeptMark | None:
     return KeptMark(hlc=event.hlc, region=event.written_in, is_by_marker=is_marker)
 
 
+def is_expiry(delete: ReplicationEvent) -> bool:
+    return str(delete.payload.get("headers", {}).get("cause")).startswith(write_causes.EXPIRY)
+
+
 def _mismatch(objects: ReplicationFilter, event: ReplicationEvent) -> str:
     return "" if objects == _EVERYTHING else objects.mismatch(object_properties(event))
 
@@ -185,8 +191,7 @@ def _skipped_kind(terms: RuleOptions, event: ReplicationEvent) -> str:
             return "the rule does not copy deletes of versions"
     elif not terms.delete_markers:
         return "the rule does not copy deletes"
-    is_expiry = str(event.payload.get("headers", {}).get("cause")).startswith(write_causes.EXPIRY)
-    return "the rule does not copy expiries" if is_expiry and not terms.expiries else ""
+    return "the rule does not copy expiries" if is_expiry(event) and not terms.expiries else ""
 
 
 def _withdrawn_hlc(delete: ReplicationEvent) -> int:

@@ -5,11 +5,13 @@ from collections.abc import Sequence
 from django.conf import settings
 
 from replication.core import owed
-from replication.core.events import ReplicationEvent
+from replication.core.events import EventKind, ReplicationEvent
 from replication.core.owed import Form, HiddenVersions, Owed, object_properties
 from replication.core.rules import Rule
 from replication.log import entry_conversion
+from replication.models import RegionKind, ReplicationRegion
 from rs3gw.common import database
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import key_heads, rows, selectors, version_attributes
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
@@ -21,12 +23,30 @@ _OLDEST = (
     "SELECT context, actor, seq, hlc FROM storage_objectversion "
     "WHERE bucket_id = %s AND key = %s AND NOT (state = 'tombstone') ORDER BY hlc LIMIT 1"
 )
+_endpoints = prepared(
+    ReplicationRegion.objects.filter(kind=RegionKind.S3).values_list("name", flat=True)
+)
 _WRITERS_THERE = "SELECT actor FROM replication_appliedactor WHERE region = %s AND actor IN"
 
 
 def owed_for(ranked: Sequence[Rule], event: ReplicationEvent) -> Owed | None:
     """Return what the rules of a bucket to one destination, by priority, owe it for a change."""
-    return owed.owed(ranked, event, own_region=settings.RS3GW_REGION, hidden_by=hidden_by)
+    found = owed.owed(ranked, event, own_region=settings.RS3GW_REGION, hidden_by=hidden_by)
+    if event.kind == EventKind.DELETE_OBJECT_VERSION and (not found or found.form is Form.NOTICE):
+        return _owed_as_uncovered(ranked, event) or found
+    return found
+
+
+def _owed_as_uncovered(ranked: Sequence[Rule], delete: ReplicationEvent) -> Owed | None:
+    """Return what an S3 endpoint is owed for the version that shows after a client's delete."""
+    if not ranked or owed.is_expiry(delete) or ranked[0].region not in _endpoints():
+        return None
+    bucket = selectors.find_incarnation(delete.bucket_incarnation)
+    shown = selectors.find_entry(bucket, delete.key) if bucket and owed.kept_mark(delete) else None
+    if bucket is None or shown is None or shown.hlc > delete.hlc:
+        return None
+    rule = copying_rule(ranked, entry_conversion.stored_event(shown, bucket))
+    return Owed(rule, Form.UNCOVERED) if rule else None
 
 
 def copying_rule(ranked: Sequence[Rule], event: ReplicationEvent) -> Rule | None:

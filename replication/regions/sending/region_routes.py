@@ -159,10 +159,10 @@ def _region_selector(
         owed = owed_for(rules, entry.event)
         if owed is None or owed.rule.is_paused:
             return None
-        if owed.form is not Form.NOTICE:
+        if owed.form in (Form.CHANGE, Form.REMOVAL):
             return OutgoingEvent(entry, owed.rule, is_leaving=owed.form is Form.REMOVAL)
-        # S3 endpoints get no settings, so they need no notices.
+        # An S3 endpoint gets no marks. There, any change only brings its key up to date.
         notice = replace(entry, event=notice_of(entry.event))
-        return OutgoingEvent(notice, owed.rule) if region else None
+        return OutgoingEvent(notice, owed.rule) if region or owed.form is Form.UNCOVERED else None
 
     return select

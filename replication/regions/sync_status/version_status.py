@@ -14,6 +14,7 @@ from replication.core.rules import Rule
 from replication.log import bucket_owners, entry_conversion
 from replication.log.status import owed_changes, rule_index
 from replication.log.status.owed_changes import copying_rule
+from replication.log.status.rule_backlog import sending_rule
 from replication.models import RefusedBucket
 from replication.regions.agreed import receipts, region_identity
 from replication.regions.copying import local_versions, receipt_tally
@@ -125,8 +126,8 @@ def arrivals(
         rule = _rule_of_version(route, written, changes) or _returned_by(route, bucket, entry)
         if rule is not None and _is_wanted_state(route, bucket, entry):
             owed = [written] if not changes or copying_rule([rule], written) else []
-            later = [*changes, *_uncovering_deletes(route, bucket, entry)]
-            owed += [one for one in later if copying_rule(route.ranked, one)]
+            owed += [one for one in changes if copying_rule(route.ranked, one)]
+            owed += _uncovering_deletes(route, bucket, entry)
             stamps = [Stamp(one.actor, one.seq, one.hlc) for one in owed]
             found[route.region] = (
                 rule,
@@ -180,7 +181,8 @@ def _uncovering_deletes(route: Route, bucket: Bucket, entry: Entry) -> list[Repl
     values = key_heads.newest_values(bucket.pk, entry.key, owed_changes.DELETES_MAX)
     row_ids = [one.row_id for one in values if one.hlc > entry.hlc]
     later = rows.intact_entries(rows.read_rows(row_ids)) if row_ids else ()
-    return [entry_conversion.stored_event(one, bucket) for one in later if one.is_tombstone]
+    deletes = (entry_conversion.stored_event(one, bucket) for one in later if one.is_tombstone)
+    return [one for one in deletes if sending_rule(one, route.ranked)]
 
 
 def _read_routes(bucket_name: str) -> Iterator[Route]:

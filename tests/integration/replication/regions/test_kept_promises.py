@@ -181,6 +181,19 @@ def test_version_that_shows_again_is_owed_to_an_endpoint_again(plain, cover):
     assert plain.metadata("a") == {"age": "old"}
 
 
+def test_version_that_shows_after_a_delete_that_is_not_copied_arrives(plain):
+    plain.keep_versions()
+    plain.edit(**ARCHIVE, filter=ReplicationFilter.from_json({"tags": {"copy": "yes"}}))
+    plain.settle()
+    plain.put("a", tags={"copy": "yes"})
+    newer = plain.put("a")
+    plain.settle()
+    plain.delete("a", newer.version_id)
+    assert (plain.status("a") == "COMPLETED") == (shown(plain) == "a")
+    plain.settle()
+    assert (plain.status("a"), shown(plain)) == ("COMPLETED", "a")
+
+
 def test_marker_that_shows_again_removes_no_later_copy(plain):
     plain.keep_versions()
     plain.edit(version_deletes=False)
