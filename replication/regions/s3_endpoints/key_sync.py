@@ -129,6 +129,7 @@ def sync_key(
         EventRefused: An operator must act.
         ClientError: The region refused.
     """
+    update = _in_owed_form(update)
     remote = RemoteKey(
         connection, update.rule.target_bucket, destination_key(update.key, update.rule)
     )
@@ -152,6 +153,18 @@ def sync_key(
     else:
         certainty = SyncCertainty.SURE
     return sent_bytes + more_bytes, certainty
+
+
+def _in_owed_form(update: KeyUpdate) -> KeyUpdate:
+    """Return an update with the rule that owes the object, if another has sent the change."""
+    rule, rules = update.rule, rules_beside(update.rule)
+    entry = _owed_state(update) if rules[1:] and not update.is_withdrawn else None
+    if entry is None or _is_delete(entry):
+        return update
+    owing = owed_changes.copying_rule(rules, stored_event(entry, update.bucket))
+    if owing is None or owing.is_paused or not owing.has_place_of(rule):
+        return update
+    return replace(update, rule=replace(owing, version_deletes=rule.version_deletes))
 
 
 def _is_contended(update: KeyUpdate, step: Step) -> bool:

@@ -410,6 +410,15 @@ def test_write_after_an_edit_does_not_let_its_job_remove_a_copy_that_matches(sou
     assert shown(source) == "a"
 
 
+def test_change_that_another_rule_sends_leaves_the_form_of_the_copy(source):
+    source.edit(transforms=NO_AUTHOR)
+    source.edit("new", priority=2, copies_existing=False)
+    source.settle()
+    source.tag("a", seen="yes")
+    source.settle()
+    assert (source.metadata("a"), source.tags("a")) == ({}, {"seen": "yes"})
+
+
 def test_tag_that_was_taken_back_brings_no_object_in(plain):
     plain.edit(filter=ReplicationFilter.from_json({"tags": {"copy": "yes"}}))
     plain.put("a")
