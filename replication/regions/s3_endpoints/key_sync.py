@@ -87,7 +87,7 @@ class KeyUpdate:
     Attributes:
         gone_versions: Ids of versions that were permanently deleted.
         has_new_tags: Whether the tags there must be compared even if the object is the same.
-        was_deleted: Whether a delete of the key is among the changes that are sent.
+        was_deleted: Whether a delete of the whole key is among the changes that are sent.
         is_withdrawn: Whether an edit or another region has ordered the removal of the copy.
         exit: The last of the changes that took the object out of its rule.
         deleted_version: A version that was deleted here before it was sent, and is still owed.
@@ -251,7 +251,8 @@ def _update_remote_key(
     found, mark = _read_remote(remote, update, None if entry and _is_delete(entry) else entry)
     # The record of a delete that is among the changes may have gone with its bucket.
     is_gone = update.was_deleted and not key_heads.has_values(update.bucket.pk, update.key)
-    if entry and outlives_marker(update.bucket, entry, found, rule):
+    is_gone |= bool(found and found.identity and found.identity.version_id in update.gone_versions)
+    if entry and outlives_delete(update.bucket, entry, found, rule):
         return 0, Step.NOTHING
     if _is_delete(entry) if entry else is_gone:
         return 0, _delete(remote, found, mark)
@@ -324,27 +325,35 @@ def keeps_newer_version(
         return True
     if not bucket.versioning or stored is not None:
         return bool(bucket.versioning) and not rule.version_deletes
-    values = key_heads.read_version(entry.bucket_id, entry.key, there.version_id)
-    deletes = (stored_event(one, bucket) for one in rows.read_entries([v.row_id for v in values]))
-    return not any(owed_changes.copying_rule(rules_beside(rule), one) for one in deletes)
+    return not _is_erasure_owed(bucket, entry.key, there.version_id, rule)
 
 
-def outlives_marker(
+def outlives_delete(
     bucket: Bucket, entry: Entry, found: DestinationState | None, rule: Rule
 ) -> bool:
-    """Return whether an entry is a delete marker that must leave the endpoint's object alone.
+    """Return whether an entry is a delete that must leave the endpoint's object alone.
 
-    That object's version is gone here. It is either newer than the marker, or the marker is older
-    than the rule's terms and was taken for that of a key without copies.
+    That object is another version than the deleted one. For a delete marker it is a newer one, or a
+    forgotten one if the marker is older than the rule's terms.
     """
-    if not entry.is_delete_marker or found is None or not (found.identity and found.is_known):
+    there = found.identity if found and found.is_known else None
+    if there is None or not (bucket.versioning and _is_delete(entry)):
         return False
+    if entry.is_tombstone:
+        is_other = there.version_id != entry.version_id
+        return is_other and not _is_erasure_owed(bucket, entry.key, there.version_id, rule)
     if keeps_newer_version(bucket, entry, found, rule):
         return True
     if hlc.physical_ms(entry.hlc) >= rule.places_since_ms:
         return False
-    hidden = owed_changes.hidden_by(stored_event(entry, bucket), rule.region)
-    return found.identity.hlc < hidden.first_hlc
+    return there.hlc < owed_changes.hidden_by(stored_event(entry, bucket), rule.region).first_hlc
+
+
+def _is_erasure_owed(bucket: Bucket, key: str, version_id: str, rule: Rule) -> bool:
+    values = key_heads.read_version(bucket.pk, key, version_id)
+    erasures = rows.read_entries([one.row_id for one in values if one.is_tombstone])
+    rules = rules_beside(rule)
+    return any(owed_changes.copying_rule(rules, stored_event(one, bucket)) for one in erasures)
 
 
 def _delete(remote: RemoteKey, found: DestinationState | None, mark: CopyMark) -> Step:

@@ -36,7 +36,7 @@ from replication.regions.s3_endpoints.key_sync import (
     has_tags,
     head_or_none,
     keeps_newer_version,
-    outlives_marker,
+    outlives_delete,
 )
 from replication.regions.s3_endpoints.outgoing import copy_identity, event_for_version
 from replication.regions.s3_endpoints.resumable_uploads import RemoteObject
@@ -263,7 +263,7 @@ def _remote_object_differs(
             copy.at(one.key), source, one.entry.key, head, one.entry, one.rule
         )
     wanted = one.identity
-    keeps = outlives_marker if wanted is None else keeps_newer_version
+    keeps = outlives_delete if wanted is None else keeps_newer_version
     return not keeps(source, one.entry, found, one.rule) and is_out_of_date(wanted, found)
 
 

@@ -6,7 +6,6 @@ from django.conf import settings
 
 from cluster.errors import PeerUnreachable
 from replication.core.events import BEFORE_DELETE, EventKind, ReplicationEvent
-from replication.core.owed import DELETE_KINDS
 from replication.core.rules import Rule
 from replication.log import entry_conversion
 from replication.log.bucket_owners import owner_of_incarnation
@@ -29,6 +28,7 @@ from rs3gw.storage.models import Bucket
 
 # Less than a lane's lease of one minute; the next turn does the rest.
 TURN_SECONDS = 25.0
+_KEY_DELETES = (EventKind.DELETE_OBJECT, EventKind.PUT_DELETE_MARKER)
 
 
 class S3Sender:
@@ -166,7 +166,7 @@ def _key_update_for(group: Sequence[OutgoingEvent], source: Bucket, rule: Rule) 
         rule=rule,
         gone_versions=tuple(gone),
         has_new_tags=any(event.kind == EventKind.PUT_OBJECT_TAGGING for event in events),
-        was_deleted=any(event.kind in DELETE_KINDS for event in events),
+        was_deleted=any(event.kind in _KEY_DELETES for event in events),
         is_withdrawn=is_withdrawn,
         exit=max(exits, key=lambda event: event.hlc, default=None),
         deleted_version=max(kept, key=lambda entry: entry.hlc, default=None),

@@ -194,6 +194,18 @@ def test_version_that_shows_after_a_delete_that_is_not_copied_arrives(plain):
     assert (plain.status("a"), shown(plain)) == ("COMPLETED", "a")
 
 
+def test_delete_of_a_version_removes_no_copy_of_one_that_has_expired(plain):
+    plain.keep_versions()
+    plain.put("a")
+    plain.settle()
+    for _ in range(3):
+        plain.expire()
+    plain.settle()
+    plain.delete("a", plain.put("a").version_id)
+    plain.settle()
+    assert (plain.repair().differing, shown(plain)) == (0, "a")
+
+
 def test_marker_that_shows_again_removes_no_later_copy(plain):
     plain.keep_versions()
     plain.edit(version_deletes=False)
