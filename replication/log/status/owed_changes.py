@@ -31,10 +31,14 @@ _WRITERS_THERE = "SELECT actor FROM replication_appliedactor WHERE region = %s A
 
 def owed_for(ranked: Sequence[Rule], event: ReplicationEvent) -> Owed | None:
     """Return what the rules of a bucket to one destination, by priority, owe it for a change."""
-    found = owed.owed(ranked, event, own_region=settings.RS3GW_REGION, hidden_by=hidden_by)
+    found = _owed(ranked, event)
     if event.kind == EventKind.DELETE_OBJECT_VERSION and (not found or found.form is Form.NOTICE):
         return _owed_as_uncovered(ranked, event) or found
     return found
+
+
+def _owed(ranked: Sequence[Rule], event: ReplicationEvent) -> Owed | None:
+    return owed.owed(ranked, event, own_region=settings.RS3GW_REGION, hidden_by=hidden_by)
 
 
 def _owed_as_uncovered(ranked: Sequence[Rule], delete: ReplicationEvent) -> Owed | None:
@@ -51,7 +55,7 @@ def _owed_as_uncovered(ranked: Sequence[Rule], delete: ReplicationEvent) -> Owed
 
 def copying_rule(ranked: Sequence[Rule], event: ReplicationEvent) -> Rule | None:
     """Return the rule that sends a change itself; None if the destination is not owed that."""
-    found = owed_for(ranked, event)
+    found = _owed(ranked, event)
     return found.rule if found and found.form is Form.CHANGE else None
 
 
