@@ -267,10 +267,12 @@ def _compare_page(
     # An object that never reached this index, or was lost from it, was not deleted.
     is_absent = absent_changes.lookup({item.actor for item in others})
     others = tuple(item for item in others if not is_absent(item.actor, item.seq))
+    reformed = {(one.actor, one.seq) for one in page.entries if selection.may_have_new_form(one)}
     outdated = {
         one.item
         for one in expected
-        if one.parcel.rule and one.parcel.rule.name in selection.outdated
+        if (one.parcel.rule and one.parcel.rule.name in selection.outdated)
+        or (one.item.actor, one.item.seq) in reformed
         if one.parcel.event.kind in _RESHAPED_KINDS
         and one.item.key <= (answer.until or one.item.key)
     }

@@ -6,6 +6,7 @@ from functools import partial
 
 from django.conf import settings
 
+from replication.core.rules import Rule
 from replication.jobs.turns import Turn
 from replication.log.senders import Sender
 from replication.log.status import rule_index
@@ -118,8 +119,21 @@ def _bucket_selections(job: CopyJob) -> Iterator[Selection]:
         if job.rule in {"", *(rule.name for rule in rules)}:
             outdated = {rule.name for rule in rules if receipts.is_outdated(rule)}
             yield Selection(
-                bucket=bucket, ranked=rules, only_rule=job.rule, remote=remote, outdated=outdated
+                bucket=bucket,
+                ranked=rules,
+                only_rule=job.rule,
+                remote=remote,
+                outdated=outdated,
+                unforwarded_ms=_unforwarded_ms(job, rules),
             )
+
+
+def _unforwarded_ms(job: CopyJob, rules: Sequence[Rule]) -> int:
+    """Return when the copy was last counted, if a job makes up for what rules did not forward."""
+    forwarding = [rule for rule in rules if rule.forwards and not rule.is_mirror]
+    if job.kind == CopyKind.VERIFY or not forwarding:
+        return 0
+    return min(filter(None, (receipts.read(rule.name).at_ms for rule in forwarding)), default=0)
 
 
 def _is_copy_removal_pending(job: CopyJob, selections: Sequence[Selection]) -> bool:

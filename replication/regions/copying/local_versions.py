@@ -28,7 +28,7 @@ from rs3gw.common import database, hlc, identity
 from rs3gw.common.logs import request_ids
 from rs3gw.storage import clock_shards, rows
 from rs3gw.storage.core.attribute_merging import TAGGING, Attribute
-from rs3gw.storage.core.copy_wanted import HERE, is_removed
+from rs3gw.storage.core.copy_wanted import HERE, decided_hlc, is_removed
 from rs3gw.storage.core.kept_marks import KeptMark
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import Stamp
@@ -189,6 +189,8 @@ class Selection:
         remote: The result of `remote_writers`.
         keys: Select only these keys; none for all.
         outdated: The names of the rules whose copies are to be sent again, in a new form.
+        unforwarded_ms: Since when new forms that came from other regions may not have been
+            forwarded; 0 if none can be missing.
     """
 
     bucket: Bucket
@@ -197,16 +199,21 @@ class Selection:
     remote: Mapping[int, str] = field(default_factory=dict)
     keys: Sequence[str] = ()
     outdated: Collection[str] = ()
+    unforwarded_ms: int = 0
 
     @property
     def fits_sums(self) -> bool:
         """Whether equal sums of the two indexes show that the copy is right."""
-        return self.has_same_keys and not self.outdated
+        return self.has_same_keys and not (self.outdated or self.unforwarded_ms)
 
     @property
     def has_same_keys(self) -> bool:
         """Whether every object has the same key in the copy."""
         return all(step["kind"] != "prefix" for rule in self.ranked for step in rule.transforms)
+
+    def may_have_new_form(self, entry: Entry) -> bool:
+        """Return whether another region has sent a version again since `unforwarded_ms`."""
+        return 0 < self.unforwarded_ms <= hlc.physical_ms(decided_hlc(entry.placing))
 
     def region_of(self, actor: int) -> str:
         """Return the region of a writer; "" when it is a remote one that is not known."""

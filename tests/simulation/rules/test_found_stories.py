@@ -70,3 +70,12 @@ def test_object_that_replaces_its_removal_is_forwarded(new_rule_world, is_forwar
     steps += [("edit", EU, 0, {"tag": ""}), ("wait", 4)]
     layout = Layout(routes=((US, EU), (EU, AP)))
     assert failure_of(partial(new_rule_world, layout), steps) == ""
+
+
+def test_new_form_is_forwarded_by_a_rule_that_was_off_meanwhile(new_rule_world):
+    steps = [
+        *(PUT, ("add_rule", EU, {}), ("add_rule", AP, {}), ("wait", 4)),
+        *(("edit", AP, 0, {"is_enabled": False}), ("edit", EU, 0, {"form": "anonymous"})),
+        *(("pass_days", 2), ("edit", AP, 0, {"is_enabled": True}), ("wait", 3)),
+    ]
+    assert failure_of(partial(new_rule_world, Layout(routes=((US, EU), (EU, AP)))), steps) == ""
