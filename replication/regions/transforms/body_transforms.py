@@ -23,7 +23,7 @@ from replication.core.filters import ObjectProperties
 from replication.core.owed import object_properties
 from replication.core.rules import Rule
 from replication.log import entry_conversion
-from replication.log.status import owed_changes
+from replication.log.status import owed_changes, rule_index
 from replication.log.writes import new_bodies
 from replication.regions.transforms.core import event_rewriting
 from replication.regions.transforms.core.event_rewriting import Step
@@ -113,14 +113,22 @@ def transform_event(event: ReplicationEvent, rule: Rule) -> ReplicationEvent:
 
 
 def object_for_tag_change(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
-    """Return the object to send along with a change of its tags, which may make it match."""
-    if event.kind != EventKind.PUT_OBJECT_TAGGING or not rule.filter.depends_on_tags():
+    """Return the object to send along with a change of its tags.
+
+    That change may make it match, or take it over from a rule that has sent it in another form.
+    """
+    if event.kind != EventKind.PUT_OBJECT_TAGGING:
+        return None
+    is_by_tags = rule.filter.depends_on_tags()
+    others = (one for one in rule_index.rules_beside(rule) if one.shape != rule.shape)
+    if not (is_by_tags or any(one.filter.depends_on_tags() for one in others)):
         return None
     version = _retagged_version_event(event, rule)
     # The version has its present tags, which may be later ones.
     if version is None or not rule.filter.accepts(object_properties(version)):
         return None
-    return event_rewriting.restoration_event(version, event.hlc)
+    is_skipped = not is_by_tags and version.hlc < rule.since_hlc
+    return None if is_skipped else event_rewriting.restoration_event(version, event.hlc)
 
 
 def copy_removal_event(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:

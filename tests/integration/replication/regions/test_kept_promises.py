@@ -431,6 +431,18 @@ def test_change_that_another_rule_sends_leaves_the_form_of_the_copy(source):
     assert (source.metadata("a"), source.tags("a")) == ({}, {"seen": "yes"})
 
 
+def test_copy_takes_the_form_of_the_rule_to_which_a_tag_moves_it(plain):
+    plain.edit(transforms=NO_AUTHOR)
+    plain.edit("tagged", priority=2, filter=ReplicationFilter.from_json({"tags": {"whole": "yes"}}))
+    plain.settle()
+    plain.put("a", tags={"whole": "yes"}, metadata={"author": "me"})
+    plain.settle()
+    assert plain.metadata("a") == {"author": "me"}
+    plain.tag("a", whole="no")
+    plain.settle()
+    assert plain.metadata("a") == {}
+
+
 def test_tag_that_was_taken_back_brings_no_object_in(plain):
     plain.edit(filter=ReplicationFilter.from_json({"tags": {"copy": "yes"}}))
     plain.put("a")
