@@ -124,6 +124,11 @@ def why_not_owed(
     return ""
 
 
+def owes_every_object(rule: Rule) -> bool:
+    """Return whether `owed` chooses a first rule for every object that this region writes."""
+    return rule.is_enabled and rule.filter == _EVERYTHING and not rule.since_hlc
+
+
 def has_copied_every_delete(rule: Rule, delete: ReplicationEvent, *, written_hlc: int) -> bool:
     """Return whether a rule would have sent a delete at any time since its version was copied.
 

@@ -10,6 +10,7 @@ from functools import partial
 from django.conf import settings
 
 from replication.core.events import EventKind, ReplicationEvent
+from replication.core.owed import owes_every_object
 from replication.core.rules import Rule
 from replication.log import bucket_owners, entry_conversion
 from replication.log.status import owed_changes, rule_index
@@ -55,11 +56,13 @@ class Route:
 
     Attributes:
         gets_all_versions: False for an S3 endpoint, which is owed the newest state of each key.
+        gets_every_object: Whether the first rule owes it all that this region writes.
     """
 
     region: str
     ranked: Sequence[Rule]
     gets_all_versions: bool
+    gets_every_object: bool
     _evidence: dict[str, Evidence] = field(default_factory=dict)
 
     def evidence(self, rule: Rule, bucket: Bucket) -> Evidence:
@@ -118,22 +121,35 @@ def arrivals(
     routes = routes_of(bucket.name) if routes is None else routes
     if not routes:
         return {}
-    written = entry_conversion.stored_event(entry.as_written(), bucket)
     attributes = [] if is_unchanged else version_attributes.read(VersionDot(entry.actor, entry.seq))
-    changes = [_attribute_event(bucket, entry, one) for one in attributes]
+    is_object = not (entry.is_tombstone or entry.is_delete_marker or entry.is_stand_in)
+    is_plain = is_object and not attributes and entry.origin_region == settings.RS3GW_REGION
     found = {}
     for route in routes:
-        rule = _rule_of_version(route, written, changes) or _returned_by(route, bucket, entry)
-        if rule is not None and _is_wanted_state(route, bucket, entry):
-            owed = [written] if not changes or copying_rule([rule], written) else []
-            owed += [one for one in changes if copying_rule(route.ranked, one)]
-            owed += _uncovering_deletes(route, bucket, entry)
-            stamps = [Stamp(one.actor, one.seq, one.hlc) for one in owed]
-            found[route.region] = (
-                rule,
-                arrival_of(rule, entry, stamps, route.evidence(rule, bucket)),
-            )
+        rule: Rule | None = route.ranked[0]
+        stamps = [Stamp(entry.actor, entry.seq, entry.hlc)]
+        # Most reads ask this, and making the event of a version would be a tenth of their time.
+        if not (is_plain and route.gets_every_object):
+            rule, stamps = _owed_changes(route, bucket, entry, attributes)
+        if rule is not None:
+            evidence = route.evidence(rule, bucket)
+            found[route.region] = rule, arrival_of(rule, entry, stamps, evidence)
     return found
+
+
+def _owed_changes(
+    route: Route, bucket: Bucket, entry: Entry, attributes: Sequence[Attribute]
+) -> tuple[Rule | None, list[Stamp]]:
+    """Return the rule that owes a version on a route, and the changes that must have arrived."""
+    written = entry_conversion.stored_event(entry.as_written(), bucket)
+    changes = [_attribute_event(bucket, entry, one) for one in attributes]
+    rule = _rule_of_version(route, written, changes) or _returned_by(route, bucket, entry)
+    if rule is None or not _is_wanted_state(route, bucket, entry):
+        return None, []
+    owed = [written] if not changes or copying_rule([rule], written) else []
+    owed += [one for one in changes if copying_rule(route.ranked, one)]
+    owed += _uncovering_deletes(route, bucket, entry)
+    return rule, [Stamp(one.actor, one.seq, one.hlc) for one in owed]
 
 
 def _attribute_event(bucket: Bucket, entry: Entry, attribute: Attribute) -> ReplicationEvent:
@@ -190,7 +206,8 @@ def _read_routes(bucket_name: str) -> Iterator[Route]:
         if rules := index.by_bucket.get(bucket_name):
             owner = bucket_owners.current_owner(bucket_name)
             if ranked := [rule for rule in rules if owner is None or rule.owner in ("", owner)]:
-                yield Route(region, ranked, region in receipts.stating_regions())
+                is_region = region in receipts.stating_regions()
+                yield Route(region, ranked, is_region, is_region and owes_every_object(ranked[0]))
 
 
 def _read_evidence(rule: Rule, bucket: Bucket) -> Evidence:

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ReplicationFilter
-from replication.core.owed import Form, Owed, object_properties, owed
+from replication.core.owed import Form, Owed, object_properties, owed, owes_every_object
 from replication.core.rule_options import OnExit
 from replication.core.rules import (
     Rule,
@@ -192,3 +192,9 @@ def test_bucket_has_one_destination_bucket_per_region():
 def test_destination_learns_no_key_outside_the_prefix_of_its_rule(rule, key):
     if owed([rule], event(key=key), own_region=HERE):
         assert key.startswith(rule.filter.key_prefix)
+
+
+@given(st.lists(rules, min_size=1, max_size=3, unique_by=lambda rule: rule.name), keys)
+def test_rule_that_owes_every_object_is_the_one_that_is_chosen(ranked, key):
+    if owes_every_object(ranked[0]):
+        assert owed(ranked, event(key=key), own_region=HERE) == Owed(ranked[0])
