@@ -125,7 +125,7 @@ def why_not_owed(
 
 
 def owes_every_object(rule: Rule) -> bool:
-    """Return whether `owed` chooses a first rule for every object that this region writes."""
+    """Return whether a rule is on, and leaves no object out by a filter or by its age."""
     return rule.is_enabled and rule.filter == _EVERYTHING and not rule.since_hlc
 
 

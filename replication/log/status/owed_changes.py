@@ -42,7 +42,10 @@ def _owed(ranked: Sequence[Rule], event: ReplicationEvent) -> Owed | None:
 
 
 def _owed_as_uncovered(ranked: Sequence[Rule], delete: ReplicationEvent) -> Owed | None:
-    """Return what an S3 endpoint is owed for the version that shows after a client's delete."""
+    """Return the rule that sends an older version to an S3 endpoint when it is current again.
+
+    A client has deleted the newer one, and no rule copies that delete. None in any other case.
+    """
     if not ranked or owed.is_expiry(delete) or ranked[0].region not in _endpoints():
         return None
     bucket = selectors.find_incarnation(delete.bucket_incarnation)
@@ -76,19 +79,24 @@ def newest_state(bucket: Bucket, key: str, ranked: Sequence[Rule]) -> Entry | No
 
 
 def delete_after_exit(change: ReplicationEvent) -> ReplicationEvent | None:
-    """Return the delete of an object that was gone before its exit from a rule could be sent.
+    """Return the later delete of an object that a write or a new tag has taken out of a filter.
 
-    None unless the object was deleted as the change had left it.
+    None if the object still exists, or was changed again before it was deleted.
     """
     bucket = selectors.find_incarnation(change.bucket_incarnation)
     if bucket is None:
         return None
-    values = key_heads.read_version(bucket.pk, change.key, change.version_id)
-    for entry in rows.read_entries([one.row_id for one in values if one.is_tombstone]):
-        delete = entry_conversion.stored_event(entry, bucket)
-        if entry.hlc > change.hlc and object_properties(delete) == object_properties(change):
+    for delete in deletes_of_version(bucket, change.key, change.version_id):
+        if delete.hlc > change.hlc and object_properties(delete) == object_properties(change):
             return delete
     return None
+
+
+def deletes_of_version(bucket: Bucket, key: str, version_id: str) -> list[ReplicationEvent]:
+    """Return the events that have deleted a version for good, as far as the index has them."""
+    values = key_heads.read_version(bucket.pk, key, version_id)
+    tombstones = rows.read_entries([one.row_id for one in values if one.is_tombstone])
+    return [entry_conversion.stored_event(one, bucket) for one in tombstones]
 
 
 def hidden_by(marker: ReplicationEvent, region: str) -> HiddenVersions:

@@ -129,7 +129,10 @@ def _bucket_selections(job: CopyJob) -> Iterator[Selection]:
 
 
 def _unforwarded_ms(job: CopyJob, rules: Sequence[Rule]) -> int:
-    """Return when the copy was last counted, if a job makes up for what rules did not forward."""
+    """Return the time since which forwarding rules may have missed newly transformed objects.
+
+    That is when their copy was last compared. It is 0 for a comparison, or if no rule forwards.
+    """
     forwarding = [rule for rule in rules if rule.forwards and not rule.is_mirror]
     if job.kind == CopyKind.VERIFY or not forwarding:
         return 0

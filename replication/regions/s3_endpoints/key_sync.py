@@ -62,7 +62,7 @@ from replication.regions.s3_endpoints.resumable_uploads import RemoteObject
 from replication.regions.transforms.core.event_rewriting import bucket_mapping, destination_key
 from rs3gw.common import clock, hlc
 from rs3gw.common.s3_client.error_responses import is_absent
-from rs3gw.storage import key_heads, rows, selectors, unseen_writes, version_attributes
+from rs3gw.storage import key_heads, selectors, unseen_writes, version_attributes
 from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import causal_context
@@ -156,7 +156,10 @@ def sync_key(
 
 
 def _in_owed_form(update: KeyUpdate) -> KeyUpdate:
-    """Return an update with the rule that owes the object, if another has sent the change."""
+    """Return the update with the rule that selects the key's object, whose transforms then apply.
+
+    The change that caused the update, such as a new tag, may belong to another rule.
+    """
     rule, rules = update.rule, rules_beside(update.rule)
     entry = _owed_state(update) if rules[1:] and not update.is_withdrawn else None
     if entry is None or _is_delete(entry):
@@ -227,7 +230,10 @@ def _matches_rule(update: KeyUpdate, entry: Entry) -> bool:
 
 
 def _has_left(update: KeyUpdate, entry: Entry | None) -> bool:
-    """Return whether a copy is to be removed. A later write or tag voids an earlier removal."""
+    """Return whether to remove the copy of an object that the rule's filter no longer matches.
+
+    The change that asked for the removal counts only if no write or tag has followed it.
+    """
     if entry and update.is_withdrawn:
         return True
     if update.exit is None:
@@ -350,10 +356,8 @@ def outlives_delete(
 
 
 def _is_erasure_owed(bucket: Bucket, key: str, version_id: str, rule: Rule) -> bool:
-    values = key_heads.read_version(bucket.pk, key, version_id)
-    erasures = rows.read_entries([one.row_id for one in values if one.is_tombstone])
-    rules = rules_beside(rule)
-    return any(owed_changes.copying_rule(rules, stored_event(one, bucket)) for one in erasures)
+    rules, deletes = rules_beside(rule), owed_changes.deletes_of_version(bucket, key, version_id)
+    return any(owed_changes.copying_rule(rules, one) for one in deletes)
 
 
 def _delete(remote: RemoteKey, found: DestinationState | None, mark: CopyMark) -> Step:

@@ -166,10 +166,10 @@ class RegionSender(PeerSender):
 
 
 def _is_outdated_write(parcel: OutgoingEvent, rule: Rule) -> bool:
-    """Return whether the log repeats a write from before a rule's terms that is not owed any more.
+    """Return whether to skip a write that the log sends again after a rule was added or edited.
 
-    It is gone here, or has other tags. The destination would keep it, because it gets neither an
-    earlier delete nor an earlier removal.
+    It is skipped if its object has been deleted since, or no longer has matching tags.
+    The destination would keep it, because it gets neither earlier deletes nor earlier removals.
     """
     event = parcel.entry.event
     is_logged_write = event.kind == EventKind.PUT_OBJECT and parcel.entry.row_id
