@@ -11,7 +11,9 @@ from cluster.region_pages import NO_NODE_NAMED
 from replication.models import Delivery, HealingJob, JobKind, Lane, ReplicationEventRecord
 from replication.repair.healing import audits
 from rs3gw.common import clock
+from rs3gw.people import services
 from rs3gw.shared_people import people_registers
+from rs3gw.shared_people.tasks import share_people
 from rs3gw.storage.disks import disk_probes
 from tests.integration.storage.disks.named_drives import own_drive
 
@@ -81,6 +83,26 @@ def region(region_with_disks, monkeypatch):
         people_registers.publish_changes()
     region.wait(2)
     return region
+
+
+@pytest.mark.usefixtures("pushes_in_this_thread")
+def test_new_token_works_at_once_at_another_node_if_the_worker_has_shared_it(region, monkeypatch):
+    first, second = region.nodes
+    make_token = services.make_token
+
+    def make_and_let_the_worker_run(*arguments, **options):
+        made = make_token(*arguments, **options)
+        share_people()
+        return made
+
+    monkeypatch.setattr(services, "make_token", make_and_let_the_worker_run)
+    with first.entered():
+        login = {"username": "olga", "password": "known to all nodes"}
+        token = Client().post("/api/token/", login).json()["token"]
+
+    with second.entered():
+        answer = Client().get("/api/tokens/", headers={"Authorization": f"Token {token}"})
+    assert answer.status_code == 200
 
 
 def test_dead_disk_of_another_node_is_replaced_there(region):
