@@ -196,6 +196,8 @@ class Route:
         self.has_newest_only = is_endpoint or not bucket.has_versions
         self.rules, self.held, self.standings = {}, {}, defaultdict(Standing)
         self._former_prefixes, self._keys_copied_by_hand = set(), set()
+        # The rules from before edits with `"left": "remove"`, while their jobs may be running.
+        self._left_rules = []
         bucket.routes.append(self)
 
     def __repr__(self):
@@ -296,6 +298,7 @@ class Route:
                 self._note_earlier_marker(version, is_chosen=earlier_deletes)
             if earlier_deletes and not version.is_live and self._rule_for_erasure(version):
                 one.erasing = max(one.erasing, Duty.MAY)
+        self._left_rules += [former] if former and left == "remove" else []
         self._former_prefixes.add(rule.prefix)
         self._bucket.review()
 
@@ -350,6 +353,8 @@ class Route:
             (self._review_marker if version.is_marker else self._review_object)(version)
             if one.exiting and (one.rule or not self._removes_on_exit):
                 one.exiting = Duty.MAY
+            for former in self._left_rules if version.tags[1:] and not one.leaving else ():
+                self._note_leaving(version, former, was_owed=False)
             if one.leaving and (one.rule or not self._at_source(version)):
                 one.leaving = Duty.MAY
 
@@ -496,6 +501,7 @@ class Route:
     def settle(self):
         """Note that nothing is on its way. What is owed and there must stay from now on."""
         self._keys_copied_by_hand.clear()
+        self._left_rules.clear()
         for version in self._bucket.versions:
             one = self.standings[version]
             one.is_settled = True
