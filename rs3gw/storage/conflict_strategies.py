@@ -186,7 +186,7 @@ def to_candidate(entry: Entry) -> Candidate:
     return Candidate(
         order=(entry.hlc, entry.actor, entry.seq),
         modified_ms=hlc.physical_ms(entry.hlc),
-        is_delete=entry.is_tombstone or entry.is_delete_marker,
+        is_delete=entry.is_delete(),
         size_bytes=int(source.get("size", entry.size_bytes)),
         etag=source.get("etag", entry.etag),
         content_type=entry.headers.content_type,

@@ -190,7 +190,7 @@ def write_conflict_winner(*, bucket: Bucket, source: Entry, author: str, check: 
     def make(current: Bucket) -> Entry:
         check(current)
         entry = _new_entry(current, source.key, source.headers, settles=ResolvedConflict(by=author))
-        if source.is_tombstone or source.is_delete_marker:
+        if source.is_delete():
             entry.is_delete_marker = bool(current.versioning)
             entry.is_tombstone = not current.versioning
         return _new_version(_with_content_of(source, entry), None, current)

@@ -268,7 +268,7 @@ class ConflictViewSet(ReadOnlyViewSet):
             self.get_object(), request.query_params.get("write", "")
         )
         entry = resolving.read_value(value)
-        if resolving.is_delete(entry):
+        if entry.is_delete():
             raise ControlError("This write deleted the key; it has no bytes.")
         name = quote(entry.key.rpartition("/")[2] or "download", safe="")
         headers = {

@@ -144,7 +144,7 @@ def kept_write(record: ConflictRecord) -> str:
 
 def _content(entry: Entry | None) -> tuple[object, ...]:
     """Return what only a new write changes of an object; () for a delete."""
-    if entry is None or is_delete(entry):
+    if entry is None or entry.is_delete():
         return ()
     return entry.etag, entry.size_bytes, entry.headers.content_type, entry.headers.metadata
 
@@ -180,7 +180,7 @@ def describe_value(record: ConflictRecord, value: ConflictValue) -> dict[str, An
         "write": str(value),
         "is_shown": str(value) == winning_write(record),
         "is_here": entry is not None,
-        "is_delete": entry is not None and is_delete(entry),
+        "is_delete": entry is not None and entry.is_delete(),
         "written_at": clock.from_ms(hlc.physical_ms(value.hlc)),
         "node": "" if entry is None else entry.origin_node,
         "region": "" if entry is None else entry.origin_region,
@@ -215,7 +215,7 @@ def resolve_with_value(
         readable_versions.require_key(entry)
     if others_to:
         others = [read_value(other) for other in record.values.exclude(pk=value.pk)]
-        for number, other in enumerate((one for one in others if not is_delete(one)), 1):
+        for number, other in enumerate((one for one in others if not one.is_delete()), 1):
             _copy_value(other, bucket, others_to if number == 1 else f"{others_to}.{number}")
 
     def check(_: Bucket) -> None:
@@ -242,10 +242,6 @@ def keep_shown(record: ConflictRecord, *, author: str) -> None:
 def has_expiry(record: ConflictRecord) -> bool:
     entries = filter(None, map(conflicts.read_entry, record.values.all()))
     return any(map(write_causes.is_expiry, entries))
-
-
-def is_delete(entry: Entry) -> bool:
-    return entry.is_tombstone or entry.is_delete_marker
 
 
 def _copy_value(entry: Entry, bucket: Bucket, key: str) -> None:
@@ -358,7 +354,7 @@ def compare_texts(old: ConflictValue, new: ConflictValue) -> TextDiff:
 
 def _read_text_lines(entry: Entry) -> list[str]:
     """Return the lines of a small text; raises `Rs3gwError` for other or unreadable objects."""
-    if is_delete(entry):
+    if entry.is_delete():
         return []
     if entry.size_bytes > TEXT_BYTES_MAX:
         limit = f"{TEXT_BYTES_MAX // 1024} KiB"

@@ -41,7 +41,6 @@ from replication.regions.copying.job_sender import send_events
 from replication.regions.copying.local_versions import (
     Page,
     Selection,
-    last_tag_change_hlc,
     to_outgoing_event,
 )
 from replication.regions.core.copy_comparison import ComparisonResponse
@@ -55,6 +54,7 @@ from rs3gw.common import clock, identity
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import clock_shards, key_heads, rows, selectors, short_transactions
 from rs3gw.storage.core import write_causes
+from rs3gw.storage.core.attribute_merging import last_tag_change_hlc
 from rs3gw.storage.core.objects import NULL_VERSION, Entry, ObjectHeaders
 from rs3gw.storage.models import Bucket, ObjectVersion
 from rs3gw.storage.versions import write_entry

@@ -27,7 +27,7 @@ from replication.regions.transforms.core.event_rewriting import destination_key,
 from rs3gw.common import database, hlc, identity
 from rs3gw.common.logs import request_ids
 from rs3gw.storage import clock_shards, rows
-from rs3gw.storage.core.attribute_merging import TAGGING, Attribute
+from rs3gw.storage.core.attribute_merging import Attribute, last_tag_change_hlc
 from rs3gw.storage.core.copy_wanted import HERE, decided_hlc, is_removed
 from rs3gw.storage.core.kept_marks import KeptMark
 from rs3gw.storage.core.objects import Entry
@@ -288,11 +288,6 @@ def delete_notices(selection: Selection, page: Page) -> Iterator[OutgoingEvent]:
         owed = owed_for(selection.ranked, event)
         if owed and owed.form is Form.NOTICE and not owed.rule.is_paused:
             yield to_outgoing_event(notice_of(event), owed.rule)
-
-
-def last_tag_change_hlc(changes: Iterable[Attribute]) -> int:
-    """Return when the tags of a version were last changed; 0 when they never were."""
-    return max((change.stamp.hlc for change in changes if change.name == TAGGING), default=0)
 
 
 def _source_event_if_selected(

@@ -221,7 +221,7 @@ def _protection_refusal(old: Entry, change: Entry, protection: str) -> Refusal:
     message = f"{protection} protects it"
     is_shown = not change.is_tombstone or old.is_latest
     if old.version_id == NULL_VERSION and is_shown and not is_removed(change.placing):
-        verb = "delete" if change.is_tombstone or change.is_delete_marker else "write"
+        verb = "delete" if change.is_delete() else "write"
         advice = f"With versioning on at the source, {verb} the object again"
         return Refusal("parked", Cause.LOCKED, f"{message}. {advice}")
     if protection == _HISTORY:

@@ -115,11 +115,14 @@ class DestinationState:
         identity: Its source version; None if rs3gw did not write it.
         is_known: Whether this region's index has applied that version.
         is_intact: Whether its bytes are those that were sent, as far as the destination reports.
+        is_kept: Whether it is gone here by a delete that the destination is not owed, and the
+            key's state here must not take its place.
     """
 
     identity: SourceIdentity | None = None
     is_known: bool = True
     is_intact: bool = True
+    is_kept: bool = False
 
 
 class Step(StrEnum):
@@ -128,6 +131,8 @@ class Step(StrEnum):
     NOTHING = "nothing"
     COPY = "copy"
     DELETE = "delete"
+    # The destination has another version than the wanted one, and that stays as it is.
+    KEEP = "keep"
     # The destination has a newer write than this node: retry once that write has arrived here.
     WAIT = "wait"
     # Another writer created this object, so an operator must decide.
@@ -146,12 +151,13 @@ def next_step(wanted: SourceIdentity | None, found: DestinationState | None) -> 
     there = found.identity
     if there is None:
         return Step.ASK if wanted is None else Step.COPY
-    if wanted is None:
-        return Step.DELETE if found.is_known else Step.WAIT
-    if wanted.is_same_copy(there):
+    if wanted and wanted.is_same_copy(there):
         return Step.NOTHING if found.is_intact else Step.COPY
-    is_overtaken = not found.is_known and there.order_key() > wanted.order_key()
-    return Step.WAIT if is_overtaken else Step.COPY
+    if not found.is_known and (wanted is None or there.order_key() > wanted.order_key()):
+        return Step.WAIT
+    if found.is_kept:
+        return Step.KEEP
+    return Step.DELETE if wanted is None else Step.COPY
 
 
 @dataclass(frozen=True, slots=True)

@@ -32,12 +32,11 @@ from replication.log.errors import EventRefused, ReadRefused
 from replication.log.status import owed_changes
 from replication.log.status.rule_index import rules_beside
 from replication.log.writes import key_claims
-from replication.models import AppliedActor
 from replication.regions.s3_endpoints import copy_marks, endpoint_connection, resumable_uploads
 from replication.regions.s3_endpoints.copy_marks import CopyMark
+from replication.regions.s3_endpoints.copy_states import destination_state
 from replication.regions.s3_endpoints.core import (
     DestinationState,
-    SourceIdentity,
     Step,
     location_hash,
     next_step,
@@ -54,7 +53,6 @@ from replication.regions.s3_endpoints.outgoing import (
     OutgoingVersion,
     copy_identity,
     event_for_version,
-    expected_content,
     needs_preparation,
     prepare_version,
 )
@@ -62,12 +60,10 @@ from replication.regions.s3_endpoints.resumable_uploads import RemoteObject
 from replication.regions.transforms.core.event_rewriting import bucket_mapping, destination_key
 from rs3gw.common import clock, hlc
 from rs3gw.common.s3_client.error_responses import is_absent
-from rs3gw.storage import key_heads, selectors, unseen_writes, version_attributes
-from rs3gw.storage.core.attribute_merging import TAGGING
+from rs3gw.storage import key_heads, selectors, version_attributes
+from rs3gw.storage.core.attribute_merging import last_tag_change_hlc
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.core.siblings import causal_context
-from rs3gw.storage.core.upload_check import describe_mismatch
-from rs3gw.storage.models import Bucket, ClockShard
+from rs3gw.storage.models import Bucket
 from rs3gw.storage.version_attributes import VersionDot
 
 # If a claim is older than this, another node may have claimed the key.
@@ -162,7 +158,7 @@ def _in_owed_form(update: KeyUpdate) -> KeyUpdate:
     """
     rule, rules = update.rule, rules_beside(update.rule)
     entry = _owed_state(update) if rules[1:] and not update.is_withdrawn else None
-    if entry is None or _is_delete(entry):
+    if entry is None or entry.is_delete():
         return update
     owing = owed_changes.copying_rule(rules, stored_event(entry, update.bucket))
     if owing is None or owing.is_paused or not owing.has_place_of(rule):
@@ -196,14 +192,13 @@ def _prepare_upload(
     known = remote.features.known
     if (
         entry is None
-        or _is_delete(entry)
+        or entry.is_delete()
         or not needs_preparation(entry, rule, known)
         or not _matches_rule(update, entry)
     ):
         return 0, None
     found, _ = _read_remote(remote, update, entry)
-    is_due = next_step(copy_identity(entry, rule), found) is Step.COPY
-    if not is_due or keeps_newer_version(source, entry, found, rule):
+    if next_step(copy_identity(entry, rule), found) is not Step.COPY:
         return 0, None
     prepared = prepare_version(source, entry, rule, known)
     if not prepared.pieces:
@@ -218,10 +213,6 @@ def _owed_state(update: KeyUpdate) -> Entry | None:
     """Return the object or the delete that a key is to show at the endpoint; None for neither."""
     state = owed_changes.newest_state(update.bucket, update.key, rules_beside(update.rule))
     return max(filter(None, (state, update.deleted_version)), key=lambda e: e.hlc, default=None)
-
-
-def _is_delete(entry: Entry) -> bool:
-    return entry.is_tombstone or entry.is_delete_marker
 
 
 def _matches_rule(update: KeyUpdate, entry: Entry) -> bool:
@@ -241,8 +232,7 @@ def _has_left(update: KeyUpdate, entry: Entry | None) -> bool:
     if entry is None:
         return owed_changes.delete_after_exit(update.exit) is not None
     changes = version_attributes.read(VersionDot(entry.actor, entry.seq))
-    tagged_hlc = max((one.stamp.hlc for one in changes if one.name == TAGGING), default=0)
-    return update.exit.hlc >= max(entry.hlc, tagged_hlc)
+    return update.exit.hlc >= max(entry.hlc, last_tag_change_hlc(changes))
 
 
 def _update_remote_key(
@@ -254,17 +244,17 @@ def _update_remote_key(
         for version_id in update.gone_versions:
             _delete_remote_version(remote, version_id)
     entry = _owed_state(update)
-    found, mark = _read_remote(remote, update, None if entry and _is_delete(entry) else entry)
+    found, mark = _read_remote(remote, update, entry)
     # The record of a delete that is among the changes may have gone with its bucket.
     is_gone = update.was_deleted and not key_heads.has_values(update.bucket.pk, update.key)
     is_gone |= bool(found and found.identity and found.identity.version_id in update.gone_versions)
-    if entry and outlives_delete(update.bucket, entry, found, rule):
-        return 0, Step.NOTHING
-    if _is_delete(entry) if entry else is_gone:
+    if entry.is_delete() if entry else is_gone:
         return 0, _delete(remote, found, mark)
     if entry is None or not _matches_rule(update, entry):
         is_leaving = _has_left(update, entry) and _is_written_by_this_region(remote, update, found)
-        return 0, _delete(remote, found, mark) if is_leaving else Step.NOTHING
+        if not (found and is_leaving):
+            return 0, Step.NOTHING
+        return 0, _delete(remote, replace(found, is_kept=False), mark)
     wanted = copy_identity(entry, rule)
     step = next_step(wanted, found)
     if step is not Step.COPY:
@@ -273,8 +263,6 @@ def _update_remote_key(
             prepared = prepare_version(update.bucket, entry, rule, remote.features.known)
             _put_tags(remote, prepared.headers.tags)
         return 0, step
-    if keeps_newer_version(update.bucket, entry, found, rule):
-        return 0, Step.NOTHING
     sent_bytes = _copy(remote, update, entry, ready)
     _remove_old_sidecar(remote, update, mark)
     return sent_bytes, step
@@ -314,52 +302,6 @@ def _copy(remote: RemoteKey, update: KeyUpdate, entry: Entry, ready: _PreparedUp
     )
 
 
-def keeps_newer_version(
-    bucket: Bucket, entry: Entry, found: DestinationState | None, rule: Rule
-) -> bool:
-    """Return whether the endpoint shows a newer version than `entry`, whose delete is not owed."""
-    there = found and found.identity
-    # The copy keeps its timestamp when a clock that was ahead is corrected.
-    if not there or entry.context.covers(there.actor, there.seq):
-        return False
-    stored = key_heads.find_by_dot(entry.bucket_id, entry.key, (there.actor, there.seq))
-    order = there.order_key() if stored is None else stored.stamp.order_key()
-    if order <= copy_identity(entry, rule).order_key():
-        return False
-    if key_heads.find_by_dot(entry.bucket_id, entry.key, (entry.actor, entry.seq)) is None:
-        # `entry` is deleted itself.
-        return True
-    if not bucket.versioning or stored is not None:
-        return bool(bucket.versioning) and not rule.version_deletes
-    return not _is_erasure_owed(bucket, entry.key, there.version_id, rule)
-
-
-def outlives_delete(
-    bucket: Bucket, entry: Entry, found: DestinationState | None, rule: Rule
-) -> bool:
-    """Return whether an entry is a delete that must leave the endpoint's object alone.
-
-    That object is another version than the deleted one. For a delete marker it is a newer one, or a
-    forgotten one if the marker is older than the rule's terms.
-    """
-    there = found.identity if found and found.is_known else None
-    if there is None or not (bucket.versioning and _is_delete(entry)):
-        return False
-    if entry.is_tombstone:
-        is_other = there.version_id != entry.version_id
-        return is_other and not _is_erasure_owed(bucket, entry.key, there.version_id, rule)
-    if keeps_newer_version(bucket, entry, found, rule):
-        return True
-    if hlc.physical_ms(entry.hlc) >= rule.places_since_ms:
-        return False
-    return there.hlc < owed_changes.hidden_by(stored_event(entry, bucket), rule.region).first_hlc
-
-
-def _is_erasure_owed(bucket: Bucket, key: str, version_id: str, rule: Rule) -> bool:
-    rules, deletes = rules_beside(rule), owed_changes.deletes_of_version(bucket, key, version_id)
-    return any(owed_changes.copying_rule(rules, one) for one in deletes)
-
-
 def _delete(remote: RemoteKey, found: DestinationState | None, mark: CopyMark) -> Step:
     """Delete this region's copy, unless a later version is there; return the action taken."""
     resumable_uploads.abort(remote)
@@ -393,57 +335,6 @@ def head_or_none(remote: RemoteKey) -> RemoteObject | None:
     with ignoring(is_absent):
         return resumable_uploads.head(remote)
     return None
-
-
-def destination_state(
-    remote: RemoteKey,
-    bucket: Bucket,
-    key: str,
-    head: RemoteObject,
-    entry: Entry | None,
-    rule: Rule,
-) -> DestinationState:
-    """Compare a remote object with this node's index."""
-    identity = head.mark.identity
-    is_intact = entry is None or _is_intact(remote, head, entry, rule)
-    if identity and entry and hlc.physical_ms(identity.hlc) < rule.past.kept_ms:
-        # The rule's editor has left the older copies in their form.
-        identity = replace(identity, shape=copy_identity(entry, rule).shape)
-    return DestinationState(
-        identity=identity,
-        is_known=identity is None or _is_version_applied(bucket, key, identity),
-        is_intact=is_intact,
-    )
-
-
-def _is_intact(remote: RemoteKey, head: RemoteObject, entry: Entry, rule: Rule) -> bool:
-    """Return whether a copy has the bytes and encryption that were sent, or another version."""
-    identity = head.mark.identity
-    written = entry.as_written()
-    if identity is None or (identity.actor, identity.seq) != (written.actor, written.seq):
-        return True
-    if entry.headers.encryption and not head.encryption:
-        return False
-    sent = resumable_uploads.unconfirmed_content(remote, identity) or head.mark.content
-    sent = sent or expected_content(entry, rule, identity.shape)
-    if not describe_mismatch(sent, head.content):
-        return True
-    if not remote.features.has_opaque_etags(remote.bucket, head.encryption):
-        return False
-    return not describe_mismatch(sent, replace(head.content, etag=""))
-
-
-def _is_version_applied(bucket: Bucket, key: str, identity: SourceIdentity) -> bool:
-    """Return whether this node's index has applied a version."""
-    actor, seq = identity.actor, identity.seq
-    siblings = key_heads.read_heads(bucket.pk, key)
-    if causal_context(siblings).covers(actor, seq):
-        return True
-    if unseen_writes.includes(actor, identity.hlc):
-        return any(one.stamp.hlc >= identity.hlc for one in siblings)
-    if ClockShard.objects.filter(actor=actor, seq__gte=seq).exists():
-        return True
-    return AppliedActor.objects.filter(actor=actor, frontier__gte=seq).exists()
 
 
 def _delete_remote_version(remote: RemoteKey, version_id: str) -> None:

@@ -20,6 +20,7 @@ from replication.log.status import owed_changes
 from replication.log.status.rule_index import rules_beside
 from replication.regions.core.copy_comparison import ATTRIBUTE, ComparisonResponse, KeyRange
 from replication.regions.s3_endpoints.copy_marks import CopyMark
+from replication.regions.s3_endpoints.copy_states import destination_state
 from replication.regions.s3_endpoints.core import (
     SIDECAR_KEY,
     ListedObject,
@@ -31,13 +32,7 @@ from replication.regions.s3_endpoints.core import (
 from replication.regions.s3_endpoints.endpoint_connection import Connection, RemoteKey
 from replication.regions.s3_endpoints.errors import ignoring, is_bucket_missing, translate_errors
 from replication.regions.s3_endpoints.feature_detection import ASK_FOR_ENCRYPTION
-from replication.regions.s3_endpoints.key_sync import (
-    destination_state,
-    has_tags,
-    head_or_none,
-    keeps_newer_version,
-    outlives_delete,
-)
+from replication.regions.s3_endpoints.key_sync import has_tags, head_or_none
 from replication.regions.s3_endpoints.outgoing import copy_identity, event_for_version
 from replication.regions.s3_endpoints.resumable_uploads import RemoteObject
 from replication.regions.transforms.core.event_rewriting import body_steps, rewrite_event
@@ -100,8 +95,7 @@ class _ExpectedKey:
     @property
     def identity(self) -> SourceIdentity | None:
         """The version that should be there, None if nothing should."""
-        is_deleted = self.entry.is_tombstone or self.entry.is_delete_marker
-        return None if is_deleted else copy_identity(self.entry, self.rule)
+        return None if self.entry.is_delete() else copy_identity(self.entry, self.rule)
 
     def is_confirmed_by(self, listing: _Listing) -> bool:
         """Return whether a listing alone shows that the copy is as it should be."""
@@ -262,9 +256,7 @@ def _remote_object_differs(
         found = destination_state(
             copy.at(one.key), source, one.entry.key, head, one.entry, one.rule
         )
-    wanted = one.identity
-    keeps = outlives_delete if wanted is None else keeps_newer_version
-    return not keeps(source, one.entry, found, one.rule) and is_out_of_date(wanted, found)
+    return is_out_of_date(one.identity, found)
 
 
 def _head(copy: Copy, key: str) -> RemoteObject | None:

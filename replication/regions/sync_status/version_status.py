@@ -122,7 +122,7 @@ def arrivals(
     if not routes:
         return {}
     attributes = [] if is_unchanged else version_attributes.read(VersionDot(entry.actor, entry.seq))
-    is_object = not (entry.is_tombstone or entry.is_delete_marker or entry.is_stand_in)
+    is_object = not (entry.is_delete() or entry.is_stand_in)
     is_plain = is_object and not attributes and entry.origin_region == settings.RS3GW_REGION
     found = {}
     for route in routes:

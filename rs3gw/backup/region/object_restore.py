@@ -168,7 +168,7 @@ def _restore(turn: Turn[CopyJob], bucket: Bucket, entry: Entry) -> None:
 def _check_key(job: CopyJob, bucket: Bucket, then: Entry) -> bool:
     """Return whether to restore a key, or else record why not; raises `NotRestorable`."""
     now = selectors.newest_entries(bucket, [then.key]).get(then.key)
-    if now and not (now.is_delete_marker or now.is_tombstone):
+    if now and not now.is_delete():
         state = "unchanged" if restoring.has_same_content(then, now) else "changed"
         if state == "unchanged" or not job.options["overwrite"]:
             job.tally[state] = job.tally.get(state, 0) + 1

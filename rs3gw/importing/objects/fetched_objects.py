@@ -165,7 +165,7 @@ def local_key_state(entry: Entry | None) -> LocalKeyState | None:
         return None
     return LocalKeyState(
         tag=entry.etag,
-        is_deleted=entry.is_tombstone or entry.is_delete_marker,
+        is_deleted=entry.is_delete(),
         mark=source_mark(entry.headers.imported),
     )
 

@@ -126,7 +126,7 @@ def _folder_as_of(
 
 def _change_badge(then: Entry, now: Entry | None) -> tuple[str, str]:
     """Return how an object has changed since, and the tone of its badge."""
-    if now is None or now.is_delete_marker or now.is_tombstone:
+    if now is None or now.is_delete():
         return "Deleted", "bad"
     return ("Unchanged", "off") if restoring.has_same_content(then, now) else ("Changed", "warn")
 

@@ -55,6 +55,11 @@ class Attribute:
     stamp: Stamp
 
 
+def last_tag_change_hlc(changes: Iterable[Attribute]) -> int:
+    """Return when the tags of a version were last changed; 0 if they never were."""
+    return max((one.stamp.hlc for one in changes if one.name == TAGGING), default=0)
+
+
 def retention_value(mode: str, until: str, current: Mapping[str, Any]) -> dict[str, str]:
     """Return the value of a retention that follows `current`; "" and "" for none.
 

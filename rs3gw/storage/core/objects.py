@@ -252,6 +252,9 @@ class Entry:
     settles: ResolvedConflict | None = None
     placing: int = copy_wanted.HERE
 
+    def is_delete(self) -> bool:
+        return self.is_tombstone or self.is_delete_marker
+
     @property
     def is_stand_in(self) -> bool:
         """Whether it represents another region's write; see `receiving.stand_ins`."""

@@ -6,7 +6,7 @@ The cause is a text in the value's headers, and "" for most writes.
 from collections.abc import Iterable
 from datetime import datetime
 
-from rs3gw.storage.core.attribute_merging import TAGGING, Attribute
+from rs3gw.storage.core.attribute_merging import Attribute, last_tag_change_hlc
 from rs3gw.storage.core.objects import Entry
 
 # Its client was told that no other write came first.
@@ -19,16 +19,11 @@ UNDO = "undo"
 
 def expiry_by_tags(changes: Iterable[Attribute]) -> str:
     """Return the cause of an expiry that depends on tags, with the time of those that it saw."""
-    return f"{EXPIRY}:{_tagged_hlc(changes)}"
-
-
-def _tagged_hlc(changes: Iterable[Attribute]) -> int:
-    return next((one.stamp.hlc for one in changes if one.name == TAGGING), 0)
+    return f"{EXPIRY}:{last_tag_change_hlc(changes)}"
 
 
 def is_expiry(entry: Entry) -> bool:
-    is_delete = entry.is_tombstone or entry.is_delete_marker
-    return is_delete and entry.headers.cause.startswith(EXPIRY)
+    return entry.is_delete() and entry.headers.cause.startswith(EXPIRY)
 
 
 def has_rival_conditions(concurrent: Iterable[Entry]) -> bool:
@@ -46,7 +41,7 @@ def has_missed_change(expiry: Entry, version: Entry, changes: Iterable[Attribute
         return True
     seen_hlc = expiry.headers.cause.partition(":")[2]
     has_lost_tags = not expiry.headers.tags.items() <= version.headers.tags.items()
-    return has_lost_tags and seen_hlc.isdecimal() and _tagged_hlc(changes) > int(seen_hlc)
+    return has_lost_tags and seen_hlc.isdecimal() and last_tag_change_hlc(changes) > int(seen_hlc)
 
 
 def _is_locked(version: Entry, at: datetime) -> bool:

@@ -129,7 +129,7 @@ def _with_objects(
 
 
 def _change(then: Facts, now: Entry | None) -> str:
-    if now is None or now.is_delete_marker or now.is_tombstone:
+    if now is None or now.is_delete():
         return "deleted"
     return (
         "unchanged" if [name for name, size in now.bodies() if size] == then.bodies else "changed"

@@ -39,6 +39,12 @@ def test_outdated_endpoint_replica_is_fixed_by_one_copy_or_delete(wanted, found)
         assert not is_out_of_date(wanted, after)
 
 
+@given(states, identities, st.booleans())
+def test_kept_copy_is_neither_replaced_nor_deleted(wanted, there, is_known):
+    found = DestinationState(identity=there, is_known=is_known, is_kept=True)
+    assert next_step(wanted, found) not in {Step.COPY, Step.DELETE}
+
+
 @given(identities, st.text("xyz"), st.booleans())
 def test_copy_transformed_by_earlier_rule_is_not_missing(wanted, shape, is_known):
     found = DestinationState(identity=replace(wanted, shape=shape), is_known=is_known)
