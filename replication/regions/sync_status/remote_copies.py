@@ -9,9 +9,6 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from enum import IntEnum
-from typing import Any
-
-from django.db.models import QuerySet
 
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import Rule
@@ -20,7 +17,6 @@ from replication.log.status import rule_index
 from replication.log.status.selectors import buckets_lacking_imported_objects
 from replication.models import (
     OPEN_STATES,
-    BucketReplicationConfig,
     CopyJob,
     CopyKind,
     JobState,
@@ -34,19 +30,20 @@ from replication.regions.copying.coverage import (
     Coverage,
     incomplete_rules,
     is_mirror_behind,
+    stored_receipts,
 )
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.core.receipt_values import is_listed
 from rs3gw.common import clock
 from rs3gw.common.commit_detection import cached_while_quiet
-from rs3gw.common.prepared_query import prepared, prepared_for_arguments
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.models import Bucket, BucketState
+from rs3gw.storage.selectors import SERVED_STATES
 
 SETTING = "remote_copy"
 MIRROR_RULE_DELAY = timedelta(seconds=30)
 _EVERYTHING = ReplicationFilter()
-_SERVED_STATES = (BucketState.LIVE, BucketState.DELETE_CONFLICT)
-_SERVED = Bucket.objects.filter(state__in=_SERVED_STATES).exclude(name__startswith=DRILL_PREFIX)
+_SERVED = Bucket.objects.filter(state__in=SERVED_STATES).exclude(name__startswith=DRILL_PREFIX)
 _refused_buckets = prepared(
     RefusedBucket.objects.values_list("region", "bucket", "destination_bucket")
 )
@@ -110,7 +107,8 @@ def summary(region: str = "", *, received: Collection[str] = ()) -> RemoteCopies
     """
     regions = ReplicationRegion.objects.filter(**{"name": region} if region else {})
     paired = set(regions.exclude(sealed_pairing_key="").values_list("name", flat=True))
-    homes, copies = _home_regions(), _copies_by_rules(region)
+    usable = regions.exclude(sealed_pairing_key="", sealed_credentials="")
+    homes, copies = _home_regions(), _copies_by_rules(set(usable.values_list("name", flat=True)))
     for home in paired:
         for name, copy in _originals_in(home, [n for n in homes if homes[n] == home]).items():
             copies[name] = max(copies[name], copy)
@@ -184,44 +182,31 @@ def _originals_in(region: str, names: Sequence[str]) -> dict[str, _Copy]:
     return {name: _Copy.LACKING if statement.lacks(name) else best for name in names}
 
 
-def _copies_by_rules(region: str) -> dict[str, _Copy]:
-    """Return the best copy of each bucket, by the rules that send or keep its changes."""
+def _copies_by_rules(regions: Collection[str]) -> dict[str, _Copy]:
+    """Return the best copy that the rules make of each bucket in one of these regions."""
     refused = set(_refused_buckets())
     incomplete = {rule.name: covered for rule, covered in incomplete_rules()}
     jobs = _unfinished_first_copies()
     unfinished = {name for name, _ in jobs}
     cancelled = {name for name, state in jobs if state == JobState.CANCELLED}
     copies: dict[str, _Copy] = defaultdict(lambda: _Copy.NONE)
-    for name, bucket, destination, target, selection, since_hlc, is_mirror in _rules_to(region):
-        if (destination, bucket, target or bucket) in refused:
+    for name, known in stored_receipts().by_rule.items():
+        rule = known.rule
+        if rule.region not in regions or (rule.region, rule.bucket, rule.target_bucket) in refused:
             continue
-        is_filtered = selection and ReplicationFilter.from_json(selection) != _EVERYTHING
+        is_filtered = rule.filter != _EVERYTHING
         copy = _Copy.COMPLETE
         if incomplete.get(name) in (Coverage.LOST, Coverage.WITH_GAPS):
             copy = _Copy.LACKING
         # A mirror's rule skips only what was done in a copy before the mirror.
-        elif since_hlc > 0 and not is_mirror:
+        elif rule.since_hlc and not rule.is_mirror:
             copy = _Copy.PARTIAL
         elif name in incomplete and (name in unfinished or not is_filtered):
             copy = _Copy.LACKING if name in cancelled else _Copy.UNDER_WAY
         elif is_filtered:
             copy = _Copy.PARTIAL
-        copies[bucket] = max(copies[bucket], copy)
+        copies[rule.bucket] = max(copies[rule.bucket], copy)
     return copies
-
-
-@prepared_for_arguments
-def _read_rules_to(region: str) -> QuerySet[BucketReplicationConfig, tuple[Any, ...]]:
-    rules = BucketReplicationConfig.in_effect.filter(is_enabled=True)
-    rules = rules.exclude(region__sealed_pairing_key="", region__sealed_credentials="")
-    if region:
-        rules = rules.filter(region__name=region)
-    return rules.values_list(
-        "name", "bucket", "region__name", "destination_bucket", "filter", "since_hlc", "is_mirror"
-    )
-
-
-_rules_to = cached_while_quiet(_read_rules_to, marks=bucket_marks)
 
 
 def _awaiting_mirror_rule(region: str) -> list[str]:
