@@ -129,6 +129,12 @@ def owes_every_object(rule: Rule) -> bool:
     return rule.is_enabled and rule.filter == _EVERYTHING and not rule.since_hlc
 
 
+def skips_version(rule: Rule, written_hlc: int, tagged_hlc: int = 0) -> bool:
+    """Return whether a version is too old for a rule. New tags count for a filter on tags."""
+    newest_hlc = max(written_hlc, tagged_hlc) if rule.filter.depends_on_tags() else written_hlc
+    return newest_hlc < rule.since_hlc
+
+
 def has_copied_every_delete(rule: Rule, delete: ReplicationEvent, *, written_hlc: int) -> bool:
     """Return whether a rule would have sent a delete at any time since its version was copied.
 

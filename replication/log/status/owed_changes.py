@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from django.conf import settings
 
 from replication.core import owed
-from replication.core.events import EventKind, ReplicationEvent
+from replication.core.events import ATTRIBUTE_KINDS, EventKind, ReplicationEvent
 from replication.core.owed import Form, HiddenVersions, Owed, object_properties
 from replication.core.rules import Rule
 from replication.log import entry_conversion
@@ -23,6 +23,7 @@ _OLDEST = (
     "SELECT context, actor, seq, hlc FROM storage_objectversion "
     "WHERE bucket_id = %s AND key = %s AND NOT (state = 'tombstone') ORDER BY hlc LIMIT 1"
 )
+_WRITTEN_HLC = "SELECT hlc FROM storage_objectversion WHERE actor = %s AND seq = %s"
 _endpoints = prepared(
     ReplicationRegion.objects.filter(kind=RegionKind.S3).values_list("name", flat=True)
 )
@@ -38,6 +39,11 @@ def owed_for(ranked: Sequence[Rule], event: ReplicationEvent) -> Owed | None:
 
 
 def _owed(ranked: Sequence[Rule], event: ReplicationEvent) -> Owed | None:
+    if event.kind in ATTRIBUTE_KINDS and ranked[1:] and any(rule.since_hlc for rule in ranked):
+        # New tags and locks go with the rule that has copied their version, if there is one.
+        version, _ = entry_conversion.attribute_from_event(event)
+        if row := database.fetch_one(_WRITTEN_HLC, (version.actor, version.seq)):
+            ranked = sorted(ranked, key=lambda rule: owed.skips_version(rule, row[0]))
     return owed.owed(ranked, event, own_region=settings.RS3GW_REGION, hidden_by=hidden_by)
 
 

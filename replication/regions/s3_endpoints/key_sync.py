@@ -25,7 +25,7 @@ from django.conf import settings
 
 from replication.core.events import ReplicationEvent
 from replication.core.failure_causes import Cause
-from replication.core.owed import object_properties
+from replication.core.owed import object_properties, skips_version
 from replication.core.rules import Rule
 from replication.log.entry_conversion import stored_event
 from replication.log.errors import EventRefused, ReadRefused
@@ -62,7 +62,7 @@ from rs3gw.common import clock, hlc
 from rs3gw.common.s3_client.error_responses import is_absent
 from rs3gw.storage import key_heads, selectors, version_attributes
 from rs3gw.storage.core.attribute_merging import last_tag_change_hlc
-from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.core.objects import NULL_VERSION, Entry
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.version_attributes import VersionDot
 
@@ -195,6 +195,7 @@ def _prepare_upload(
         or entry.is_delete()
         or not needs_preparation(entry, rule, known)
         or not _matches_rule(update, entry)
+        or _is_skipped(update, entry)
     ):
         return 0, None
     found, _ = _read_remote(remote, update, entry)
@@ -220,6 +221,18 @@ def _matches_rule(update: KeyUpdate, entry: Entry) -> bool:
     return update.rule.filter.accepts(object_properties(event_for_version(update.bucket, entry)))
 
 
+def _is_skipped(update: KeyUpdate, entry: Entry) -> bool:
+    """Return whether a version is too old for the rule, and no other rule owes it."""
+    rule = update.rule
+    if not skips_version(rule, entry.hlc) or not skips_version(rule, entry.hlc, _tagged_hlc(entry)):
+        return False
+    return not owed_changes.copying_rule(rules_beside(rule), stored_event(entry, update.bucket))
+
+
+def _tagged_hlc(entry: Entry) -> int:
+    return last_tag_change_hlc(version_attributes.read(VersionDot(entry.actor, entry.seq)))
+
+
 def _has_left(update: KeyUpdate, entry: Entry | None) -> bool:
     """Return whether to remove the copy of an object that the rule's filter no longer matches.
 
@@ -231,8 +244,7 @@ def _has_left(update: KeyUpdate, entry: Entry | None) -> bool:
         return False
     if entry is None:
         return owed_changes.delete_after_exit(update.exit) is not None
-    changes = version_attributes.read(VersionDot(entry.actor, entry.seq))
-    return update.exit.hlc >= max(entry.hlc, last_tag_change_hlc(changes))
+    return update.exit.hlc >= max(entry.hlc, _tagged_hlc(entry))
 
 
 def _update_remote_key(
@@ -245,18 +257,22 @@ def _update_remote_key(
             _delete_remote_version(remote, version_id)
     entry = _owed_state(update)
     found, mark = _read_remote(remote, update, entry)
+    there = found.identity.version_id if found and found.identity else None
+    is_erased = there in update.gone_versions
     # The record of a delete that is among the changes may have gone with its bucket.
     is_gone = update.was_deleted and not key_heads.has_values(update.bucket.pk, update.key)
-    is_gone |= bool(found and found.identity and found.identity.version_id in update.gone_versions)
-    if entry.is_delete() if entry else is_gone:
+    if entry.is_delete() if entry else is_gone or is_erased:
         return 0, _delete(remote, found, mark)
+    # An endpoint without versions still shows an erased one, if no older object takes its place.
+    is_erased &= rule.version_deletes and there != NULL_VERSION
     if entry is None or not _matches_rule(update, entry):
         is_leaving = _has_left(update, entry) and _is_written_by_this_region(remote, update, found)
-        if not (found and is_leaving):
+        if not (found and (is_leaving or is_erased)):
             return 0, Step.NOTHING
         return 0, _delete(remote, replace(found, is_kept=False), mark)
-    wanted = copy_identity(entry, rule)
-    step = next_step(wanted, found)
+    step = next_step(copy_identity(entry, rule), found)
+    if step is Step.COPY and _is_skipped(update, entry):
+        return 0, _delete(remote, found, mark) if is_erased else Step.NOTHING
     if step is not Step.COPY:
         resumable_uploads.abort(remote)
         if step is Step.NOTHING and update.has_new_tags:

@@ -20,7 +20,7 @@ from django.conf import settings
 
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ObjectProperties
-from replication.core.owed import object_properties
+from replication.core.owed import object_properties, skips_version
 from replication.core.rules import Rule
 from replication.log import entry_conversion
 from replication.log.status import owed_changes, rule_index
@@ -127,7 +127,7 @@ def object_for_tag_change(event: ReplicationEvent, rule: Rule) -> ReplicationEve
     # The version has its present tags, which may be later ones.
     if version is None or not rule.filter.accepts(object_properties(version)):
         return None
-    is_skipped = not is_by_tags and version.hlc < rule.since_hlc
+    is_skipped = skips_version(rule, version.hlc, event.hlc)
     return None if is_skipped else event_rewriting.restoration_event(version, event.hlc)
 
 

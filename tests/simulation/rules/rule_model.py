@@ -469,8 +469,10 @@ class Route:
         if copy is None:
             newer = self._newer(version) if self.has_newest_only else ()
             is_empty = not any(held.key == version.key for held in self.held)
+            # Without versions, a delete that a rule has copied at its time leaves nothing to send.
+            may_lack = is_empty or not self._bucket.has_versions
             is_covered = any(
-                later in self.held or (is_empty and self._may_hide(later)) for later in newer
+                later in self.held or (may_lack and self._may_hide(later)) for later in newer
             )
             return "" if is_covered else f"{self} lacks {version}"
         if version.is_marker or not self._at_source(version):

@@ -25,6 +25,7 @@ from tests.integration.replication.regions.region_pair import WEST, deliver
 
 ARCHIVE = {"delete_markers": False, "version_deletes": False}
 NO_AUTHOR = ({"kind": "metadata", "remove": ["author"]},)
+RED = ReplicationFilter.from_json({"tags": {"colour": "red"}})
 
 
 class ToRegion(Source):
@@ -506,6 +507,46 @@ def test_copies_take_the_form_of_the_rule_that_takes_them_over(source):
     source.settle()
     source.repair()
     assert source.metadata("a") == {"author": "me"}
+
+
+def skip_existing_objects(source, **options):
+    rule_writes.delete_rule(rule=source.rule)
+    source.edit(copies_existing=False, **options)
+
+
+def test_skipped_object_is_not_sent_when_a_newer_version_is_deleted(plain):
+    plain.keep_versions()
+    plain.edit(is_enabled=False)
+    plain.put("a")
+    skip_existing_objects(plain)
+    plain.delete("a", plain.put("a").version_id)
+    plain.settle()
+    plain.tag("a", colour="red")
+    plain.settle()
+    assert shown(plain) == ""
+
+
+@pytest.mark.parametrize("options", [{}, {"filter": RED}])
+def test_erased_version_leaves_an_endpoint_without_versions(connect, options):  # noqa: F811
+    source = ToEndpoint(connect("R2"))
+    source.keep_versions()
+    source.put("a")
+    skip_existing_objects(source, **options)
+    newer = source.put("a", tags={"colour": "red"})
+    source.settle()
+    assert shown(source) == "a"
+    source.delete("a", newer.version_id)
+    source.settle()
+    assert shown(source) == ""
+
+
+def test_new_tags_go_with_the_rule_that_has_copied_their_object(source):
+    source.edit(transforms=({"kind": "tags", "remove": ["secret"]},))
+    source.edit("new-objects", priority=2, copies_existing=False)
+    source.settle()
+    source.tag("a", colour="red", secret="yes")
+    source.settle()
+    assert source.tags("a") == {"colour": "red"}
 
 
 def store_as_before_0_7_0(source, **fields):
