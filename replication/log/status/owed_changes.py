@@ -1,6 +1,7 @@
 """Applies `replication.core.owed` to changes of this region, with what the index knows of keys."""
 
 from collections.abc import Sequence
+from functools import partial
 
 from django.conf import settings
 
@@ -77,11 +78,24 @@ def newest_state(bucket: Bucket, key: str, ranked: Sequence[Rule]) -> Entry | No
         return shown
     for entry in key_heads.newest_entries_of_key(bucket.pk, key, DELETES_MAX):
         if entry.is_delete_marker or (entry.is_tombstone and entry.is_latest):
-            if copying_rule(ranked, entry_conversion.stored_event(entry, bucket)):
+            delete = entry_conversion.stored_event(entry, bucket)
+            if copying_rule(ranked, delete):
                 return entry
+            if entry.is_delete_marker and _hides_only_new_versions(ranked, delete):
+                return None
         elif not entry.is_tombstone and selectors.find_entry(bucket, key, entry.version_id):
             return entry
     return None
+
+
+def _hides_only_new_versions(ranked: Sequence[Rule], marker: ReplicationEvent) -> bool:
+    """Return whether an earlier marker would be owed, if the key had no erased versions.
+
+    Then what it hides is not owed, and does not become owed when the oldest version is erased.
+    """
+    stored = partial(hidden_by, ignores_erased=True)
+    found = owed.owed(ranked, marker, own_region=settings.RS3GW_REGION, hidden_by=stored)
+    return found is not None and found.form is Form.CHANGE
 
 
 def delete_after_exit(change: ReplicationEvent) -> ReplicationEvent | None:
@@ -105,7 +119,9 @@ def deletes_of_version(bucket: Bucket, key: str, version_id: str) -> list[Replic
     return [entry_conversion.stored_event(one, bucket) for one in tombstones]
 
 
-def hidden_by(marker: ReplicationEvent, region: str) -> HiddenVersions:
+def hidden_by(
+    marker: ReplicationEvent, region: str, *, ignores_erased: bool = False
+) -> HiddenVersions:
     """Read from the index what a delete marker hides."""
     seen = list(marker.context.items())
     if database.fetch_where_in(_WRITERS_THERE, (region,), [actor for actor, _ in seen]):
@@ -113,7 +129,7 @@ def hidden_by(marker: ReplicationEvent, region: str) -> HiddenVersions:
     bucket = selectors.find_incarnation(marker.bucket_incarnation)
     oldest = bucket and database.fetch_one(_OLDEST, (bucket.pk, marker.key))
     # Only the first write of a key has seen no other.
-    if not oldest or oldest[0] != "{}":
+    if not oldest or (oldest[0] != "{}" and not ignores_erased):
         return HiddenVersions()
     _, actor, seq, first_hlc = oldest
     is_alone = seen == [(actor, seq)] and not version_attributes.read(VersionDot(actor, seq))

@@ -99,6 +99,7 @@ class Standing:
         exiting: Whether `on_exit` removes its copy.
         leaving: Whether `"left": "remove"` does.
         may_be_marker: Whether `on_exit` may hide the older copies by a marker in its place.
+        may_withhold: Whether this marker, which is not copied, may keep what it hides at home.
         is_settled: Whether all rules were up to date after the last change that concerns it.
     """
 
@@ -113,6 +114,7 @@ class Standing:
     exiting: Duty = Duty.NEVER
     leaving: Duty = Duty.NEVER
     may_be_marker: bool = False
+    may_withhold: bool = False
     is_settled: bool = False
 
     @property
@@ -363,6 +365,9 @@ class Route:
         is_erased = self._bucket.has_versions and not marker.is_live
         if one.marking and (not rule or is_erased or one.may_go):
             one.marking = Duty.MAY
+        has_stored_copy = any(held.key == marker.key and held.is_live for held in self.held)
+        is_endpoint = self.has_newest_only and self._bucket.has_versions
+        one.may_withhold = bool(is_endpoint and rule and not is_erased and not has_stored_copy)
         one.may_arrive, one.source = bool(one.marking), Copy()
         one.rule = rule if self._is_due(marker, "marking") else None
 
@@ -375,7 +380,8 @@ class Route:
         if shown and version.key in self._keys_copied_by_hand:
             for any_rule in (Rule(name=""), *self.rules.values()):
                 self._allow(version, any_rule, shown.metadata)
-        is_owed = shown or (one.rule and not one.may_go)
+        is_withheld = any(self.standings[later].may_withhold for later in self._newer(version))
+        is_owed = shown or (one.rule and not one.may_go and not is_withheld)
         one.rule = rule if is_owed and not self._is_replaced(version) else None
 
     def _is_replaced(self, version):
@@ -468,7 +474,7 @@ class Route:
             return f"{self} still shows {shown[0]}" if is_shown else ""
         if copy is None:
             newer = self._newer(version) if self.has_newest_only else ()
-            is_empty = not any(held.key == version.key for held in self.held)
+            is_empty = not any(held.key == version.key and held.is_live for held in self.held)
             # Without versions, a delete that a rule has copied at its time leaves nothing to send.
             may_lack = is_empty or not self._bucket.has_versions
             is_covered = any(
@@ -482,7 +488,8 @@ class Route:
         return "" if copy == wanted else f"{self} has {version} as {copy}, not as {wanted}"
 
     def _may_hide(self, version):
-        return self.standings[version].marking and not self._must_go(version)
+        one = self.standings[version]
+        return (one.marking or one.may_withhold) and not self._must_go(version)
 
     def differences(self, rule_name=None):
         """Yield what has yet to happen at the destination, by all rules or by one."""

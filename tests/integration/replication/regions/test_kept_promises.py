@@ -509,6 +509,20 @@ def test_copies_take_the_form_of_the_rule_that_takes_them_over(source):
     assert source.metadata("a") == {"author": "me"}
 
 
+def test_deleted_object_does_not_appear_when_its_oldest_version_is_erased(plain):
+    plain.keep_versions()
+    plain.edit(is_enabled=False)
+    clock.sleep(0.002)
+    oldest, _ = plain.put("a"), plain.put("a")
+    plain.delete("a")
+    plain.edit(is_enabled=True)
+    plain.settle()
+    plain.delete("a", oldest.version_id)
+    plain.settle()
+    plain.repair()
+    assert shown(plain) == ""
+
+
 def skip_existing_objects(source, **options):
     rule_writes.delete_rule(rule=source.rule)
     source.edit(copies_existing=False, **options)
