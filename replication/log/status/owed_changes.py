@@ -49,15 +49,15 @@ def _owed(ranked: Sequence[Rule], event: ReplicationEvent) -> Owed | None:
 
 
 def _owed_as_uncovered(ranked: Sequence[Rule], delete: ReplicationEvent) -> Owed | None:
-    """Return the rule that sends an older version to an S3 endpoint when it is current again.
+    """Return the rule that sends an older version to an S3 endpoint when it is the newest again.
 
     A client has deleted the newer one, and no rule copies that delete. None in any other case.
     """
     if not ranked or owed.is_expiry(delete) or ranked[0].region not in _endpoints():
         return None
     bucket = selectors.find_incarnation(delete.bucket_incarnation)
-    shown = selectors.find_entry(bucket, delete.key) if bucket and owed.kept_mark(delete) else None
-    if bucket is None or shown is None or shown.hlc > delete.hlc:
+    shown = newest_state(bucket, delete.key, ranked) if bucket and owed.kept_mark(delete) else None
+    if bucket is None or shown is None or shown.is_delete() or shown.hlc > delete.hlc:
         return None
     rule = copying_rule(ranked, entry_conversion.stored_event(shown, bucket))
     return Owed(rule, Form.UNCOVERED) if rule else None

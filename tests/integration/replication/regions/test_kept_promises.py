@@ -523,6 +523,19 @@ def test_deleted_object_does_not_appear_when_its_oldest_version_is_erased(plain)
     assert shown(plain) == ""
 
 
+def test_version_that_was_current_again_arrives_after_a_delete_that_is_not_copied(plain):
+    plain.keep_versions()
+    plain.edit(**ARCHIVE, filter=RED)
+    plain.settle()
+    plain.put("a", tags={"colour": "red"})
+    newer = plain.put("a")
+    plain.settle()
+    plain.delete("a", newer.version_id)
+    plain.delete("a")
+    plain.settle()
+    assert shown(plain) == "a"
+
+
 def skip_existing_objects(source, **options):
     rule_writes.delete_rule(rule=source.rule)
     source.edit(copies_existing=False, **options)
