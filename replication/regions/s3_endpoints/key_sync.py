@@ -26,7 +26,7 @@ from django.conf import settings
 from replication.core.events import ReplicationEvent
 from replication.core.failure_causes import Cause
 from replication.core.owed import object_properties, skips_version
-from replication.core.rules import Rule
+from replication.core.rules import Rule, sort_by_priority
 from replication.log.entry_conversion import stored_event
 from replication.log.errors import EventRefused, ReadRefused
 from replication.log.status import owed_changes
@@ -154,16 +154,19 @@ def sync_key(
 def _in_owed_form(update: KeyUpdate) -> KeyUpdate:
     """Return the update with the rule that selects the key's object, whose transforms then apply.
 
-    The change that caused the update, such as a new tag, may belong to another rule.
+    The change that caused the update, such as a new tag or a delete, may belong to another rule.
     """
-    rule, rules = update.rule, rules_beside(update.rule)
-    entry = _owed_state(update) if rules[1:] and not update.is_withdrawn else None
-    if entry is None or entry.is_delete():
-        return update
-    owing = owed_changes.copying_rule(rules, stored_event(entry, update.bucket))
-    if owing is None or owing.is_paused or not owing.has_place_of(rule):
+    rule = update.rule
+    entry = _owed_state(update) if rules_beside(rule)[1:] and not update.is_withdrawn else None
+    owing = _owing_rule(update, entry) if entry and not entry.is_delete() else None
+    if owing is None or not owing.has_place_of(rule):
         return update
     return replace(update, rule=replace(owing, version_deletes=rule.version_deletes))
+
+
+def _owing_rule(update: KeyUpdate, entry: Entry) -> Rule | None:
+    ranked = sort_by_priority(rules_beside(update.rule))
+    return owed_changes.copying_rule(ranked, stored_event(entry, update.bucket))
 
 
 def _is_contended(update: KeyUpdate, step: Step) -> bool:
@@ -222,11 +225,11 @@ def _matches_rule(update: KeyUpdate, entry: Entry) -> bool:
 
 
 def _is_skipped(update: KeyUpdate, entry: Entry) -> bool:
-    """Return whether a version is too old for the rule, and no other rule owes it."""
+    """Return whether a version is too old for the rule, or another rule copies it elsewhere."""
     rule = update.rule
-    if not skips_version(rule, entry.hlc) or not skips_version(rule, entry.hlc, _tagged_hlc(entry)):
-        return False
-    return not owed_changes.copying_rule(rules_beside(rule), stored_event(entry, update.bucket))
+    if rules_beside(rule)[1:] and (owing := _owing_rule(update, entry)):
+        return not owing.has_place_of(rule)
+    return skips_version(rule, entry.hlc) and skips_version(rule, entry.hlc, _tagged_hlc(entry))
 
 
 def _tagged_hlc(entry: Entry) -> int:

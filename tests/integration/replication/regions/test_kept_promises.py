@@ -536,6 +536,20 @@ def test_version_that_was_current_again_arrives_after_a_delete_that_is_not_copie
     assert shown(plain) == "a"
 
 
+@pytest.mark.parametrize("is_paused", [False, True])
+@pytest.mark.parametrize("more", [(), ({"kind": "prefix", "from": "", "to": "new/"},)])
+@pytest.mark.parametrize("plain", ["endpoint"], indirect=True)
+def test_delete_by_a_lower_rule_sends_no_object_without_its_transforms(plain, more, is_paused):
+    plain.keep_versions()
+    plain.edit("first", priority=2, transforms=NO_AUTHOR + more, **ARCHIVE)
+    plain.settle()
+    plain.edit("first", is_paused=is_paused)
+    plain.put("a", metadata={"author": "me"})
+    plain.delete("a", plain.put("a").version_id)
+    plain.settle()
+    assert not any(map(plain.metadata, plain.copies()))
+
+
 def skip_existing_objects(source, **options):
     rule_writes.delete_rule(rule=source.rule)
     source.edit(copies_existing=False, **options)
