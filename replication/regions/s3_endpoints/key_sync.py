@@ -14,7 +14,7 @@ Parts of a large object are uploaded before the claim; only the completion happe
 """
 
 import contextlib
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Any
@@ -23,11 +23,11 @@ from botocore.exceptions import ConnectionError as BotocoreConnectionError
 from botocore.exceptions import HTTPClientError
 from django.conf import settings
 
-from replication.core.events import ReplicationEvent
+from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause
 from replication.core.owed import object_properties, skips_version
 from replication.core.rules import Rule, sort_by_priority
-from replication.log.entry_conversion import stored_event
+from replication.log.entry_conversion import attribute_from_event, stored_event
 from replication.log.errors import EventRefused, ReadRefused
 from replication.log.status import owed_changes
 from replication.log.status.rule_index import rules_beside
@@ -85,7 +85,7 @@ class KeyUpdate:
         has_new_tags: Whether the tags there must be compared even if the object is the same.
         was_deleted: Whether a delete of the whole key is among the changes that are sent.
         is_withdrawn: Whether an edit or another region has ordered the removal of the copy.
-        exit: The last of the changes that took the object out of its rule.
+        exits: The changes that took a version of the key out of its rule, the newest last.
         deleted_version: A version that was deleted here before it was sent, and is still owed.
     """
 
@@ -96,7 +96,7 @@ class KeyUpdate:
     has_new_tags: bool = False
     was_deleted: bool = False
     is_withdrawn: bool = False
-    exit: ReplicationEvent | None = None
+    exits: Sequence[ReplicationEvent] = ()
     deleted_version: Entry | None = None
 
 
@@ -236,18 +236,30 @@ def _tagged_hlc(entry: Entry) -> int:
     return last_tag_change_hlc(version_attributes.read(VersionDot(entry.actor, entry.seq)))
 
 
-def _has_left(update: KeyUpdate, entry: Entry | None) -> bool:
+def _has_left(update: KeyUpdate, entry: Entry | None, there: str | None) -> bool:
     """Return whether to remove the copy of an object that the rule's filter no longer matches.
 
-    The change that asked for the removal counts only if no write or tag has followed it.
+    The change that asked for the removal counts only if no write or tag has followed it. A new tag
+    of an older version counts only if that is the version `there`, at the endpoint.
     """
     if entry and update.is_withdrawn:
         return True
-    if update.exit is None:
+    if not update.exits:
         return False
     if entry is None:
-        return owed_changes.delete_after_exit(update.exit) is not None
-    return update.exit.hlc >= max(entry.hlc, _tagged_hlc(entry))
+        return owed_changes.delete_after_exit(update.exits[-1]) is not None
+    changed_hlc = max(entry.hlc, _tagged_hlc(entry))
+    return any(
+        one.hlc >= changed_hlc and (one.version_id == there or not _retags_older(one, entry))
+        for one in update.exits
+    )
+
+
+def _retags_older(change: ReplicationEvent, entry: Entry) -> bool:
+    if change.kind != EventKind.PUT_OBJECT_TAGGING:
+        return False
+    version, _ = attribute_from_event(change)
+    return entry.context.covers(version.actor, version.seq)
 
 
 def _update_remote_key(
@@ -269,7 +281,8 @@ def _update_remote_key(
     # An endpoint without versions still shows an erased one, if no older object takes its place.
     is_erased &= rule.version_deletes and there != NULL_VERSION
     if entry is None or not _matches_rule(update, entry):
-        is_leaving = _has_left(update, entry) and _is_written_by_this_region(remote, update, found)
+        is_ours = _is_written_by_this_region(remote, update, found)
+        is_leaving = is_ours and _has_left(update, entry, there)
         if not (found and (is_leaving or is_erased)):
             return 0, Step.NOTHING
         return 0, _delete(remote, replace(found, is_kept=False), mark)

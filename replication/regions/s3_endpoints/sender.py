@@ -168,6 +168,6 @@ def _key_update_for(group: Sequence[OutgoingEvent], source: Bucket, rule: Rule) 
         has_new_tags=any(event.kind == EventKind.PUT_OBJECT_TAGGING for event in events),
         was_deleted=any(event.kind in _KEY_DELETES for event in events),
         is_withdrawn=is_withdrawn,
-        exit=max(exits, key=lambda event: event.hlc, default=None),
+        exits=sorted(exits, key=lambda event: event.hlc),
         deleted_version=max(kept, key=lambda entry: entry.hlc, default=None),
     )

@@ -255,7 +255,8 @@ class Route:
         one, tag = self.standings[version], version.tags[-1]
         if not self._rule_for(version, tag):
             self._note_exit(version)
-            if self.has_newest_only and version is self._bucket.current(version.key):
+            is_newest = not any(one.is_live and not one.is_marker for one in self._newer(version))
+            if self.has_newest_only and is_newest:
                 self._note_older_exits(version)
         # The manual does not say whether a new tag makes a skipped object a new one.
         for rule in self.working_rules:

@@ -44,9 +44,9 @@ class Source:
         body, headers = blobs.stage([data]), ObjectHeaders(**headers)
         return object_writes.put_object(bucket=self.bucket, key=key, body=body, headers=headers)
 
-    def tag(self, key, **tags):
+    def tag(self, key, version_id=None, **tags):
         object_writes.set_attribute(
-            bucket=self.bucket, key=key, version_id=None, name=TAGGING, value=lambda _: tags
+            bucket=self.bucket, key=key, version_id=version_id, name=TAGGING, value=lambda _: tags
         )
 
     def delete(self, key, version_id=None):

@@ -550,6 +550,22 @@ def test_delete_by_a_lower_rule_sends_no_object_without_its_transforms(plain, mo
     assert not any(map(plain.metadata, plain.copies()))
 
 
+def test_new_tag_of_another_version_removes_no_copy(plain):
+    plain.keep_versions()
+    plain.edit(filter=RED)
+    oldest, copied = plain.put("a"), plain.put("a", tags={"colour": "red"})
+    plain.settle()
+    plain.put("a")
+    plain.settle()
+    plain.edit(on_exit=OnExit.REMOVE)
+    plain.tag("a", oldest.version_id, colour="blue")
+    plain.settle()
+    assert shown(plain) == "a"
+    plain.tag("a", copied.version_id, colour="blue")
+    plain.settle()
+    assert shown(plain) == ""
+
+
 def skip_existing_objects(source, **options):
     rule_writes.delete_rule(rule=source.rule)
     source.edit(copies_existing=False, **options)
