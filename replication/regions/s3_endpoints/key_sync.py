@@ -83,7 +83,7 @@ class KeyUpdate:
     Attributes:
         gone_versions: Ids of versions that were permanently deleted.
         has_new_tags: Whether the tags there must be compared even if the object is the same.
-        was_deleted: Whether a delete of the whole key is among the changes that are sent.
+        deletes: The deletes of the whole key among the changes that are sent.
         is_withdrawn: Whether an edit or another region has ordered the removal of the copy.
         exits: The changes that took a version of the key out of its rule, the newest last.
         deleted_version: A version that was deleted here before it was sent, and is still owed.
@@ -94,7 +94,7 @@ class KeyUpdate:
     rule: Rule
     gone_versions: Collection[str] = ()
     has_new_tags: bool = False
-    was_deleted: bool = False
+    deletes: Sequence[ReplicationEvent] = ()
     is_withdrawn: bool = False
     exits: Sequence[ReplicationEvent] = ()
     deleted_version: Entry | None = None
@@ -275,20 +275,18 @@ def _update_remote_key(
     there = found.identity.version_id if found and found.identity else None
     is_erased = there in update.gone_versions
     # The record of a delete that is among the changes may have gone with its bucket.
-    is_gone = update.was_deleted and not key_heads.has_values(update.bucket.pk, update.key)
+    is_gone = bool(update.deletes) and not key_heads.has_values(update.bucket.pk, update.key)
     if entry.is_delete() if entry else is_gone or is_erased:
         return 0, _delete(remote, found, mark)
-    # An endpoint without versions still shows an erased one, if no older object takes its place.
-    is_erased &= rule.version_deletes and there != NULL_VERSION
     if entry is None or not _matches_rule(update, entry):
         is_ours = _is_written_by_this_region(remote, update, found)
         is_leaving = is_ours and _has_left(update, entry, there)
-        if not (found and (is_leaving or is_erased)):
+        if not (found and (is_leaving or _is_copy_deleted(update, found))):
             return 0, Step.NOTHING
         return 0, _delete(remote, replace(found, is_kept=False), mark)
     step = next_step(copy_identity(entry, rule), found)
     if step is Step.COPY and _is_skipped(update, entry):
-        return 0, _delete(remote, found, mark) if is_erased else Step.NOTHING
+        return 0, _delete(remote, found, mark) if _is_copy_deleted(update, found) else Step.NOTHING
     if step is not Step.COPY:
         resumable_uploads.abort(remote)
         if step is Step.NOTHING and update.has_new_tags:
@@ -298,6 +296,19 @@ def _update_remote_key(
     sent_bytes = _copy(remote, update, entry, ready)
     _remove_old_sidecar(remote, update, mark)
     return sent_bytes, step
+
+
+def _is_copy_deleted(update: KeyUpdate, found: DestinationState | None) -> bool:
+    """Return whether the changes delete the endpoint's object, if no other takes its place."""
+    if found is None or (there := found.identity) is None:
+        return False
+    if there.version_id != NULL_VERSION and there.version_id in update.gone_versions:
+        return update.rule.version_deletes
+    return any(
+        one.context.covers(there.actor, there.seq)
+        and there.hlc >= owed_changes.hidden_by(one, update.rule.region).first_hlc
+        for one in update.deletes
+    )
 
 
 def _remove_old_sidecar(remote: RemoteKey, update: KeyUpdate, mark: CopyMark) -> None:

@@ -166,7 +166,7 @@ def _key_update_for(group: Sequence[OutgoingEvent], source: Bucket, rule: Rule) 
         rule=rule,
         gone_versions=tuple(gone),
         has_new_tags=any(event.kind == EventKind.PUT_OBJECT_TAGGING for event in events),
-        was_deleted=any(event.kind in _KEY_DELETES for event in events),
+        deletes=[event for event in events if event.kind in _KEY_DELETES],
         is_withdrawn=is_withdrawn,
         exits=sorted(exits, key=lambda event: event.hlc),
         deleted_version=max(kept, key=lambda entry: entry.hlc, default=None),

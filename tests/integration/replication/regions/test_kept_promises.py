@@ -566,6 +566,16 @@ def test_new_tag_of_another_version_removes_no_copy(plain):
     assert shown(plain) == ""
 
 
+def test_delete_arrives_although_an_object_outside_the_filter_follows_it(source):
+    source.tag("a", colour="red")
+    source.edit(filter=RED, left=OnDeselect.KEEP)
+    source.settle()
+    source.delete("a")
+    source.put("a")
+    source.settle()
+    assert shown(source) == "b"
+
+
 def skip_existing_objects(source, **options):
     rule_writes.delete_rule(rule=source.rule)
     source.edit(copies_existing=False, **options)
