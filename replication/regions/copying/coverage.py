@@ -108,9 +108,9 @@ def has_valid_receipts(region: str) -> bool:
     return any(one.is_valid and one.rule.region == region for one in known)
 
 
-def incomplete_rules() -> list[tuple[Rule, Coverage]]:
+def incomplete_rules(stored: StoredReceipts | None = None) -> list[tuple[Rule, Coverage]]:
     """Return the enabled rules whose coverage is not complete."""
-    stored = stored_receipts()
+    stored = stored or stored_receipts()
     regions = stored.regions
     statements = {name: receipts.current_statement(name) or Statement() for name in regions}
     behind = set(filter(is_mirror_behind, regions))

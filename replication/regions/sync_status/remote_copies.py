@@ -106,9 +106,10 @@ def summary(region: str = "", *, received: Collection[str] = ()) -> RemoteCopies
         received: Buckets that rules of other regions are known to write to.
     """
     regions = ReplicationRegion.objects.filter(**{"name": region} if region else {})
-    paired = set(regions.exclude(sealed_pairing_key="").values_list("name", flat=True))
     usable = regions.exclude(sealed_pairing_key="", sealed_credentials="")
-    homes, copies = _home_regions(), _copies_by_rules(set(usable.values_list("name", flat=True)))
+    keys = dict(usable.values_list("name", "sealed_pairing_key"))
+    paired = {name for name, key in keys.items() if key}
+    homes, copies = _home_regions(), _copies_by_rules(keys)
     for home in paired:
         for name, copy in _originals_in(home, [n for n in homes if homes[n] == home]).items():
             copies[name] = max(copies[name], copy)
@@ -184,13 +185,13 @@ def _originals_in(region: str, names: Sequence[str]) -> dict[str, _Copy]:
 
 def _copies_by_rules(regions: Collection[str]) -> dict[str, _Copy]:
     """Return the best copy that the rules make of each bucket in one of these regions."""
-    refused = set(_refused_buckets())
-    incomplete = {rule.name: covered for rule, covered in incomplete_rules()}
+    refused, stored = set(_refused_buckets()), stored_receipts()
+    incomplete = {rule.name: covered for rule, covered in incomplete_rules(stored)}
     jobs = _unfinished_first_copies()
     unfinished = {name for name, _ in jobs}
     cancelled = {name for name, state in jobs if state == JobState.CANCELLED}
     copies: dict[str, _Copy] = defaultdict(lambda: _Copy.NONE)
-    for name, known in stored_receipts().by_rule.items():
+    for name, known in stored.by_rule.items():
         rule = known.rule
         if rule.region not in regions or (rule.region, rule.bucket, rule.target_bucket) in refused:
             continue
