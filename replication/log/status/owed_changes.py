@@ -89,9 +89,10 @@ def newest_state(bucket: Bucket, key: str, ranked: Sequence[Rule]) -> Entry | No
 
 
 def _hides_only_new_versions(ranked: Sequence[Rule], marker: ReplicationEvent) -> bool:
-    """Return whether an earlier marker would be owed, if the key had no erased versions.
+    """Return whether the versions under a delete marker need not be sent to an S3 endpoint.
 
-    Then what it hides is not owed, and does not become owed when the oldest version is erased.
+    That is so if today's rules copy such deletes, and no earlier rule can have copied any of those
+    versions. Erased versions do not count, so that erasing one cannot bring the object back there.
     """
     stored = partial(hidden_by, ignores_erased=True)
     found = owed.owed(ranked, marker, own_region=settings.RS3GW_REGION, hidden_by=stored)

@@ -212,7 +212,7 @@ class Selection:
         return all(step["kind"] != "prefix" for rule in self.ranked for step in rule.transforms)
 
     def may_have_new_form(self, entry: Entry) -> bool:
-        """Return whether a version may have been transformed anew since it was last forwarded."""
+        """Return whether a version came from another region again, and may need forwarding."""
         return 0 < self.unforwarded_ms <= hlc.physical_ms(decided_hlc(entry.placing))
 
     def region_of(self, actor: int) -> str:

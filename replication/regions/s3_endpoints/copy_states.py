@@ -1,4 +1,4 @@
-"""Collects what `core.next_step` must know about the object under a key at an S3 endpoint."""
+"""Compares an object at an S3 endpoint with the local index, as input for `core.next_step`."""
 
 from dataclasses import replace
 
@@ -43,7 +43,7 @@ def destination_state(
 
 
 def _is_intact(remote: RemoteKey, head: RemoteObject, entry: Entry, rule: Rule) -> bool:
-    """Return whether a copy has the bytes and encryption that were sent, or another version."""
+    """Return False if the endpoint's copy of `entry` has other bytes or lacks its encryption."""
     identity = head.mark.identity
     written = entry.as_written()
     if identity is None or (identity.actor, identity.seq) != (written.actor, written.seq):
@@ -60,7 +60,7 @@ def _is_intact(remote: RemoteKey, head: RemoteObject, entry: Entry, rule: Rule) 
 
 
 def _is_version_applied(bucket: Bucket, key: str, identity: SourceIdentity) -> bool:
-    """Return whether this node's index has applied a version."""
+    """Return whether this node has received the write that made a copy, even if it is gone now."""
     actor, seq = identity.actor, identity.seq
     siblings = key_heads.read_heads(bucket.pk, key)
     if causal_context(siblings).covers(actor, seq):
@@ -73,7 +73,7 @@ def _is_version_applied(bucket: Bucket, key: str, identity: SourceIdentity) -> b
 
 
 def _is_kept(bucket: Bucket, there: SourceIdentity, entry: Entry, rule: Rule) -> bool:
-    """Return whether the version at the endpoint stays, although the key's owed state is `entry`.
+    """Return whether the object at the endpoint must not be replaced or deleted for `entry`.
 
     The delete of one version leaves the others alone. A delete marker that is older than the rule's
     terms does not hide a version of which the index has no record any more.
@@ -93,7 +93,7 @@ def _is_kept(bucket: Bucket, there: SourceIdentity, entry: Entry, rule: Rule) ->
 
 
 def _is_kept_as_newer(bucket: Bucket, there: SourceIdentity, entry: Entry, rule: Rule) -> bool:
-    """Return whether the endpoint shows a newer version than `entry`, whose delete is not owed."""
+    """Return whether the endpoint's object is newer than `entry`, and no rule deletes it there."""
     if entry.context.covers(there.actor, there.seq):
         return False
     # The copy keeps its timestamp when a clock that was ahead is corrected, so the index decides.

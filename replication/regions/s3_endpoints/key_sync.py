@@ -225,11 +225,14 @@ def _matches_rule(update: KeyUpdate, entry: Entry) -> bool:
 
 
 def _is_skipped(update: KeyUpdate, entry: Entry) -> bool:
-    """Return whether a version is too old for the rule, or another rule copies it elsewhere."""
+    """Return whether not to upload a version although it matches the rule's filter.
+
+    Either the rule skips existing objects and this is one, or another rule gives it another key.
+    """
     rule = update.rule
     if rules_beside(rule)[1:] and (owing := _owing_rule(update, entry)):
         return not owing.has_place_of(rule)
-    return skips_version(rule, entry.hlc) and skips_version(rule, entry.hlc, _tagged_hlc(entry))
+    return bool(rule.since_hlc) and skips_version(rule, entry.hlc, _tagged_hlc(entry))
 
 
 def _tagged_hlc(entry: Entry) -> int:
@@ -299,7 +302,7 @@ def _update_remote_key(
 
 
 def _is_copy_deleted(update: KeyUpdate, found: DestinationState | None) -> bool:
-    """Return whether the changes delete the endpoint's object, if no other takes its place."""
+    """Return whether one of the deletes being sent applies to the object at the endpoint."""
     if found is None or (there := found.identity) is None:
         return False
     if there.version_id != NULL_VERSION and there.version_id in update.gone_versions:

@@ -475,9 +475,9 @@ class Route:
             return f"{self} still shows {shown[0]}" if is_shown else ""
         if copy is None:
             newer = self._newer(version) if self.has_newest_only else ()
-            is_empty = not any(held.key == version.key and held.is_live for held in self.held)
+            has_live_copy = any(held.key == version.key and held.is_live for held in self.held)
             # Without versions, a delete that a rule has copied at its time leaves nothing to send.
-            may_lack = is_empty or not self._bucket.has_versions
+            may_lack = not (has_live_copy and self._bucket.has_versions)
             is_covered = any(
                 later in self.held or (may_lack and self._may_hide(later)) for later in newer
             )
