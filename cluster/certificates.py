@@ -22,7 +22,7 @@ from cluster.certificate_authority import CERTIFICATE_NAME, KEY_NAME, TRUST_NAME
 from cluster.core import certificate_names
 from cluster.core.tls_policy import TlsMode
 from cluster.file_reload import ReloadingValue
-from rs3gw.common import clock, identity, process_state, trusted_authorities
+from rs3gw.common import clock, identity, path_checks, process_state, trusted_authorities
 from rs3gw.common.errors import SettingError
 from rs3gw.common.private_file import locked_directory
 
@@ -138,7 +138,7 @@ def _load_automatic_tls() -> NodeTls:
     serving.set_alpn_protocols([PROTOCOL])
     try:
         # A command or the worker may run before the first `serve`.
-        if not path.exists():
+        if not path_checks.exists(path):
             auto_certificate.renew_if_due()
         with locked_directory(path.parent):
             parsed = x509.load_pem_x509_certificate(path.read_bytes())

@@ -22,7 +22,7 @@ from kombu import Queue as BrokerQueue
 from kombu.exceptions import OperationalError
 from kombu.transport import TRANSPORT_ALIASES
 
-from rs3gw.common import trusted_authorities
+from rs3gw.common import path_checks, trusted_authorities
 from rs3gw.common.background_tasks import declarations, message_threads, run_records
 from rs3gw.common.background_tasks.broker_fallback import BrokerFallback
 from rs3gw.common.background_tasks.declarations import Declaration, Queue
@@ -72,7 +72,7 @@ class NodeApp(Celery):
 def _require_socket(broker_url: str) -> None:
     """Fail before Redis's client is loaded, if no worker has started the embedded broker yet."""
     path = socket_path(settings.RS3GW_DATA_DIR)
-    if broker_url == f"redis+socket://{path}" and not path.exists():
+    if broker_url == f"redis+socket://{path}" and not path_checks.seems_to_exist(path):
         raise OperationalError(f"No broker listens at {path}.")
 
 

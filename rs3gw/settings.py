@@ -6,14 +6,13 @@ names it. `make docs` writes the tables of `docs/reference/settings.md` from the
 """
 
 import math
-import os
 import secrets as _secrets
 import sys
 from datetime import timedelta
 from pathlib import Path
 from urllib.parse import quote
 
-from rs3gw.common import check_hours, trusted_authorities
+from rs3gw.common import check_hours, path_checks, trusted_authorities
 from rs3gw.common.environment import env_file, generated_key, rehearsal_mark, urls
 from rs3gw.common.environment.body_endpoint import body_endpoint
 from rs3gw.common.environment.broker_url import broker_url
@@ -779,7 +778,7 @@ if _may_generate_key:
 # Without a key, the process runs on a random key, which is stored only if this start creates the
 # node.
 RS3GW_LACKS_KEY = not SECRET_KEY
-_has_node = os.access(RS3GW_DATA_DIR / "identity.json", os.F_OK)
+_has_node = path_checks.may_exist(RS3GW_DATA_DIR / "identity.json")
 _may_create_node = _command in {"serve", "init_node", "join", "migrate"} and not _has_node
 RS3GW_HAS_OWN_KEY = _may_generate_key and (bool(SECRET_KEY) or _may_create_node)
 # A restore brings back the secrets that were in the data directory.

@@ -119,7 +119,7 @@ def _load_or_create_credentials(token_id: str, token_key: str) -> _JoinCredentia
     try:
         stored = json.loads(path.read_text(encoding="utf-8"))
         private_key = stored["private_key"] if stored["token_id"] == token_id else ""
-    except OSError, ValueError, LookupError, TypeError:
+    except FileNotFoundError, ValueError, LookupError, TypeError:
         private_key = ""
     if not private_key:
         private_key = secret_handover.new_private_key()

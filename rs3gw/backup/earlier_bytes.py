@@ -27,7 +27,7 @@ from rs3gw.backup.region import backed_up_versions
 from rs3gw.backup.restored_versions import Version
 from rs3gw.bodies import backup_bodies, body_reads, body_search
 from rs3gw.bodies.placing import arriving_bodies
-from rs3gw.common import clock, hlc, node_confirmation
+from rs3gw.common import clock, hlc, node_confirmation, path_checks
 from rs3gw.common.connection_errors import printable
 from rs3gw.common.errors import Rs3gwError, SealError
 from rs3gw.common.logs.audit_trail import Change
@@ -71,7 +71,7 @@ def handle_request(_: Caller, versions: list[Version]) -> Report:
 
 
 def report_on(versions: Sequence[Version]) -> Report:
-    is_restored = restored_versions.path().exists()
+    is_restored = path_checks.exists(restored_versions.path())
     return Report(
         is_ready=_is_ready(),
         is_restored=is_restored,

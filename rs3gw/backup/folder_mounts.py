@@ -13,7 +13,7 @@ from django.conf import settings
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.destinations import FolderDestination
 from rs3gw.backup_status.core.backup_plans import Schedule
-from rs3gw.common import json_codec
+from rs3gw.common import json_codec, path_checks
 from rs3gw.common.private_file import write_durably
 
 
@@ -38,7 +38,11 @@ def require_usual_disk(schedule: Schedule) -> None:
         last = json_codec.decode(_Place, json.loads(path.read_bytes()))
     except FileNotFoundError, ValueError:
         return
-    if last.folder != folder or not Path(folder).is_dir() or Path(folder, last.file).exists():
+    if (
+        last.folder != folder
+        or not path_checks.is_dir(folder)
+        or path_checks.exists(Path(folder, last.file))
+    ):
         return
     now = _place(folder, last.file)
     # In a container or under systemd, the folder is a mount of whatever the host has there.

@@ -8,7 +8,7 @@ from typing import Any
 from django.conf import settings
 
 from rs3gw.backup.core.backup_format import BackupError
-from rs3gw.common import identity
+from rs3gw.common import identity, path_checks
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment import generated_key, join_grant
 from rs3gw.common.private_file import write_durably
@@ -25,7 +25,7 @@ def _takes_key(secret_key: str) -> bool:
     if secret_key in secretbox.node_secrets() or join_grant.exists(settings.RS3GW_DATA_DIR):
         return False
     return settings.RS3GW_HAS_OWN_KEY or (
-        settings.RS3GW_AWAITS_KEY and not identity.path().exists()
+        settings.RS3GW_AWAITS_KEY and not path_checks.exists(identity.path())
     )
 
 

@@ -8,7 +8,7 @@ from rs3gw.backup.on_disks import index_changes
 from rs3gw.backup_status import index_copies, node_backups
 from rs3gw.backup_status.backup_registers import SCHEDULES
 from rs3gw.backup_status.core.backup_plans import Contents
-from rs3gw.common import clock
+from rs3gw.common import clock, path_checks
 from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.storage.disks import backup_holds
@@ -25,7 +25,7 @@ def back_up(**_: object) -> NextRun:
     if others := backup_holds.holders() - {*holders, restored_versions.HOLDER}:
         # An empty or old database has never heard of their schedules, so nobody has ended those.
         holders += others - {one.value.id for one in SCHEDULES.history() if one.value}
-    if is_restored := restored_versions.path().exists():
+    if is_restored := path_checks.exists(restored_versions.path()):
         from rs3gw.backup import earlier_bytes
 
         earlier_bytes.take_turn()

@@ -1,12 +1,12 @@
 """Decides whether a command line calls the REST API or a management command."""
 
-import os
 from collections.abc import Mapping, Sequence
 from itertools import takewhile
 from pathlib import Path
 
 from rs3gw.command_line import catalog
 from rs3gw.command_line.operations import OPERATIONS
+from rs3gw.common import path_checks
 from rs3gw.common.installation import HOME, IS_INSTALLED
 
 COMPLETION_VARIABLE = "_RS3GW_COMPLETE"
@@ -80,4 +80,4 @@ def management_words(args: Sequence[str]) -> list[str]:
 def is_on_node(environment: Mapping[str, str]) -> bool:
     home = Path() if IS_INSTALLED else HOME
     has_settings = any(name.startswith(_NODE_SETTINGS) for name in environment)
-    return has_settings or os.access(home / "data" / "identity.json", os.F_OK)
+    return has_settings or path_checks.seems_to_exist(home / "data" / "identity.json")

@@ -3,6 +3,7 @@
 import subprocess
 from functools import lru_cache
 
+from rs3gw.common import path_checks
 from rs3gw.common.installation import HOME
 
 # The wheel, the image and the installation on Debian have it; a checkout asks git.
@@ -17,7 +18,7 @@ def commit() -> str:
         return (HOME / FILE_NAME).read_text(encoding="ascii").strip()
     except OSError:
         pass
-    if not (HOME / ".git").exists():
+    if not path_checks.seems_to_exist(HOME / ".git"):
         return ""
     try:
         result = subprocess.run(GIT, capture_output=True, text=True, timeout=5, check=False)  # noqa: S603

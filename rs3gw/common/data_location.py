@@ -20,7 +20,7 @@ from pathlib import Path
 
 from django.conf import settings
 
-from rs3gw.common import identity, node_confirmation
+from rs3gw.common import identity, node_confirmation, path_checks
 from rs3gw.common.private_file import locked_directory, write_durably
 
 logger = logging.getLogger(__name__)
@@ -50,14 +50,14 @@ class Location:
 
 
 def is_recorded() -> bool:
-    return (_directory() / FILE_NAME).exists()
+    return path_checks.exists(_directory() / FILE_NAME)
 
 
 def why_copy() -> str:
     """Return the evidence that the data directory is a copy of another; "" if there is none."""
     directory = _directory()
     former, now = _recorded_location(directory), _location_of(directory)
-    if former is None or former == now or not identity.path().exists():
+    if former is None or former == now or not path_checks.exists(identity.path()):
         return ""
     return _evidence_of_copy(former, now)
 
@@ -78,7 +78,7 @@ def record() -> None:
     directory = _directory()
     try:
         with locked_directory(directory):
-            if not (directory / ANCHOR_NAME).exists():
+            if not path_checks.exists(directory / ANCHOR_NAME):
                 (directory / ANCHOR_NAME).touch()
             if (now := _location_of(directory)) != _recorded_location(directory):
                 write_durably(directory / FILE_NAME, json.dumps(asdict(now)), mode=0o644)
@@ -118,7 +118,7 @@ def _is_original_at_old_path(former: Location, now: Location) -> bool:
         found = identity.Identity(**json.loads((there / identity.FILE_NAME).read_text("utf-8")))
     except PermissionError:
         # The original belongs to another user.
-        return os.access(there, os.F_OK) and not now.has_files_of(former)
+        return path_checks.seems_to_exist(there) and not now.has_files_of(former)
     except OSError, ValueError, TypeError:
         return False
     if found.node_id != identity.load().node_id or _is_same_as_data_dir(there):
@@ -137,7 +137,7 @@ def _is_same_as_data_dir(other: Path) -> bool:
     probe = _directory() / f"location.{secrets.token_hex(8)}"
     try:
         probe.touch()
-        return (other / probe.name).exists()
+        return path_checks.exists(other / probe.name)
     except OSError:
         return True
     finally:
@@ -166,7 +166,7 @@ def _location_of(directory: Path) -> Location:
 def _recorded_location(directory: Path) -> Location | None:
     try:
         return Location(**json.loads((directory / FILE_NAME).read_text(encoding="utf-8")))
-    except OSError, ValueError, TypeError:
+    except FileNotFoundError, NotADirectoryError, ValueError, TypeError:
         return None
 
 

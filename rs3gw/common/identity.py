@@ -12,7 +12,7 @@ from pathlib import Path
 
 from django.conf import settings
 
-from rs3gw.common import ids, process_state
+from rs3gw.common import ids, path_checks, process_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.private_file import sync_directory, write_durably
 
@@ -96,7 +96,7 @@ def load_proposed() -> Identity | None:
     """Return the identity that was to replace the present one, None when there is none."""
     try:
         return Identity(**json.loads(path().with_suffix(NEXT_SUFFIX).read_text(encoding="utf-8")))
-    except OSError, ValueError, TypeError:
+    except FileNotFoundError, NotADirectoryError, ValueError, TypeError:
         return None
 
 
@@ -111,7 +111,7 @@ def former_actors() -> list[int]:
     """Return the writer ids that this data directory has replaced."""
     try:
         return list(map(int, path().with_name(FORMER_FILE_NAME).read_text("ascii").split()))
-    except OSError, ValueError:
+    except FileNotFoundError, NotADirectoryError, ValueError:
         return []
 
 
@@ -123,7 +123,7 @@ def record_former_actor(actor: int) -> None:
 
 def ensure() -> Identity:
     """Return this node's identity, making it on the first start."""
-    if not path().exists():
+    if not path_checks.exists(path()):
         node_id = settings.RS3GW_CLUSTER_NODE_ID or ids.new_node_id()
         write(Identity(node_id=node_id, actor=ids.new_actor()))
     return load()

@@ -10,9 +10,11 @@ import sys
 from pathlib import Path
 from typing import NoReturn
 
+from rs3gw.common import path_checks
+
 # The folder of the package `rs3gw`.
 _PACKAGE = Path(__file__).resolve().parents[1]
-IS_INSTALLED = (_PACKAGE / "templates").is_dir()
+IS_INSTALLED = path_checks.is_dir(_PACKAGE / "templates")
 # The folder with the templates and documents: the package if installed, or else the checkout.
 HOME = _PACKAGE if IS_INSTALLED else _PACKAGE.parent
 # The folder that holds the packages `rs3gw`, `cluster` and `replication`.
@@ -32,7 +34,7 @@ def with_manual_paths(message: str) -> str:
     def full_path(match: re.Match[str]) -> str:
         page_name = match.group()
         path = HOME / page_name
-        return str(path) if path.is_file() else page_name
+        return str(path) if path_checks.seems_to_exist(path) else page_name
 
     return _PAGE_OF_MANUAL.sub(full_path, message) if IS_INSTALLED else message
 

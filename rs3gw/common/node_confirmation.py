@@ -20,7 +20,7 @@ from pathlib import Path
 
 from django.conf import settings
 
-from rs3gw.common import clock, identity, process_state
+from rs3gw.common import clock, identity, path_checks, process_state
 from rs3gw.common.environment import rehearsal_mark
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import audit_trail
@@ -93,14 +93,20 @@ def is_confirmed() -> bool:
     directory, now = settings.RS3GW_DATA_DIR, clock.monotonic()
     if 0 <= now - _confirmed_at.get(directory, float("-inf")) < FRESH_SECONDS:
         return True
-    if has_unconfirmed_mark():
+    try:
+        is_marked = has_unconfirmed_mark()
+    except OSError:
+        # A failing disk changes nothing: it neither confirms a node, nor stops a confirmed one.
+        return directory in _confirmed_at
+    if is_marked:
+        _confirmed_at.pop(directory, None)
         return False
     _confirmed_at[directory] = now
     return True
 
 
 def has_unconfirmed_mark() -> bool:
-    return _path().exists() or _path().with_name(rehearsal_mark.FILE_NAME).exists()
+    return any(map(path_checks.exists, (_path(), _path().with_name(rehearsal_mark.FILE_NAME))))
 
 
 def was_recovery_interrupted() -> bool:

@@ -29,6 +29,22 @@ def is_file(path: AnyPath) -> bool:
     return stat.S_ISREG(_mode(path) or 0)
 
 
+def may_exist(path: AnyPath) -> bool:
+    """Return True also after an error, and for a broken link: for marks that forbid something."""
+    try:
+        return exists(path, follow_symlinks=False)
+    except OSError:
+        return True
+
+
+def seems_to_exist(path: AnyPath) -> bool:
+    """Return False also after an error: only for hints, where a wrong "no" can lose nothing."""
+    try:
+        return exists(path)
+    except OSError:
+        return False
+
+
 def matching(folder: AnyPath, pattern: str = "*") -> list[Path]:
     """Return the sorted paths below a folder that match a pattern, such as `disk-*/*.json`.
 

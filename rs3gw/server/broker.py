@@ -14,7 +14,7 @@ from collections import deque
 from pathlib import Path
 from typing import IO
 
-from rs3gw.common import clock
+from rs3gw.common import clock, path_checks
 from rs3gw.common.environment.broker_url import socket_path
 from rs3gw.common.logs.log_format import fields
 from rs3gw.server.supervisor import die_with_parent
@@ -104,7 +104,7 @@ class EmbeddedBroker:
         while process.poll() is None:
             self._stopping.wait(WATCH_SECONDS)
             self._log_output(output)
-            if self._socket.exists():
+            if path_checks.seems_to_exist(self._socket):
                 must_listen_at = 0.0
             elif clock.monotonic() > must_listen_at:
                 process.terminate()

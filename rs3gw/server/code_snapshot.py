@@ -17,6 +17,8 @@ from types import CodeType
 
 import zstandard
 
+from rs3gw.common import path_checks
+
 # No request runs them.
 SKIPPED_FOLDERS = frozenset({"management", "migrations", "devcluster", "__pycache__"})
 
@@ -67,7 +69,9 @@ def _find_modules(folder: str, package: str) -> Iterator[tuple[str, str]]:
     for entry in list(os.scandir(folder)):
         if entry.name.endswith(".py"):
             yield f"{package}.{entry.name[:-3]}".removesuffix(".__init__"), entry.path
-        elif entry.name not in SKIPPED_FOLDERS and Path(entry, "__init__.py").exists():
+        elif entry.name not in SKIPPED_FOLDERS and path_checks.seems_to_exist(
+            Path(entry, "__init__.py")
+        ):
             yield from _find_modules(entry.path, f"{package}.{entry.name}")
 
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from rs3gw.command_line import catalog, help_page, routing
-from rs3gw.common import terminal
+from rs3gw.common import path_checks, terminal
 from rs3gw.common.environment import folder_node, offline_commands, silent_drives, systemd_node
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.server import data_volume, free_memory, minio_command, runserver_command
@@ -155,7 +155,7 @@ def _ask_for_start(way: StartCommand) -> None:
 
 
 def _no_node_here(command: str, token: str) -> str:
-    if os.access(systemd_node.SETTINGS.parent, os.F_OK):
+    if path_checks.seems_to_exist(systemd_node.SETTINGS.parent):
         advice = "For this machine's service, use sudo and set no RS3GW_ variable."
     elif command == "mirror join":
         advice = (

@@ -21,6 +21,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from rs3gw.common import path_checks
 from rs3gw.common.environment import env, held_certificate, minio_drives
 from rs3gw.common.errors import SettingError
 from rs3gw.start import minio_root_key
@@ -70,7 +71,7 @@ def prepare(folder: Path, disks: Sequence[Path] = ()) -> None:
 
 def _is_read_only(folder: Path) -> bool:
     """Return whether the folder exists on a file system that is mounted read-only."""
-    return os.access(folder, os.F_OK) and bool(os.statvfs(folder).f_flag & os.ST_RDONLY)
+    return path_checks.seems_to_exist(folder) and bool(os.statvfs(folder).f_flag & os.ST_RDONLY)
 
 
 def _advice(folder: Path, user: int) -> str:
@@ -92,7 +93,7 @@ def _advice(folder: Path, user: int) -> str:
             f"{_ON_HOST} sh IMAGE -c 'cd /v && {command}'"
         )
     is_hidden_folder = volume != folder
-    if is_hidden_folder or os.access(volume / minio_drives.SYSTEM_FOLDER, os.F_OK):
+    if is_hidden_folder or path_checks.seems_to_exist(volume / minio_drives.SYSTEM_FOLDER):
         own_folder = shlex.quote(str(volume / minio_drives.OWN_FOLDER))
         return (
             "As root, make that folder on each drive, which leaves MinIO's files as they are: "

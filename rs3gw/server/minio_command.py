@@ -17,6 +17,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NoReturn
 
+from rs3gw.common import path_checks
 from rs3gw.common.environment import (
     cpu_cores,
     env,
@@ -181,7 +182,7 @@ def _use_certificate(certs_dir: str | None) -> None:
     # `named_file` also looks in rs3gw's file of settings, which is not loaded yet.
     if env.is_set("RS3GW_TLS_CERT") or held_certificate.named_file("RS3GW_TLS_CERT"):
         return
-    minio_used_https = bool(certs_dir) or os.access(cert, os.F_OK)
+    minio_used_https = bool(certs_dir) or path_checks.seems_to_exist(cert)
     if not minio_used_https:
         return
     # Refuse to start without the files, because clients would otherwise silently lose TLS.
@@ -237,7 +238,7 @@ def _set_defaults_of_minio() -> None:
 
 def _is_new(folder: Path) -> bool:
     """Return whether no node has used this folder: it has only subfolders and hidden files."""
-    return all(path.is_dir() or path.name.startswith(".") for path in folder.iterdir())
+    return all(path.name.startswith(".") or path_checks.is_dir(path) for path in folder.iterdir())
 
 
 def _set_first_buckets(folder: Path) -> None:
@@ -276,7 +277,7 @@ def _ask_for_root_user(folder: Path) -> None:
     A marker file lets a later start still take that user as an access key.
     """
     mark = folder / minio_root_key.AWAITED_MARK
-    if not any(map(env.is_set, _KEY_VARIABLES)) and (mark.exists() or _is_new(folder)):
+    if not any(map(env.is_set, _KEY_VARIABLES)) and (path_checks.exists(mark) or _is_new(folder)):
         mark.touch()
         operator_lines.note(
             "There is no default password, so minioadmin is refused. Add these two lines under "

@@ -5,7 +5,7 @@ from typing import Any
 
 from django.db.backends.signals import connection_created
 
-from rs3gw.common import connection_guard, identity
+from rs3gw.common import connection_guard, identity, path_checks
 from rs3gw.common.identity import IdentityError
 from rs3gw.storage.models import ClockShard
 
@@ -39,5 +39,5 @@ def _stored_writer_ids(connection: Any) -> set[int]:
 
 
 def _own_writer_ids() -> set[int]:
-    present = identity.load() if identity.path().exists() else None
+    present = identity.load() if path_checks.exists(identity.path()) else None
     return {one.actor for one in (present, identity.load_proposed()) if one}

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from django.conf import settings
 
+from rs3gw.common import path_checks
 from rs3gw.common.environment import env_file
 from rs3gw.common.environment.systemd_node import (
     DATA_DIR,
@@ -97,7 +98,7 @@ def install() -> None:
             )
     _make_user()
     _make_folder(DATA_DIR, 0o700, owner=USER)
-    if not BACKUPS.exists():
+    if not path_checks.exists(BACKUPS):
         _make_folder(BACKUPS, 0o700, owner=USER)
     _make_folder(SETTINGS.parent, 0o750, owner="root")
     for name, size_bytes in SECRET_BYTES.items():
@@ -127,7 +128,7 @@ def _make_folder(folder: Path, mode: int, *, owner: str) -> None:
 
 def _write_if_missing(file: Path, text: str) -> None:
     """Create a file that only root and the node can read, unless it exists."""
-    if file.exists() and file.stat().st_size:
+    if path_checks.exists(file) and file.stat().st_size:
         return
     file.touch(0o640)
     file.write_text(text, encoding="utf-8")

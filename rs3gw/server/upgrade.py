@@ -20,7 +20,7 @@ from cluster.core.node import LABEL_COMMIT, NodeInfo
 from cluster.models import Node
 from replication.regions.core.region_checks import Check, Verdict
 from replication.regions.outages.simulator import simulate
-from rs3gw.common import clock, node_confirmation
+from rs3gw.common import clock, node_confirmation, path_checks
 from rs3gw.common.build_info import commit, format_release
 from rs3gw.common.identity import IdentityError
 from rs3gw.common.units import format_bytes, format_duration
@@ -49,7 +49,7 @@ def checks() -> list[Check]:
 def _is_database_empty() -> bool:
     """Return whether there are no tables, without creating a missing SQLite file."""
     file = Path(str(connection.settings_dict["NAME"]))
-    if connection.vendor == "sqlite" and not file.exists():
+    if connection.vendor == "sqlite" and not path_checks.exists(file):
         return True
     try:
         return not connection.introspection.table_names()

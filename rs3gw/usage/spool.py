@@ -18,7 +18,7 @@ from typing import Any
 
 from django.conf import settings
 
-from rs3gw.common import clock, process_state
+from rs3gw.common import clock, path_checks, process_state
 
 logger = logging.getLogger(__name__)
 TRAFFIC, ACCESS_LOGS = "traffic", "access-logs"
@@ -115,7 +115,7 @@ def write_batch(kind: str, items: list[Any]) -> None:
 
 def has_batches(kind: str) -> bool:
     """Return whether items wait; this creates and opens no file."""
-    return any(_path(kind).glob("*.json"))
+    return bool(path_checks.matching(_path(kind), "*.json"))
 
 
 @contextmanager
@@ -123,7 +123,7 @@ def consume(kind: str) -> Iterator[list[Any]]:
     """Yield the oldest items, and delete them unless the caller fails. Hold `try_lock` for it."""
     items: list[Any] = []
     paths, size_bytes = [], 0
-    for path in sorted(_folder(kind).glob("*.json")):
+    for path in path_checks.matching(_folder(kind), "*.json"):
         data = path.read_bytes()
         # The files are not synced, so a power loss can leave half of one.
         with suppress(ValueError):

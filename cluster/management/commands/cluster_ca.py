@@ -11,7 +11,7 @@ from django.core.management.base import CommandError
 from cluster import certificate_authority
 from cluster.core import certificate_names
 from cluster.core.config import NODE_ID
-from rs3gw.common import clock, typed_fields
+from rs3gw.common import clock, path_checks, typed_fields
 from rs3gw.common.management_command import ReportCommand, add_json_option, table
 from rs3gw.common.typed_arguments import Number
 
@@ -51,7 +51,7 @@ class Command(ReportCommand):
             raise CommandError(str(error)) from None
 
     def _init(self, directory: Path, options: dict[str, Any]) -> None:
-        if (directory / certificate_authority.FILE_NAME).exists():
+        if path_checks.may_exist(directory / certificate_authority.FILE_NAME):
             raise CommandError(
                 f"{directory} already contains a certificate authority. `rotate` replaces it."
             )

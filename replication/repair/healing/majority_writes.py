@@ -49,7 +49,7 @@ from replication.log import registers
 from replication.log.writes import bucket_consistency
 from replication.models import RegionKind, ReplicationRegion
 from rs3gw.bodies import body_requests
-from rs3gw.common import clock, hlc, identity, json_codec, unchanged_files
+from rs3gw.common import clock, hlc, identity, json_codec, path_checks, unchanged_files
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.private_file import write_durably
 from rs3gw.common.slots import Slot
@@ -134,7 +134,7 @@ def observe() -> None:
     elif cluster.self_info().has_all_writes:
         # A member's very first period begins at once. Any existing file, even an invalid one, shows
         # that a previous period was interrupted. The new period then begins after the margin.
-        margin_ms = MARGIN_MS if _record_path().exists() else 0
+        margin_ms = MARGIN_MS if path_checks.may_exist(_record_path()) else 0
         updated = _with_updated_gaps(Testimony(since_ms=clock.now_ms() + margin_ms))
     else:
         return

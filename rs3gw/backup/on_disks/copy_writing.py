@@ -35,7 +35,7 @@ from rs3gw.backup.region import body_sending, head_facts
 from rs3gw.backup.region.index_copy import IndexCopy
 from rs3gw.backup_status import index_copies
 from rs3gw.bodies.errors import TransferInterrupted
-from rs3gw.common import clock, stopping
+from rs3gw.common import clock, path_checks, stopping
 from rs3gw.storage.core.disk_states import Disk, DiskUse
 from rs3gw.storage.disks import blind_periods, collector_lock, disk_list
 
@@ -200,14 +200,14 @@ def mark_ended(disk: Disk, serial: int) -> None:
 
 def keep_catalogs(disk_ids: Collection[str], key_id: str) -> None:
     """Delete all catalogs except those of these disks with this key."""
-    for path in _catalogs().glob("*.sqlite3"):
+    for path in path_checks.matching(_catalogs(), "*.sqlite3"):
         if path.stem not in {f"{disk_id}-{key_id}" for disk_id in disk_ids}:
             catalog_file.delete(path)
 
 
 def delete_catalogs(disk_id: str) -> None:
     """Delete the catalogs of one disk, for all keys."""
-    for path in _catalogs().glob(f"{disk_id}-*.sqlite3"):
+    for path in path_checks.matching(_catalogs(), f"{disk_id}-*.sqlite3"):
         catalog_file.delete(path)
 
 

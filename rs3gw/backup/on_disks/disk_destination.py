@@ -10,6 +10,7 @@ from pathlib import Path
 from rs3gw.backup.core.pack_format import PACK_BYTES
 from rs3gw.backup.destinations import FolderDestination
 from rs3gw.backup.disk_layout import FOLDER
+from rs3gw.common import path_checks
 from rs3gw.storage.core.disk_states import Disk
 from rs3gw.storage.disks import disk_reserve
 from rs3gw.storage.disks.body_folders import disk_folder
@@ -26,7 +27,7 @@ class DiskDestination(FolderDestination):
         self._direct = FolderDestination(str(self._path))
 
     def exists(self) -> bool:
-        return self._run(self._path.is_dir)
+        return self._run(partial(path_checks.is_dir, self._path))
 
     def prepare(self) -> None:
         self._run(partial(self._folder.make_directory, self._path))

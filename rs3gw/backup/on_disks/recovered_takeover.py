@@ -15,14 +15,13 @@ the takeover, it also needs the takeover's settings, above all the paths of the 
 MinIO's own environment variables are not backed up, because they contain MinIO's secret keys.
 """
 
-import os
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 from django.conf import settings
 
-from rs3gw.common import identity
+from rs3gw.common import identity, path_checks
 from rs3gw.common.environment import env, minio_drives, restored_settings
 from rs3gw.importing.drives import takeover_status
 from rs3gw.storage.disks import disk_list
@@ -145,7 +144,7 @@ def notes() -> Iterator[str]:
         yield "The takeover of MinIO's drives is not finished, so keep MinIO's files."
         # MinIO keeps `SYSTEM_FOLDER` (`.minio.sys`) on each drive, so a mounted drive has it.
         folders = (Path(drive, minio_drives.SYSTEM_FOLDER) for drive in drives.split(",") if drive)
-        is_any_drive_mounted = any(os.access(folder, os.F_OK) for folder in folders)
+        is_any_drive_mounted = any(map(path_checks.seems_to_exist, folders))
         if is_any_drive_mounted:
             yield (
                 f"It goes on when the node runs, from {drives}. If MinIO had a key for encryption, "

@@ -24,7 +24,7 @@ from rs3gw.backup_status import node_backups
 from rs3gw.backup_status.core.backup_plans import Source
 from rs3gw.bodies import backup_bodies
 from rs3gw.bodies.core.body_spans import Span
-from rs3gw.common import clock, identity, json_codec, process_state
+from rs3gw.common import clock, identity, json_codec, path_checks, process_state
 from rs3gw.common.errors import SealError
 from rs3gw.common.json_codec import Count
 
@@ -158,7 +158,7 @@ def _own_sources(backup: str = "") -> list[Source]:
     own = [one for one in _sources(backup) if one.node_id == identity.load().node_id]
     own.sort(key=lambda one: one.backups[-1:], reverse=True)
     own.sort(key=lambda one: _failed_at.get(one.id, -math.inf))
-    return [one for one in own if backup_sources.catalog_path(one).exists()]
+    return [one for one in own if path_checks.may_exist(backup_sources.catalog_path(one))]
 
 
 def _members_with_sources(backup: str = "") -> list[NodeInfo]:

@@ -18,7 +18,7 @@ from rs3gw.backup_status import node_backups
 from rs3gw.backup_status.backup_registers import SCHEDULES, SOURCES
 from rs3gw.backup_status.core.backup_health import BackupHealth
 from rs3gw.backup_status.core.backup_plans import Source
-from rs3gw.common import check_hours, clock, identity, process_state
+from rs3gw.common import check_hours, clock, identity, path_checks, process_state
 from rs3gw.common.errors import Rs3gwError, SealError
 from rs3gw.common.named_locks import NamedLock
 
@@ -49,7 +49,7 @@ def _look_at_all() -> bool:
     served, has_all = {one.id for one in sources if one.node_id in up}, True
     for one in sources:
         is_deserted = one.id not in served and (one.serves_restore or one.node_id not in members)
-        if one.node_id == own and backup_sources.catalog_path(one).exists():
+        if one.node_id == own and path_checks.exists(backup_sources.catalog_path(one)):
             if one in node_backups.unreachable_sources():
                 _look(one.register_name, now // RETRY_SECONDS)
             elif check_hours.is_now() and not node_backups.is_region_backup_running():
@@ -63,10 +63,10 @@ def delete_leftovers() -> None:
     """Call this while no backup runs on this node."""
     scheduled = map(backup_sources.of, SCHEDULES.read_all().values())
     used = {one.id for one in (*node_backups.sources(), *scheduled)}
-    for path in backup_sources.catalog_path("").parent.glob("*"):
+    for path in path_checks.matching(backup_sources.catalog_path("").parent):
         if path.stem not in used:
             path.unlink(missing_ok=True)
-    for folder in settings.RS3GW_DATA_DIR.glob(f"{trial_restore.FOLDER_PREFIX}*"):
+    for folder in path_checks.matching(settings.RS3GW_DATA_DIR, f"{trial_restore.FOLDER_PREFIX}*"):
         shutil.rmtree(folder, ignore_errors=True)
     cache_files.delete_unused()
 

@@ -21,7 +21,7 @@ from typing import Any
 
 from django.conf import settings
 
-from rs3gw.common import clock
+from rs3gw.common import clock, path_checks
 from rs3gw.common.background_tasks import published_values, run_records
 from rs3gw.common.background_tasks.run_records import RunReport
 from rs3gw.common.environment.socket_directory import short_socket_path, socket_directory
@@ -93,7 +93,7 @@ class StatusSocket:
     def _serve(self) -> None:
         while not self._closed.is_set():
             try:
-                if self._listener is None or not self._path.exists():
+                if self._listener is None or not path_checks.exists(self._path):
                     self._listen()
                 else:
                     self._respond(self._listener.accept()[0])

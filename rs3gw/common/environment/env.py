@@ -17,7 +17,7 @@ from difflib import get_close_matches
 from pathlib import Path
 from typing import Concatenate
 
-from rs3gw.common import typed_fields, typed_values
+from rs3gw.common import path_checks, typed_fields, typed_values
 from rs3gw.common.errors import SettingError
 from rs3gw.common.text_files import BOM, decode_text
 
@@ -96,8 +96,8 @@ def _is_given_as_empty(name: str) -> bool:
     """Return whether a variable, its `NAME_FILE` or the file that it names is there but empty."""
     if file_name := os.environ.get(f"{name}_FILE"):
         # Only a regular file can be read again: a pipe would wait for another writer.
-        with suppress(SettingError):
-            return Path(file_name).is_file() and not raw_value(name)
+        with suppress(SettingError, OSError):
+            return path_checks.is_file(file_name) and not raw_value(name)
         return False
     return not is_set(name) and (name in os.environ or f"{name}_FILE" in os.environ)
 

@@ -4,6 +4,7 @@ import os
 import sys
 from pathlib import Path
 
+from rs3gw.common import path_checks
 from rs3gw.common.environment import env_file
 
 SETTINGS = "rs3gw.env"
@@ -14,7 +15,7 @@ OTHER_COMMANDS = frozenset({"systemd", "demo", "devcluster"})
 
 def find(folder: Path) -> Path | None:
     """Return the settings of the node in a folder; exit if it is another user's."""
-    if not all(os.access(folder / name, os.F_OK) for name in (SETTINGS, SECRETS)):
+    if not all(path_checks.seems_to_exist(folder / name) for name in (SETTINGS, SECRETS)):
         return None
     settings = folder.resolve() / SETTINGS
     # Settings can name code to run.

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
+from rs3gw.common import path_checks
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SealError, SettingError
 from rs3gw.common.private_file import write_durably
@@ -110,4 +111,4 @@ def save(data_dir: Path, grant: Grant) -> None:
 
 def exists(data_dir: Path) -> bool:
     """Return whether this node has joined by a token."""
-    return (data_dir / FILE_NAME).exists()
+    return path_checks.exists(data_dir / FILE_NAME)

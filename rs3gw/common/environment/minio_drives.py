@@ -16,6 +16,7 @@ from contextlib import suppress
 from itertools import chain, islice
 from pathlib import Path
 
+from rs3gw.common import path_checks
 from rs3gw.common.errors import SettingError
 from rs3gw.common.text_files import decode_text
 
@@ -69,7 +70,7 @@ def _expanded(word: str) -> Iterator[str]:
 
 def has_minio_or_own_folder(drive: Path) -> bool:
     """Return whether a drive has MinIO's system folder, or the hidden folder of a node."""
-    return any(os.access(drive / name, os.F_OK) for name in (SYSTEM_FOLDER, OWN_FOLDER))
+    return any(path_checks.seems_to_exist(drive / name) for name in (SYSTEM_FOLDER, OWN_FOLDER))
 
 
 def disk_paths_for(name: str) -> tuple[str, str]:
@@ -84,7 +85,7 @@ def make_own_folder(folder: Path) -> None:
     """
     # Check first whether the folder exists. On a frozen file system (as after `fsfreeze`), `mkdir`
     # would hang even for an existing folder.
-    if folder.name == OWN_FOLDER and not os.access(folder, os.F_OK):
+    if folder.name == OWN_FOLDER and not path_checks.may_exist(folder):
         with suppress(OSError):
             folder.mkdir(mode=0o700)
 
@@ -96,7 +97,9 @@ def why_unsafe(folder: str | Path) -> str:
     dot. So /mnt/a and /mnt/a/data are unsafe on the drive /mnt/a, and /mnt/a/.rs3gw is safe.
     """
     path = Path(os.path.realpath(folder))
-    drives = (top for top in (path, *path.parents) if os.access(top / SYSTEM_FOLDER, os.F_OK))
+    drives = (
+        top for top in (path, *path.parents) if path_checks.seems_to_exist(top / SYSTEM_FOLDER)
+    )
     drive = next(drives, None)
     if drive is None:
         return ""
@@ -128,7 +131,9 @@ def variable(name: str) -> str:
     if not file_name:
         return value
     # As in MinIO, a secret of the container comes before a file in the working directory.
-    file = SECRETS / file_name if os.access(SECRETS / file_name, os.F_OK) else Path(file_name)
+    file = (
+        SECRETS / file_name if path_checks.seems_to_exist(SECRETS / file_name) else Path(file_name)
+    )
     try:
         return decode_text(file.read_bytes()).strip() or value
     except (OSError, UnicodeDecodeError) as error:

@@ -18,6 +18,7 @@ the file of variables into `os.environ`. Secret files are read later, by `minio_
 import os
 from pathlib import Path
 
+from rs3gw.common import path_checks
 from rs3gw.common.environment import minio_drives
 from rs3gw.common.errors import SettingError
 from rs3gw.common.text_files import decode_text
@@ -100,7 +101,7 @@ def _unset_absent_default_secret_files() -> None:
             continue
         # The file may be in the working directory, or in the container's folder of secrets.
         paths = (default_file, minio_drives.SECRETS / default_file)
-        if not any(os.access(path, os.F_OK) for path in paths):
+        if not any(map(path_checks.seems_to_exist, paths)):
             del os.environ[name]
 
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
-from rs3gw.common import clock, identity, json_codec
+from rs3gw.common import clock, identity, json_codec, path_checks
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.private_file import write_durably
 from rs3gw.common.units import format_duration
@@ -80,7 +80,11 @@ class Record:
 
 
 def exists(data_dir: Path) -> bool:
-    return os.path.lexists(data_dir / FILE_NAME) or _is_cause_stored(data_dir)
+    # A directory that cannot be entered is no rehearsal: the start refuses it for that reason.
+    has_file = path_checks.seems_to_exist(f"{data_dir}/.") and path_checks.may_exist(
+        data_dir / FILE_NAME
+    )
+    return has_file or _is_cause_stored(data_dir)
 
 
 def load(data_dir: Path) -> Record:
@@ -117,7 +121,11 @@ def require_restorable(data_dir: Path, *, is_rehearsal: bool) -> None:
             f"{data_dir} belongs to a rehearsal, which never becomes a real node. Restore into an "
             "empty data directory."
         )
-    if is_rehearsal and not exists(data_dir) and (data_dir / identity.FILE_NAME).exists():
+    if (
+        is_rehearsal
+        and not exists(data_dir)
+        and path_checks.may_exist(data_dir / identity.FILE_NAME)
+    ):
         raise WrongDirectory(
             f"{data_dir} has the data of a real node. Nothing was changed. Give the rehearsal an "
             "empty folder: with `rs3gw setup --dir FOLDER`, or in RS3GW_DATA_DIR."

@@ -16,6 +16,8 @@ from contextlib import contextmanager, suppress
 from functools import cache
 from pathlib import Path
 
+from rs3gw.common import path_checks
+
 # Unlike /tmp, services with systemd's PrivateTmp share it.
 MEMORY = Path("/dev/shm")  # noqa: S108  (owner and mode of the folder are checked)
 _DISK_TROUBLE = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EROFS})
@@ -38,7 +40,7 @@ def choose_socket_directory(data_dir: Path) -> None:
     # The start itself reports a data directory that cannot be used.
     with suppress(OSError):
         data_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
-        tried = data_dir / "run" if (data_dir / "run").is_dir() else data_dir
+        tried = data_dir / "run" if path_checks.is_dir(data_dir / "run") else data_dir
         if os.access(tried, os.W_OK) and _refuses_special_files(tried):
             _substitute(data_dir).mkdir(mode=0o700)
     socket_directory.cache_clear()

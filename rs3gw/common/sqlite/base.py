@@ -23,7 +23,7 @@ from django.db import Error, OperationalError
 from django.db.backends.sqlite3 import base
 from django.db.transaction import TransactionManagementError
 
-from rs3gw.common import clock, process_state, traffic_tables
+from rs3gw.common import clock, path_checks, process_state, traffic_tables
 from rs3gw.common.sql_statements import only_reads
 from rs3gw.common.sqlite import lock_holds
 from rs3gw.common.sqlite.changed_tables import ChangedTables
@@ -64,9 +64,9 @@ def _untouched(name: str) -> str:
     An ordinary connection, even if it only reads, would create a missing log, and would checkpoint
     an existing log into the database file.
     """
-    if not Path(name).exists():
+    if not path_checks.exists(name):
         return name
-    has_log = Path(f"{name}-wal").exists()
+    has_log = path_checks.may_exist(f"{name}-wal")
     return f"{Path(name).absolute().as_uri()}?{'mode=ro' if has_log else 'immutable=1'}"
 
 

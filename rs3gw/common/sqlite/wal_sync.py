@@ -11,6 +11,7 @@ import threading
 
 from django.db import OperationalError
 
+from rs3gw.common import path_checks
 from rs3gw.common.sqlite import wal_index
 
 WAIT_SECONDS_MAX = 60.0
@@ -108,8 +109,8 @@ class WalSync:
         SQLite deletes the `-shm` file before the log, and creates it after the log.
         """
         file = self._wal_path.removesuffix("-wal")
-        has_index = os.access(f"{file}-shm", os.F_OK) and not os.access(self._wal_path, os.F_OK)
-        return has_index or not os.access(file, os.F_OK)
+        has_index = path_checks.exists(f"{file}-shm") and not path_checks.exists(self._wal_path)
+        return has_index or not path_checks.exists(file)
 
 
 def _rewrite_file_in_place(file: int) -> None:

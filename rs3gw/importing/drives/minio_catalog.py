@@ -27,6 +27,7 @@ from typing import NamedTuple
 import msgspec
 from django.conf import settings
 
+from rs3gw.common import path_checks
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.importing.core.import_plan import ListedVersion
 from rs3gw.importing.drives.core.stored_objects import Obstacle
@@ -182,7 +183,7 @@ def keep_as_earlier() -> None:
 
     Call this before a scan replaces a catalog of 0.5.0, which `was_listed_earlier` still needs.
     """
-    if not earlier_path().exists():
+    if not path_checks.exists(earlier_path()):
         # Rename a synced draft, so that a crash cannot leave half a copy under the final name.
         draft = earlier_path().with_suffix(".draft")
         draft.touch(mode=0o600)

@@ -21,7 +21,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from rs3gw.common import process_state
+from rs3gw.common import path_checks, process_state
 from rs3gw.common.environment.minio_drives import SYSTEM_FOLDER
 
 _OPEN_FOLDER = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
@@ -80,7 +80,7 @@ def may_delete(drive: str, buckets: Sequence[str]) -> bool:
     With the root helper it always can. Buckets that the drive does not have are ignored.
     """
     folders = (f"{drive}/{bucket}" for bucket in buckets)
-    present = (folder for folder in folders if os.access(folder, os.F_OK))
+    present = filter(path_checks.may_exist, folders)
     return bool(_root_helper) or all(os.access(folder, os.W_OK) for folder in present)
 
 

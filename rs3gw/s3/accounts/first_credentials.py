@@ -28,7 +28,7 @@ from cluster import conf, last_members
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import EMPTY, JSON_OBJECT, Endpoint, call_many
 from cluster.transport import PeerClient
-from rs3gw.common import identity, json_codec
+from rs3gw.common import identity, json_codec, path_checks
 from rs3gw.common.private_file import write_durably
 from rs3gw.s3.accounts.account_registers import KEYS
 from rs3gw.s3.accounts.core.first_creator import Credential, Holding, Report
@@ -53,7 +53,7 @@ def _marker_file(credential: Credential, holding: Holding) -> Path:
 
 def is_awaited(credential: Credential) -> bool:
     """Return whether this node is waiting to learn if it should create the credential."""
-    return _marker_file(credential, Holding.AWAITED).exists()
+    return path_checks.exists(_marker_file(credential, Holding.AWAITED))
 
 
 def begin_waiting(credential: Credential) -> None:
@@ -91,7 +91,7 @@ def _holding(credential: Credential) -> Holding:
     else:
         exists = AccessKey.objects.exists() or KEYS.exists()
     if exists:
-        is_creator = _marker_file(credential, Holding.CREATED).exists()
+        is_creator = path_checks.exists(_marker_file(credential, Holding.CREATED))
         return Holding.CREATED if is_creator else Holding.PRESENT
     return Holding.AWAITED if was_awaited else Holding.NONE
 

@@ -34,6 +34,14 @@ def test_a_path_that_cannot_be_looked_at_raises(folder, check):
         check(folder / "loop")
 
 
+def test_a_mark_may_exist_after_an_error_and_a_hint_does_not_seem_to(folder):
+    (folder / "loop").symlink_to("loop")
+    paths = [folder / name for name in ("disk-file", "missing", "loop/below")]
+
+    assert list(map(path_checks.may_exist, paths)) == [True, False, True]
+    assert list(map(path_checks.seems_to_exist, paths)) == [True, False, False]
+
+
 def test_a_dangling_link_exists_only_as_a_link(folder):
     (folder / "link").symlink_to("missing")
 

@@ -12,7 +12,7 @@ from pathlib import Path
 from django.conf import settings
 
 from rs3gw.backup.core.backup_format import BackupError
-from rs3gw.common import clock
+from rs3gw.common import clock, path_checks
 from rs3gw.common.units import format_bytes
 
 # After this time, a request answers with its progress.
@@ -31,7 +31,7 @@ def open_cache(name: str, tables: str, expected_bytes: int = 0) -> Iterator[sqli
     """Open or create a file; raises `BackupError`, after which a damaged one is gone."""
     path = folder() / f"{name}.sqlite3"
     try:
-        if not path.exists():
+        if not path_checks.exists(path):
             _make_room(expected_bytes)
         path.touch()
         with closing(sqlite3.connect(path, timeout=LOCK_SECONDS_MAX)) as database:
@@ -48,7 +48,9 @@ def open_cache(name: str, tables: str, expected_bytes: int = 0) -> Iterator[sqli
 def delete_unused(kept_max: int = FILES_MAX) -> None:
     # Another process may be doing the same.
     with suppress(FileNotFoundError):
-        files = sorted((path.stat().st_mtime, path) for path in folder().glob("*.sqlite3"))
+        files = sorted(
+            (path.stat().st_mtime, path) for path in path_checks.matching(folder(), "*.sqlite3")
+        )
         for number, (used_at, path) in enumerate(reversed(files)):
             if number >= kept_max or clock.now() - used_at > UNUSED_SECONDS_MAX:
                 path.unlink()

@@ -13,7 +13,7 @@ from django.db.migrations.recorder import MigrationRecorder
 
 from rs3gw.backup import tables
 from rs3gw.backup.journal import notes, opening
-from rs3gw.common import clock
+from rs3gw.common import clock, path_checks
 from rs3gw.common.management_command import NodeCommand, ReportCommand
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.s3.models import S3User
@@ -37,7 +37,7 @@ class Command(NodeCommand, migrate.Command):
         else:
             database_checks.check()
         file = Path(connection.settings_dict["NAME"])
-        if only_looks and connection.vendor == "sqlite" and not file.parent.exists():
+        if only_looks and connection.vendor == "sqlite" and not path_checks.exists(file.parent):
             raise CommandError(f"There is no database {file} yet. `rs3gw migrate` creates it.")
         return super().execute(*args, **options)
 
