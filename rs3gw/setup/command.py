@@ -49,7 +49,7 @@ COLUMNS = 100
     disk_protection.FLAG,
     type=click.IntRange(0, PARITY_MAX),
     metavar="N",
-    help="So many of the disks may fail. Default: a terminal is asked; otherwise none.",
+    help="So many of the disks may fail. Default: a terminal is asked; otherwise one.",
 )
 @click.option("--name", metavar="NAME", help="The node's name. Default: the host's name.")
 @click.option(
@@ -128,12 +128,7 @@ def _set_up(files: NodeFiles, choices: Choices, flags: dict[str, Any]) -> None:
         choices = questions.complete(choices)
     is_new = not (backup or files.text())
     choices = minio_takeover.adapt(choices, flags["survive_disks"], is_new=is_new)
-    # A takeover chooses the protection when it knows MinIO's, and the room.
-    survived_disks = (
-        0
-        if minio_takeover.is_takeover(choices)
-        else disk_protection.choose(choices, flags["survive_disks"], is_new=is_new)
-    )
+    choices, survived_disks = _with_protection(choices, flags["survive_disks"], is_new=is_new)
     files.settings.parent.mkdir(parents=True, exist_ok=True)
     with locked_directory(files.settings.parent):
         if backup:
@@ -151,6 +146,17 @@ def _set_up(files: NodeFiles, choices: Choices, flags: dict[str, Any]) -> None:
     _say([setup_report.next_step(files, outcome)])
     if backup and outcome is Outcome.RESTORED:
         _say(setup_report.after_restore(files, backup))
+
+
+def _with_protection(
+    choices: Choices, given: int | None, *, is_new: bool
+) -> tuple[Choices, int | None]:
+    """Return the choices, and how many disks may fail; None if the node is to get the default."""
+    # A takeover chooses the protection when it knows MinIO's, and the room.
+    if minio_takeover.is_takeover(choices):
+        return choices, 0
+    disks = disk_protection.choose(choices, given, is_new=is_new)
+    return disk_protection.with_refusal(choices, disks), disks
 
 
 def main(argv: list[str]) -> int:
@@ -175,7 +181,7 @@ def _protect_disks(files: NodeFiles, choices: Choices, outcome: Outcome, disks: 
     elif (
         disks is None
         and outcome is Outcome.NEW_REGION
-        and (lines := disk_protection.proposal(choices))
+        and (lines := disk_protection.about_default(choices))
     ):
         _say(lines)
 

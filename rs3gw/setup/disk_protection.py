@@ -1,4 +1,4 @@
-"""Proposes protection to the first node of a region that has several disks, and sets it."""
+"""Lets the operator of a region's first node choose another protection than the default."""
 
 import json
 import sys
@@ -16,6 +16,7 @@ from rs3gw.storage.core.pieces import PARITY_MAX
 from rs3gw.storage.disks import shared_space
 
 FLAG = "--survive-disks"
+SETTING = "RS3GW_INIT_PROTECTION_DISKS"
 
 
 def choose(choices: Choices, given: int | None, *, is_new: bool) -> int | None:
@@ -40,13 +41,19 @@ def choose(choices: Choices, given: int | None, *, is_new: bool) -> int | None:
     return int(click.prompt("How many disks may fail", _proposed(count), type=allowed))
 
 
-def proposal(choices: Choices) -> list[str]:
-    if (count := _disk_count(choices)) < 2:
+def with_refusal(choices: Choices, disks: int | None) -> Choices:
+    """Put a choice of no protection into the node's settings, so that it gets no default."""
+    if disks != 0 or choices.join_token:
+        return choices
+    return replace(choices, settings={SETTING: "0", **choices.settings})
+
+
+def about_default(choices: Choices) -> list[str]:
+    """Return what a new node gets whose operator has chosen nothing."""
+    count = _disk_count(choices)
+    if count < 2 or any(name.startswith("RS3GW_INIT_PROTECTION_") for name in choices.settings):
         return []
-    return [
-        f"{_offer(count)} Once the node runs:",
-        f"  rs3gw protection set --disks {_proposed(count)}",
-    ]
+    return [f"Any one of the {count} disks may fail. `rs3gw protection set` changes that."]
 
 
 def raise_to(files: NodeFiles, disks: int) -> list[str]:

@@ -17,7 +17,7 @@ from django.conf import settings
 from cluster.services import joining
 from replication.log.sending import lanes
 from replication.repair.healing import majority_writes
-from replication.repair.protection import first_goal, protection_goal, region_answers
+from replication.repair.protection import default_goal, first_goal, protection_goal, region_answers
 from rs3gw.backup_status import index_copies
 from rs3gw.bodies import copy_counts
 from rs3gw.common.crypto import keyring
@@ -61,6 +61,8 @@ def begin(way: StartCommand, say: Callable[[str], None]) -> None:
     # the drives of a stopped MinIO, whose objects the node is to import.
     if way is StartCommand.SERVE_DRIVES or settings.RS3GW_MINIO_DRIVES:
         _prepare_drives(say)
+    else:
+        _protect_new_node(say, tolerated_disk_failures=None)
     # A node in a cluster records "since time T, every write has waited for a majority of the
     # nodes". Clear that record, because the node cannot vouch for the time in which it was down.
     majority_writes.begin_anew()
@@ -115,9 +117,9 @@ def _prepare_drives(say: Callable[[str], None]) -> None:
         from rs3gw.importing.minio import volume_import
 
         # If the node is new, `take_over` calls `protect` with the number of disks that may fail.
-        volume_import.take_over(say, protect=partial(_protect_new_node, say))
+        volume_import.take_over(say, protect=partial(_protect_takeover, say))
     else:
-        _protect_new_node(say, tolerated_disk_failures=None)
+        _protect_new_node(say, first_goal.disks_as_in_minio())
     # The node may keep backups of its index (the database of object metadata) on some drives. If
     # its generated `SECRET_KEY` would be lost with one drive, the backup drives get the key too.
     backup_drive_count = index_copies.wanted_count()
@@ -128,6 +130,14 @@ def _prepare_drives(say: Callable[[str], None]) -> None:
         )
 
 
+def _protect_takeover(say: Callable[[str], None], parity: int) -> None:
+    """Give a node that takes over from MinIO the protection that fits beside MinIO's files."""
+    if not parity and len(settings.RS3GW_MINIO_DRIVES) > 1 and default_goal.needed():
+        # MinIO keeps parity on several drives, unless its operator has chosen none.
+        protection_goal.decline_default()
+    _protect_new_node(say, parity)
+
+
 def _protect_new_node(say: Callable[[str], None], tolerated_disk_failures: int | None) -> None:
     """Give a new node its first protection goal, and back up the node's index to its drives.
 
@@ -136,9 +146,9 @@ def _protect_new_node(say: Callable[[str], None], tolerated_disk_failures: int |
 
     Args:
         tolerated_disk_failures: How many disks may fail, unless the settings say so. None chooses
-            a default by the number of drives.
+            the default.
     """
-    new_goal = first_goal.record_for_new_drives(tolerated_disk_failures)
+    new_goal = first_goal.record_for_new_node(tolerated_disk_failures)
     if new_goal:
         from rs3gw.backup.on_disks import copy_upkeep
 

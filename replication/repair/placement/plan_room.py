@@ -63,7 +63,11 @@ def stored_body_totals() -> Stored:
 
 
 def lack_of_room(
-    after: PlanInputs, before: PlanInputs | None = None, rooms: NewRooms = None, disk_id: str = ""
+    after: PlanInputs,
+    before: PlanInputs | None = None,
+    rooms: NewRooms = None,
+    disk_id: str = "",
+    index_bytes: int = 0,
 ) -> str:
     """Return a message that says why a change does not fit and what to add; "" if it fits.
 
@@ -74,6 +78,7 @@ def lack_of_room(
             which limits how much room is required. With None, only the stored bodies must fit.
         rooms: The space of nodes that are about to join, by their names.
         disk_id: A disk of this node that is to be drained, and so does not count; "" for none.
+        index_bytes: The size of an index that the change puts on the disks too.
     """
     plan, stored_bodies = after.piece_plan(), stored_body_totals()
     large_bytes_fraction = copy_counts.large_share()
@@ -94,6 +99,7 @@ def lack_of_room(
         needed_bytes = change_room.needed_bytes(
             stored_bytes, _cluster_capacity_bytes(before, rooms)
         )
+    needed_bytes += index_bytes
     space = _measure_space(after, rooms, disk_id)
     capacity_bytes = change_room.room_bytes(plan, space, large_bytes_fraction)
     if capacity_bytes < needed_bytes:

@@ -1,6 +1,6 @@
 """Tells an operator which command to run so that a dead disk no longer loses objects.
 
-The admin's checklist and a warning in the log show this advice while objects have only one copy.
+The admin's checklist shows this advice while objects have only one copy.
 The remedy is a *protection goal*, the setting that says how many disks of the region (the cluster)
 may fail without a loss. Each goal is tried in a preview first, so the advice never names a goal
 that would be refused.

@@ -111,6 +111,9 @@ def change(goal: Goal, *, author: str, allow_lowering: bool = False) -> Protecti
         protection_goal.store(goal, author=author)
         if decided.admitted:
             map_versions.store_piece_map(decided, author)
+    elif not protection_goal.is_chosen():
+        # The default becomes a choice, which settings no longer replace.
+        protection_goal.store(goal, author=author)
     return found
 
 

@@ -2,7 +2,7 @@
 
 The goal is kept in a *register*: a small named value that is replicated to every node of the
 region, and for which the latest write normally wins. A person sets the goal, or the module
-`first_goal` takes it from a node's settings. A region is a cluster of nodes.
+`first_goal` takes it from a node's settings or gives the default.
 """
 
 from dataclasses import asdict, dataclass
@@ -12,8 +12,13 @@ from replication.log.writes.register_writes import write_register
 from rs3gw.bodies.core.schemes import Goal
 from rs3gw.common import cache, clock
 
-# The name of the only register of this kind.
+# The register that has the goal.
 NAME = "region"
+# A register that exists if the region is to get no default goal. Its value means nothing.
+DECLINED = "default-declined"
+# The default counts as taken from settings after every real moment. So it gives way to any other
+# goal, also on a node whose release knows no default.
+DEFAULT_AT = 2.0**40
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -22,7 +27,7 @@ class RecordedGoal(Goal):
 
     Attributes:
         from_settings_at: When a node took the goal from its settings, in Unix seconds; None if a
-            person has set the goal.
+            person has set the goal, and `DEFAULT_AT` for the default.
     """
 
     from_settings_at: float | None = None
@@ -65,7 +70,13 @@ def read_uncached(name: str = NAME) -> Goal | None:
     return Goal(disks=recorded.disks, nodes=recorded.nodes, copies_only=recorded.copies_only)
 
 
+def _read_origin(name: str) -> float | None:
+    recorded = GOALS.read(name)
+    return recorded.from_settings_at if recorded else None
+
+
 _read_cached = cache.cached_until_changed(read_uncached)
+_origin = cache.cached_until_changed(_read_origin)
 
 
 def current() -> Goal | None:
@@ -76,11 +87,30 @@ def current() -> Goal | None:
     return _read_cached(NAME)
 
 
+def is_chosen() -> bool:
+    """Return whether the region has a goal from a person or from settings."""
+    return current() is not None and _origin(NAME) != DEFAULT_AT
+
+
+def is_default_declined() -> bool:
+    """Return whether somebody has chosen that the replication factor alone protects objects."""
+    return _read_cached(DECLINED) is not None
+
+
+def decline_default() -> None:
+    write_register(GOALS, DECLINED, RecordedGoal())
+
+
+def store_default(goal: Goal) -> None:
+    """Store the default goal, which gives way to any other, whether earlier or later."""
+    write_register(GOALS, NAME, RecordedGoal(**asdict(goal), from_settings_at=DEFAULT_AT))
+
+
 def store(goal: Goal, *, author: str = "") -> None:
     """Store a goal that a person has set, and replicate it to the other nodes."""
     write_register(GOALS, NAME, RecordedGoal(**asdict(goal)), author=author)
 
 
 def store_from_settings(goal: Goal) -> None:
-    """Store a goal from this node's settings, which gives way to any goal that existed before."""
+    """Store a goal from this node's settings, which gives way to any goal chosen before."""
     write_register(GOALS, NAME, RecordedGoal(**asdict(goal), from_settings_at=clock.now()))

@@ -3,19 +3,18 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from django.conf import settings
-
 from cluster import selectors as cluster
 from replication.repair.core.disk_advice import PARTLY_READABLE, DiskProblem
 from replication.repair.healing import disk_reports
 from replication.repair.healing.disk_reports import DATA_DIRECTORY_FULL, SHARED
+from replication.repair.protection import first_goal
 from rs3gw.bodies import body_holders, region_bodies
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.buttons import Button
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
-from rs3gw.storage.core.disk_states import DiskUse, separate_sizes
-from rs3gw.storage.disks import disk_list, unknown_files
+from rs3gw.storage.core.disk_states import DiskUse
+from rs3gw.storage.disks import unknown_files
 
 _STATES = {
     "full": "is full",
@@ -44,15 +43,11 @@ def disk_findings() -> Iterator[Finding]:
 
 
 def bare_disk_findings() -> Iterator[Finding]:
-    """A person who has set a goal, even one of no disks, has decided."""
-    is_alone = len(separate_sizes(disk_list.all_disks())) > 1 and not cluster.registered_peers()
-    if (
-        is_alone
-        and settings.RS3GW_BODY_STORE != "s3"
-        and not body_holders.current_plan().protection
-    ):
+    """Say what is missing for the default protection, which the region otherwise sets itself."""
+    if reason := first_goal.why_default_waits():
         yield declared.DISKS_UNPROTECTED.finding(
-            buttons=[Button("Open protection", "admin:protection", permission="cluster.view_node")]
+            detail=reason,
+            buttons=[Button("Open protection", "admin:protection", permission="cluster.view_node")],
         )
 
 

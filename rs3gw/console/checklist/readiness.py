@@ -97,6 +97,8 @@ def protection() -> Remedy | None:
     if goal := first_goal.awaited():
         advice = f"The protection of the settings is not set yet. {first_goal.why_it_waits(goal)}"
         return Remedy(advice.strip(), "rs3gw protection")
+    if reason := first_goal.why_default_waits():
+        return Remedy(f"A disk that dies takes its objects with it. {reason}", "rs3gw protection")
     plan = goal_status.current_plan()
     if plan.copies == 1:
         step = goal_advice.for_unprotected_disks()

@@ -271,14 +271,16 @@ def parity_that_fits(survey: Survey) -> int:
             f"{settings.RS3GW_DATA_DIR}, which has {format_bytes(data_dir_free_bytes)} free."
         )
     is_parity_chosen = env.is_set(CHOSEN_PARITY)
-    wanted_parity = (
-        settings.RS3GW_INIT_PROTECTION_DISKS if is_parity_chosen else survey.state.parity
-    )
+    # MinIO on one drive has no parity, but this node may have further drives.
+    usual_parity = survey.state.parity if len(settings.RS3GW_MINIO_DRIVES) > 1 else 1
+    wanted_parity = settings.RS3GW_INIT_PROTECTION_DISKS if is_parity_chosen else usual_parity
     # Try the parities from the highest to the lowest. At least one drive must survive. Lack of room
     # never lowers a parity that the operator has chosen, and lowers MinIO's parity at most to 1.
     drive_count = len(drives.total_bytes)
     highest_parity = min(wanted_parity, drive_count - 1, PARITY_MAX)
-    lowest_parity = highest_parity if is_parity_chosen else min(1, highest_parity)
+    lowest_parity = (
+        highest_parity if is_parity_chosen else min(1, highest_parity, survey.state.parity)
+    )
     for parity in range(highest_parity, lowest_parity - 1, -1):
         if drive_room.fits(objects, drives, parity):
             return parity

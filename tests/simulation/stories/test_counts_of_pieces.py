@@ -55,7 +55,6 @@ def disk_ids(node):
 def test_backlog_of_coding_is_counted_and_raises_no_alarm_at_first(region_with_disks, monkeypatch):
     region = region_with_disks(4)
     [node] = region.nodes
-    assert "rs3gw protection set" in findings(node)["disks_unprotected"]
     region.protect(disks=2)
     region.wait(2)
     with monkeypatch.context() as patch:

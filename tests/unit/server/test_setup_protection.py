@@ -18,9 +18,15 @@ def four_disks(tmp_path, monkeypatch):
     return Choices(disks=tuple(str(tmp_path / name) for name in "abcd"))
 
 
-def test_script_gets_only_a_proposal(four_disks):
+def test_script_gets_the_default(four_disks):
     assert disk_protection.choose(four_disks, None, is_new=True) is None
-    assert disk_protection.proposal(four_disks)[-1].endswith("protection set --disks 2")
+    assert disk_protection.with_refusal(four_disks, None) == four_disks
+    assert "one of the 4 disks may fail" in disk_protection.about_default(four_disks)[0]
+
+
+def test_choice_of_no_protection_goes_into_the_settings(four_disks):
+    settings = disk_protection.with_refusal(four_disks, 0).settings
+    assert settings == {"RS3GW_INIT_PROTECTION_DISKS": "0"}
 
 
 @pytest.mark.parametrize(("typed", "disks"), [("\n", 2), ("4\n0\n", 0)])
@@ -33,7 +39,7 @@ def test_terminal_is_asked(four_disks, monkeypatch, typed, disks):
 
 def test_folders_on_one_file_system_are_one_disk(tmp_path):
     choices = Choices(disks=(f"{tmp_path}/a", f"{tmp_path}/b"))
-    assert not disk_protection.proposal(choices)
+    assert not disk_protection.about_default(choices)
     with pytest.raises(SetupError, match="needs 2 disks, and this node has 1"):
         disk_protection.choose(choices, 1, is_new=True)
 
