@@ -15,6 +15,7 @@ from cluster.core.node import (
     LABEL_COMMIT,
     LABEL_DISKS,
     LABEL_DRIVES,
+    LABEL_S3_PORT_URL,
     LABEL_SECRETS,
     LABEL_SET,
     LABEL_SETTINGS,
@@ -94,8 +95,10 @@ def is_enabled() -> bool:
 
 
 def s3_url() -> str:
-    if settings.RS3GW_PUBLIC_URL:
-        return str(settings.RS3GW_PUBLIC_URL).rstrip("/")
+    return str(settings.RS3GW_PUBLIC_URL).rstrip("/") or _s3_port_url()
+
+
+def _s3_port_url() -> str:
     host, _, port = settings.RS3GW_BIND_ADDR.rpartition(":")
     if host in UNSPECIFIED_HOSTS:
         host = settings.RS3GW_CLUSTER_ADVERTISE_ADDR.rpartition(":")[0]
@@ -145,6 +148,8 @@ def configured_labels() -> Mapping[str, str]:
         labels[LABEL_SIZE] = str(size_bytes())
         labels[LABEL_DISKS] = disks_label()
         labels[LABEL_DRIVES] = drives_label()
+        if settings.RS3GW_PUBLIC_URL:
+            labels[LABEL_S3_PORT_URL] = _s3_port_url()
     if settings.RS3GW_CLUSTER_TLS != "off":
         labels[LABEL_TLS] = settings.RS3GW_CLUSTER_TLS
     if keys.label:

@@ -31,6 +31,8 @@ LABEL_AUTO_WEIGHT = "rs3gw.auto_weight"
 LABEL_SIZE = "rs3gw.size"
 LABEL_DISKS = "rs3gw.disks"
 LABEL_DRIVES = "rs3gw.drives"
+# The URL of the node's own S3 port, if its `s3_url` is a public one that may lead to any node.
+LABEL_S3_PORT_URL = "rs3gw.s3_port"
 # The node was one of several under a release without a map of bodies.
 LABEL_BEFORE_MAP = "rs3gw.before_map"
 

@@ -13,7 +13,7 @@ from typing import Annotated
 
 import msgspec
 
-from cluster import selectors
+from cluster import conf, selectors
 from cluster.core.node import Liveness, NodeInfo
 from cluster.models import Node, PeerView
 from cluster.reports import Section
@@ -77,6 +77,21 @@ def unreachable_peers() -> list[str]:
     witnesses = {row.node_id for row in own if row.reaches}
     reached = {row.node_id for name in witnesses for row in _reported_views(name) if row.reaches}
     return sorted(silent & reached)
+
+
+def unanswering_peers() -> set[str]:
+    """Return the members that have missed this node's last two heartbeats.
+
+    They may count as alive all the same, because their own heartbeats still arrive.
+    """
+    config, now = conf.cluster_config(), clock.utcnow()
+    missed = (selectors.ROUND_TRIPS.current(row) for row in _own_view() if not row.reaches)
+    return {
+        row.node_id
+        for row in missed
+        # A worker that has stopped does not update its views.
+        if row.told_at > row.since and now - row.told_at < config.heartbeat_timeout
+    }
 
 
 def _views_to_send() -> Views:

@@ -12,6 +12,7 @@ from replication.repair import catch_up
 from rs3gw.common import stopping
 from rs3gw.common.background_tasks import worker_exits
 from rs3gw.common.identity import IdentityError
+from rs3gw.monitoring import write_offers
 from rs3gw.storage import write_health
 
 
@@ -31,18 +32,39 @@ def processes(request: HttpRequest) -> HttpResponse:
     because a node without a worker still serves its clients, and must not be taken from them.
     """
     if worker_exits.is_crash_loop():
-        reason = "the worker crashes again and again; the log says why"
-        return HttpResponse(reason, status=503, content_type="text/plain")
+        return _refusal("the worker crashes again and again; the log says why")
     return HttpResponse("ok", content_type="text/plain")
 
 
 @never_cache
 @require_safe
 def readiness(request: HttpRequest) -> HttpResponse:
-    """Return 200 while this node accepts clients, else 503 and the reason."""
-    reason = why_not_ready() or _broken_storage()
-    status = 503 if reason else 200
-    return HttpResponse(reason or "ok", status=status, content_type="text/plain")
+    """Return 200 while clients should be sent to this node, else 503 and the reason.
+
+    A node that reaches too few members stays ready unless others do better, so that reads go on.
+    """
+    if reason := why_not_ready() or _broken_storage():
+        return _refusal(reason)
+    own = write_offers.own_ability()
+    if write_offers.do_others_serve_more(own, request.headers.get(write_offers.HEADER, "")):
+        return _refusal("cut off: other nodes take the writes that this one must refuse")
+    return HttpResponse("ok", content_type="text/plain", headers=write_offers.offer_headers(own))
+
+
+@never_cache
+@require_safe
+def quorum(request: HttpRequest) -> HttpResponse:
+    """Like `readiness`, but a node without a needed majority fails, whatever the others can do."""
+    if reason := why_not_ready() or _broken_storage():
+        return _refusal(reason)
+    own = write_offers.own_ability()
+    if write_offers.lacks_majority(own):
+        return _refusal("no majority")
+    return HttpResponse("ok", content_type="text/plain", headers=write_offers.offer_headers(own))
+
+
+def _refusal(reason: str) -> HttpResponse:
+    return HttpResponse(reason, status=503, content_type="text/plain")
 
 
 def _broken_storage() -> str:

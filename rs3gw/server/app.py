@@ -44,7 +44,7 @@ CONTROL_PREFIXES = ("/admin", "/api", "/metrics", "/healthz", "/static")
 _MINIO_HEALTH = r"/minio/health/(live|ready|cluster|cluster/read)\Z"
 _is_control = re.compile(rf"({'|'.join(CONTROL_PREFIXES)})(/|\Z)|{_MINIO_HEALTH}").match
 _is_monitoring = re.compile(r"/(healthz|metrics|minio|static)").match
-_is_health_check = re.compile(rf"/healthz/(live|processes|ready)/?\Z|{_MINIO_HEALTH}").match
+_is_health_check = re.compile(rf"/healthz/(live|processes|ready|quorum)/?\Z|{_MINIO_HEALTH}").match
 _key_in_header = re.compile(r"Credential=([^/]{1,128})").search
 _key_in_query = re.compile(r"(?:^|&)(?:X-Amz-Credential|AWSAccessKeyId)=([^/%&]{1,128})").search
 HEALTH_URLS = "rs3gw.monitoring.health_urls"

@@ -38,6 +38,7 @@ ALLOWED = {
     "rs3gw/alerts/mail_backend.py": "Route SMTP SMTP_SSL",
     "rs3gw/alerts/server_route.py": "create_connection",
     "rs3gw/alerts/webhook.py": "HTTPConnection",
+    "rs3gw/monitoring/write_offers.py": "HTTPConnection HTTPSConnection",
     "rs3gw/notifications/webhook_and_broker_clients.py": "Client Connection connect_to_any "
     "from_url",
     # A rehearsal ignores their settings.

@@ -64,14 +64,27 @@ def _buckets_with(setting: str) -> frozenset[str]:
     return frozenset(one.part for one in current)
 
 
-def own_write_modes() -> dict[str, ReplicationMode]:
-    """Return the effective write mode of each bucket that has a consistency setting, by name."""
+def _buckets_with_own_setting() -> list[Bucket]:
     found = _buckets_with(SETTING)
     if not found:
-        return {}
+        return []
     generations = Bucket.objects.values_list("name", "incarnation")
     names = {name for name, incarnation in generations if str(incarnation) in found}
-    return {one.name: write_mode(one) for one in selectors.list_buckets() if one.name in names}
+    return [one for one in selectors.list_buckets() if one.name in names]
+
+
+def own_write_modes() -> dict[str, ReplicationMode]:
+    """Return the effective write mode of each bucket that has a consistency setting, by name."""
+    return {one.name: write_mode(one) for one in _buckets_with_own_setting()}
+
+
+def modes_in_use() -> set[ReplicationMode]:
+    """Return the write modes of the region and its buckets; `read: quorum` counts as `quorum`."""
+    buckets = _buckets_with_own_setting()
+    modes = {default_write_mode(), *map(write_mode, buckets)}
+    if any(consistency_of(one).read == ReadMode.QUORUM for one in buckets):
+        modes.add(ReplicationMode.QUORUM)
+    return modes
 
 
 def has_sync_buckets() -> bool:
