@@ -16,10 +16,11 @@ from django.conf import settings
 
 from cluster import conf
 from cluster import selectors as cluster_selectors
-from cluster.core import disk_labels
+from cluster.core import disk_labels, drive_labels
 from cluster.core.node import (
     LABEL_AUTO_WEIGHT,
     LABEL_DISKS,
+    LABEL_DRIVES,
     LABEL_WEIGHT,
     Lifecycle,
     Liveness,
@@ -27,7 +28,7 @@ from cluster.core.node import (
     predates_map,
 )
 from cluster.selectors import Snapshot
-from rs3gw.bodies.core import admissions
+from rs3gw.bodies.core import admissions, drive_zones
 from rs3gw.bodies.core.admissions import Admitted
 from rs3gw.bodies.core.body_placement import (
     NodeView,
@@ -43,6 +44,7 @@ from rs3gw.bodies.core.stored_map import StoredMap, apply_map, backdate_given_up
 from rs3gw.bodies.core.stored_pieces import apply_goal
 from rs3gw.common import cache, clock
 from rs3gw.common.environment import env
+from rs3gw.common.releases import Level
 from rs3gw.common.slots import Slot
 
 # These slots return settings that the whole region shares (registers), read through `cache`.
@@ -185,8 +187,16 @@ def current_inputs() -> PlanInputs:
         # A member that joins again with an empty disk keeps its place meanwhile.
         if node.is_counted or (node.node_id in stored.sizes and node.lifecycle != Lifecycle.LEFT)
     )
+    # All nodes must come to the same plan, and an older release compares no drives.
+    if len(nodes) > 2 and not cluster_selectors.nodes_below(Level.V0_7_0):
+        hardware = {node.node_id: _hardware_of(node) for node in snapshot.members}
+        nodes = drive_zones.with_drive_zones(nodes, hardware, stored.takers)
     goal, stored_pieces = protection_goal(), stored_piece_map() or StoredMap()
     return PlanInputs(nodes, stored, settings.RS3GW_REPLICATION_FACTOR, goal, stored_pieces)
+
+
+def _hardware_of(node: NodeInfo) -> drive_labels.NodeHardware | None:
+    return drive_labels.parse(node.metadata.get(LABEL_DRIVES, ""))
 
 
 def _view_of(node: NodeInfo, snapshot: Snapshot, maintained: Collection[str]) -> NodeView:

@@ -17,6 +17,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from itertools import zip_longest
 
+from cluster.core.placement import spread_over_zones
 from replication.repair.core.drive_sharing import Sharing
 from rs3gw.bodies.core import holdings, piece_room
 from rs3gw.bodies.core.copy_tally import Tally
@@ -132,18 +133,24 @@ def _files_of_new_bodies(
 ) -> Iterator[Files]:
     """Yield the files that a new small body and a new large body would get, in the worst case.
 
-    The worst case is that the nodes that share drives are chosen first.
+    The worst case is that the nodes that share drives are chosen first, as far as zones allow.
     """
     disk_counts = {
         machine.node_id: len(machine.disks)
         for machine in piece_room.working(plan)  # The machines without their failed disks.
         if machine.node_id in live
     }
-    largest_first = sorted(sharing.drive_groups, key=len, reverse=True)
+    zones = {machine.node_id: machine.zone for machine in plan.machines}
+    largest_first = sorted(
+        sharing.drive_groups,
+        key=lambda group: len({zones.get(node) or node for node in group}),
+        reverse=True,
+    )
     sharing_nodes = [
         node for group in largest_first for node in sorted(group) if node in disk_counts
     ]
-    nodes_in_order = [*sharing_nodes, *sorted(disk_counts.keys() - sharing_nodes)]
+    worst_first = [*sharing_nodes, *sorted(disk_counts.keys() - sharing_nodes)]
+    nodes_in_order = spread_over_zones((node, zones[node]) for node in worst_first)
 
     # A small body is kept as whole copies. `BY_FACTOR` is the default until the operator sets a
     # goal (how many disks and nodes may fail). With the default, a node takes one copy. With a

@@ -14,6 +14,8 @@ from rs3gw.bodies.core.piece_plans import PiecePlan
 from rs3gw.bodies.core.shard_map import ShardMap, adapt
 
 WEIGHT_MAX = 1000.0
+# How the name of a zone begins that nobody has set, and whose nodes share a drive.
+DRIVE_ZONE = "drive of "
 PARTITION = "possible partition of this node"
 
 
@@ -58,8 +60,8 @@ class Plan:
         withheld: Why failed members are not given up; "" if they are.
         maintained: Members under maintenance, which are never given up.
         shard_map: None if the holders are the members that rank highest.
-        protection: How many copies or pieces each body gets, and on which nodes. It is None until a
-            person has set the region's protection.
+        protection: How many copies or pieces each body gets, and on which nodes. It is None until
+            the region has a protection goal.
         held_factor: The replication factor while a higher one waits for room; otherwise 0.
     """
 
@@ -174,7 +176,8 @@ def violations(plan: Plan, replication_factor: int) -> tuple[str, ...]:
         )
     zones = {member.failure_domain for member in takers}
     wanted = min(replication_factor or len(takers), len(takers))
-    if len(zones) < wanted and any(member.zone for member in takers):
+    are_set = any(member.zone and not member.zone.startswith(DRIVE_ZONE) for member in takers)
+    if len(zones) < wanted and are_set:
         problems.append(
             f"Copies should be in {wanted} zones, but the region has only {len(zones)}, so two "
             "copies share a zone."

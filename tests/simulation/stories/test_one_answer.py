@@ -157,6 +157,19 @@ def test_partitions_of_shared_drives_fail_together_but_add_their_room(start):
     assert room["disk_free_bytes"] == 4 * DISK_FREE_BYTES
 
 
+def test_nodes_that_share_a_drive_never_hold_both_copies(start):
+    def first_two_on_one_drive(path):
+        drive = Drive(key="b" if Path(path).name.startswith("3") else "a", device="/dev/sda")
+        return own_file_system(path)._replace(drives=(drive,))
+
+    region = start([1, 1, 1], first_two_on_one_drive)
+    region.put_some(3)
+    region.wait_for_forms(large={1: 2}, small={1: 2})
+    assert region.nodes[0].api("GET", "protection")["may_fail"]["disks"] == 1
+    with region.without(*region.disks[:2]):
+        region.require_readable()
+
+
 def test_separate_disks_hold_what_is_wanted_until_a_disk_dies_or_a_node_is_silent(start):
     region = start([2, 2, 2], disks=2)
     may_fail, room = one_answer(region)
