@@ -5,6 +5,8 @@ default is only needed while the region keeps one copy, and a node has several d
 `first_goal` stores it.
 """
 
+from dataclasses import replace
+
 from django.conf import settings
 from django.db import connection
 
@@ -33,6 +35,17 @@ def needed() -> Goal | None:
     if plan.copies > 1 or not has_several_drives or protection_goal.is_default_declined():
         return None
     return with_disks(1)
+
+
+def after_growth() -> Goal | None:
+    """Return the default by whole copies if the region has grown to keep them on several nodes.
+
+    It then stores objects as if it had begun with those nodes, and can rebuild a lost one's share.
+    """
+    goal = protection_goal.current()
+    if goal is None or goal.copies_only or protection_goal.is_chosen():
+        return None
+    return replace(goal, copies_only=True) if goal_status.current_plan().node_copies > 1 else None
 
 
 def with_disks(disks: int) -> Goal:

@@ -62,7 +62,11 @@ def why_it_waits(goal: Goal) -> str:
 def why_default_waits() -> str:
     """Return what the region lacks for the default goal; "" if nothing, or if it needs none."""
     goal = _due_default()
-    return (_why_unsafe(goal) or default_goal.why_not_unasked(goal)) if goal else ""
+    return _why_not_by_default(goal) if goal else ""
+
+
+def _why_not_by_default(goal: Goal) -> str:
+    return _why_unsafe(goal) or default_goal.why_not_unasked(goal)
 
 
 def _due_default() -> Goal | None:
@@ -110,6 +114,8 @@ def record_if_possible() -> bool:
         if not (reason := why_default_waits()):
             return _record(goal, _due_default, protection_goal.store_default)
         _warn_once(f"the disks are not protected yet. {reason}")
+    elif (goal := default_goal.after_growth()) and not _why_not_by_default(goal):
+        return _record(goal, default_goal.after_growth, protection_goal.store_default)
     return False
 
 

@@ -51,15 +51,21 @@ def test_new_node_protects_its_first_writes_and_its_index(by_default):
     region.wait_for(lambda: sum(any(disk.glob("*/index*")) for disk in region.disks) == 2)
 
 
-def test_added_disk_brings_the_protection_and_a_second_node_keeps_it(by_default):
+def test_added_disk_brings_the_protection(by_default):
     region = by_default(1)
     region.put_some(1)
     assert goals(region) == {None} and not lack(region)
     region.add_disk(region.nodes[0])
     region.wait_for_forms(large={1: 2}, small={1: 2})
-    region.join(1)
+
+
+def test_region_that_grows_from_one_node_keeps_two_copies_on_two_nodes(by_default):
+    region = by_default(3)
+    region.put_some(1)
+    region.wait_for_forms(large={2: 3}, small={1: 2})
+    region.join(1), region.join(1)
     region.wait_for(lambda: region.nodes[0].api("GET", "protection")["may_fail"]["nodes"] == 1)
-    require_any_disk_may_fail(region)
+    region.wait_for_forms(large={1: 2}, small={1: 2})
 
 
 def test_full_node_says_what_is_missing_until_it_has_room_to_spare(upgraded, monkeypatch):
