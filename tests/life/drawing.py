@@ -57,7 +57,7 @@ def installation_of(seed):
         west="none" if link == "none" else ",".join(west),
         link=link,
         mode=lot.one("async", "async", "quorum", "quorum", "sync"),
-        protection=lot.one(0, 1, 2, 2),
+        protection=lot.one(0, 0, 0, 1, 2, 2),
         database=lot.one("inside", "inside" if way == "drives" else "apart"),
         features=",".join(name for name in sorted(OPTIONS) if lot.one(True, False)),
         # These drives are too small to have both the index and the room that an upgrade asks for.

@@ -10,7 +10,7 @@ class Installation:
     Attributes:
         east: The disks of its nodes in MiB, as in `64+32,64,none`.
         west: The same for the second site, if `link` is `mirror` or `rules`.
-        protection: How many disks may fail; 0 leaves it to the replication factor.
+        protection: How many disks may fail; with 0, the operator chooses nothing.
         database: SQLite `inside` the data directory or `apart` from it, or `postgresql`.
         release: Whether the sites are set up with `this` release or the `last` one.
         way: How the first node of each site is made; `features/ways_in.py` has the ways.
@@ -33,6 +33,11 @@ class Installation:
     @property
     def sites(self):
         return ("east",) if self.link == "none" else ("east", "west")
+
+    @property
+    def is_protected(self):
+        """Whether the first node is to survive a disk, by a choice or by default."""
+        return bool(self.protection or self.nodes()[0][1:])
 
     def nodes(self, site="east"):
         return [disk_sizes(node) for node in getattr(self, site).split(",")]

@@ -29,6 +29,11 @@ def protect(life, site, disk_count, form):
     life.end_promise(site)
     order = {"disks": disk_count, "copies_only": form == "copies", "allow_lowering": True}
     only_if(site.admin.post("protection", **order))
+    life.state(ChoicesOfNoProtection).update([] if disk_count else [site.name])
+
+
+class ChoicesOfNoProtection(set):
+    """The sites where the operator has ever chosen it; a restore may bring that back."""
 
 
 @step
@@ -87,7 +92,8 @@ def await_rebuild(life, node):
     """A node stays down. If the others can protect everything without it, they do, and show it."""
     site = node.site
     only_if(life.is_calm and not life.procedures and site.spare_nodes and site.nodes[2:])
-    only_if(not site.admin.get("protection")["wanted"]["is_set"])
+    wanted = site.admin.get("protection")["wanted"]
+    only_if(wanted["copies_only"] and wanted["disks"] == wanted["nodes"] == 1)
     outages.lose_power(life, node)
     life.wait(5)
     resting.pass_hours(life, 1)
@@ -136,6 +142,23 @@ def all_work_ends(life):
         if node in life.state(BusyNodes):
             life.state(BusyNodes).remove(node)
             yield f"busy: a job of {node} has just ended"
+
+
+@until_rest
+def several_drives_survive_one(life):
+    """Nobody has to ask for it. Only a lack of room excuses a site, if the overview names it."""
+    for site in life.sites:
+        if site.name in life.state(ChoicesOfNoProtection) or not site.serving:
+            continue
+        status = site.admin.get("protection")
+        if not status or status["may_fail"]["disks"] != 0 or status["wanted"]["held_back"]:
+            continue
+        in_use = ([one["use"] for one in node.rows("disks/")] for node in site.serving)
+        if any(uses.count("in_use") > 1 for uses in in_use):
+            findings = site.admin.get("overview").get("findings")
+            said = "".join(one["detail"] for one in findings if one["id"] == "disks_unprotected")
+            if "room" not in said:
+                yield f"unprotected: {site} has a node with several drives, and none may fail"
 
 
 class BusyNodes(set):

@@ -64,7 +64,7 @@ def delete_unknown_files(life, node):
         node.post("unknown-files/delete", files=files)
 
 
-@episode(lambda one: one.protection and one.link == "none" and len(one.nodes()) < 3, weight=8)
+@episode(lambda one: one.is_protected and one.link == "none" and len(one.nodes()) < 3, weight=8)
 def a_well_filled_site_grows(lot):
     growth = lot.one(
         *["add_node east 32"] * 3, f"add_node east {lot.disks(2)}", "add_disk east-1 32"
@@ -72,7 +72,7 @@ def a_well_filled_site_grows(lot):
     return ["fill 60", growth, "recover", "put 1 plain a huge", "delete_fillers"]
 
 
-@episode(lambda one: one.protection and one.link == "none" and len(one.nodes()) == 1, weight=4)
+@episode(lambda one: one.is_protected and one.link == "none" and len(one.nodes()) == 1, weight=4)
 def a_burst_fills_the_disks(_lot):
     return ["write_until_refused", "recover", "delete_fillers"]
 
