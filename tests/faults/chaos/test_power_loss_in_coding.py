@@ -31,7 +31,7 @@ class Server:
         self.shim = stack.enter_context(closing(Shim(directory / "control", build(directory))))
         stack.callback(self.machine.kill)
         self.machine.add_settings(self.shim.env())
-        self.machine.start_region(f"--disks {','.join(map(str, points[1:]))}")
+        self.machine.start_region(f"--disks {','.join(map(str, points[1:]))} --survive-disks 0")
         self.machine.wait_until_ready()
         self.s3 = self.machine.s3(self.machine.printed_key)
         self.s3.create_bucket(Bucket=BUCKET)

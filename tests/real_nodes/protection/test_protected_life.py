@@ -185,6 +185,7 @@ def postgres():
 def test_unequal_disks_without_room_for_both_forms_are_coded(postgres, new_machine, disks):
     machine, paths = new_machine("east-1"), f"{disks.new(3, '100m')},{disks.new(2, '60m')}"
     flags = f"--disks {paths} --set RS3GW_DATABASE_URL={postgres.url} --address {HOSTS['east-1']}"
+    flags += " --survive-disks 0"
     machine.start(f"rs3gw setup --region us-east-1 {flags} && exec rs3gw serve --init --worker")
     machine.wait_until_ready()
     # 165 of 420 MiB as one copy, and twice that as pieces.
