@@ -1,27 +1,53 @@
 """Prepares this node's disks for a restore, and finds the files that they still have."""
 
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
+from typing import Any
 
 from django.conf import settings
 
+from cluster.conf import cluster_id_of
 from replication.repair.protection import protection_goal
+from rs3gw.backup.core.region_format import HeadName
+from rs3gw.backup.disk_layout import HEADS, STORE_ID, files_on
+from rs3gw.backup.packs import pack_store
+from rs3gw.backup_status import index_copies
 from rs3gw.bodies import body_search
 from rs3gw.common import node_confirmation
+from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment import silent_drives
 from rs3gw.storage.core import pieces
-from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
+from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, Marker
 from rs3gw.storage.core.pieces import Piece
 from rs3gw.storage.disks import body_locations, body_upkeep, disk_list, disk_probes
 from rs3gw.storage.disks.body_folders import Folder, disk_folder, working_folders
 from rs3gw.storage.errors import DiskError
 
 
+def _is_disk_of(manifest: Mapping[str, Any], path: str, marker: Marker) -> bool:
+    """Return whether a disk is of a backup's node, and not of a namesake in another region."""
+    if marker.node_id != manifest["node_id"]:
+        return False
+    if marker.disk_id in {*manifest.get("disk_ids", ()), *manifest.get("disk_paths", ())}:
+        return True
+    secrets, region = manifest["secrets"], manifest["region"]
+    if marker.proofs:
+        key_id = disk_probes.key_id(secrets["RS3GW_SECRET_KEY"], region)
+        cluster_id = cluster_id_of(secrets.get("RS3GW_CLUSTER_SECRET") or "", region)
+        return not marker.is_foreign_to({*disk_probes.own_proofs(), key_id, cluster_id})
+    # Only a backup of an index can still show another owner. Without one the disk is used, and
+    # the files that the restored index lacks stay as unknown files.
+    heads = disk_folder(Disk(id=marker.disk_id, path=path)).run(partial(files_on, path, HEADS))
+    found = {name.key_id for name in HeadName.among([head.name for head in heads])}
+    keys = map(index_copies.key, secretbox.node_secrets())
+    return not found or any(pack_store.key_id(key, STORE_ID) in found for key in keys)
+
+
 @contextmanager
-def prepared_disks(node_id: str) -> Iterator[None]:
+def prepared_disks(manifest: Mapping[str, Any]) -> Iterator[None]:
     """Set up new disks, and take over those that the node of the backup has left.
 
     Until the disks are indexed again, lookups ask each of them. After an error the disks that were
@@ -30,12 +56,14 @@ def prepared_disks(node_id: str) -> Iterator[None]:
     Raises:
         DiskError: The settings name a disk that cannot be used.
     """
+    node_id = str(manifest["node_id"])
     refused: dict[str, Disk] = {}
     try:
         with _without_disk_log():
             for disk in disk_probes.check_all(node_id):
                 marker = None if disk.has_marker else disk_probes.probe_path(disk.path).marker
-                if marker and marker.node_id == node_id and not disk_list.find(marker.disk_id):
+                is_unlisted = marker and not disk_list.find(marker.disk_id)
+                if marker and is_unlisted and _is_disk_of(manifest, disk.path, marker):
                     refused[marker.disk_id] = disk
                     disk_list.update_disk(disk.id, id=marker.disk_id, use=DiskUse.IN_USE)
         for disk in disk_probes.check_all(node_id):
@@ -59,7 +87,7 @@ def _without_disk_log() -> Iterator[None]:
         disk_list.logger.disabled = False
 
 
-def require_surviving_disks(node_id: str, paths: Sequence[str]) -> None:
+def require_surviving_disks(manifest: Mapping[str, Any]) -> None:
     """Refuse to restore an index without the disks that still have its files.
 
     They are not taken unasked: this may be a trial beside the running original.
@@ -70,10 +98,10 @@ def require_surviving_disks(node_id: str, paths: Sequence[str]) -> None:
     known = set(map(os.path.realpath, silent_drives.leave_out(own)))
     left_out = [
         path
-        for path in silent_drives.leave_out(paths)
+        for path in silent_drives.leave_out(manifest["disks"])
         if os.path.realpath(path) not in known
         and (marker := disk_probes.probe_path(path).marker)
-        and marker.node_id == node_id
+        and _is_disk_of(manifest, path, marker)
     ]
     if left_out:
         raise DiskError(

@@ -41,7 +41,7 @@ from rs3gw.backup.disk_layout import HEADS, STORE_ID, ended_serial, files_on
 from rs3gw.backup.journal import notes, segments
 from rs3gw.backup.packs.pack_store import key_id
 from rs3gw.backup_status import index_copies
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, identity, path_checks
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment import env_file, folder_node, systemd_node
 from rs3gw.storage.core.generations import Expected
@@ -156,7 +156,9 @@ def recovery_command() -> str:
     # a file of secrets. It can recover only those two kinds.
     if file == systemd_node.SETTINGS:
         return "rs3gw setup --recover --systemd"
-    if file.name == folder_node.SETTINGS and file.with_name(folder_node.SECRETS).exists():
+    if file.name == folder_node.SETTINGS and path_checks.seems_to_exist(
+        file.with_name(folder_node.SECRETS)
+    ):
         is_here = file.parent.resolve() == Path.cwd()
         if is_here:
             return "rs3gw setup --recover"
@@ -229,7 +231,7 @@ def database_state() -> Database:
     is_sqlite = connection.vendor == "sqlite"
     # Do not open a missing file, because SQLite would then delete its write-ahead log.
     is_unopened = is_sqlite and connection.connection is None
-    if is_unopened and not Path(connection.settings_dict["NAME"]).exists():
+    if is_unopened and not path_checks.exists(connection.settings_dict["NAME"]):
         return Database.EMPTY
     try:
         # The row of the event log's first shard has the database's writer ID.
@@ -246,7 +248,7 @@ def database_state() -> Database:
     # because another process may be adopting it right now.
     proposed = identity.load_proposed()
     identity.load.cache_clear()
-    adopted = identity.load() if identity.path().exists() else None
+    adopted = identity.load() if path_checks.exists(identity.path()) else None
     if any(candidate and candidate.actor == actor for candidate in (adopted, proposed)):
         return Database.OWN
     return Database.FORMER if actor in identity.former_actors() else Database.FOREIGN

@@ -47,7 +47,15 @@ from rs3gw.backup.journal import notes as journal_notes
 from rs3gw.backup.journal import opening
 from rs3gw.backup.restored_bodies import RestoredBodies
 from rs3gw.bodies import body_holders
-from rs3gw.common import clock, connection_guard, data_location, identity, ids, node_confirmation
+from rs3gw.common import (
+    clock,
+    connection_guard,
+    data_location,
+    identity,
+    ids,
+    node_confirmation,
+    path_checks,
+)
 from rs3gw.common.identity import Identity
 from rs3gw.common.private_file import sync_directory, write_durably
 from rs3gw.common.sqlite import direct_writes
@@ -105,6 +113,7 @@ def new_manifest(*, has_bodies: bool, has_index: bool) -> dict[str, Any]:
         "has_bodies": has_bodies,
         "has_index": has_index or has_bodies,
         "disks": [disk.path for disk in disk_list.all_disks() if disk.path],
+        "disk_ids": [disk.id for disk in disk_list.all_disks() if disk.has_marker],
         "tables": tables.last_migrations(),
         IMPORTING: [],
     }
@@ -267,10 +276,10 @@ def _chunks(file: IO[bytes]) -> Iterator[bytes]:
 
 def create_file(target: Path, key: BackupKey, **contents: bool) -> tuple[Path, Summary]:
     """Write a backup to a new file; in a directory, one named by node and time."""
-    if target.is_dir():
+    if path_checks.is_dir(target):
         name = f"{identity.load().node_id}-{clock.utcnow():%Y%m%dT%H%M%SZ}{SUFFIX}"
         target = target / name
-    if target.exists():
+    if path_checks.exists(target):
         raise BackupError(f"{target} already exists. Choose another name.")
     partial = target.with_name(f"{target.name}.partial")
     try:
@@ -412,8 +421,8 @@ class Restorer(Consumer):
         self._stack.enter_context(stored_secrets.adopted(manifest))
         _require_compatible(manifest)
         if has_index(manifest) and not manifest["has_bodies"]:
-            disk_restore.require_surviving_disks(str(manifest["node_id"]), manifest["disks"])
-        self._stack.enter_context(disk_restore.prepared_disks(str(manifest["node_id"])))
+            disk_restore.require_surviving_disks(manifest)
+        self._stack.enter_context(disk_restore.prepared_disks(manifest))
         self._bodies = RestoredBodies(str(manifest["node_id"]))
         models = tables.migrate_to_backup_schema(manifest["tables"])
         if self._saves_room:
@@ -481,7 +490,7 @@ def replace_database(
         The summary of the backup, and the bodies that the backup lists as garbage.
     """
     require_stopped()
-    if identity.path().exists() and not is_replacing:
+    if path_checks.exists(identity.path()) and not is_replacing:
         raise BackupError(
             f"There is a node in {settings.RS3GW_DATA_DIR} already. Use --replace to overwrite "
             "its people, settings and objects with those of the backup."

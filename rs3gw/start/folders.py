@@ -32,7 +32,7 @@ from rs3gw.start import folder_locks, store_traces
 from rs3gw.start.core.evidence import Folder, Reach
 from rs3gw.storage.core.disk_states import MARKER_NAME
 
-IDENTITY = "identity.json"
+IDENTITY, DISK_LIST = "identity.json", "disks.json"
 FSTAB, MOUNTS = Path("/etc/fstab"), Path("/proc/self/mounts")
 
 
@@ -128,7 +128,10 @@ def _read(path: Path) -> Folder:
         # If several folders have been the data directory, this time shows which is the latest.
         index_made_at=0.0 if identity is None else (path / IDENTITY).stat().st_mtime,
         disk_of=None if marker is None else str(marker.get("node_id", "")),
+        disk_id=str((marker or {}).get("disk_id", "")),
         cluster_id=str((marker or {}).get("cluster_id", "")),
+        key_id=str((marker or {}).get("key_id", "")),
+        listed_disks=frozenset() if identity is None else _listed_disks(path),
         # `HEADS` is the pattern of the file names by which a backup of the database is recognised.
         has_backup=bool(disk_layout.files_on(str(path), disk_layout.HEADS)),
         # This is the file with a secret key that a node has generated.
@@ -143,6 +146,14 @@ def _read(path: Path) -> Folder:
         # The root file system gets the number 0, so that a mounted drive can be told from it.
         device=0 if status.st_dev == Path("/").stat().st_dev else status.st_dev,
     )
+
+
+def _listed_disks(data_dir: Path) -> frozenset[str]:
+    """Return the IDs in a data directory's list of disks; none if that is absent or damaged."""
+    try:
+        return frozenset(disk["id"] for disk in json.loads((data_dir / DISK_LIST).read_bytes()))
+    except FileNotFoundError, ValueError, TypeError, KeyError:
+        return frozenset()
 
 
 def _require_writable(folder: Path) -> None:

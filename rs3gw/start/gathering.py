@@ -52,8 +52,8 @@ from rs3gw.start.core.evidence import (
     StartCommand,
     Tables,
 )
-from rs3gw.storage.core.disk_states import DiskUse
-from rs3gw.storage.disks import disk_list, disk_stamps
+from rs3gw.storage.core.disk_states import DiskUse, Marker
+from rs3gw.storage.disks import disk_list, disk_probes, disk_stamps
 from rs3gw.storage.errors import DiskError
 
 # The settings that only make sense for a node in a cluster.
@@ -96,7 +96,8 @@ def read_files(way: StartCommand) -> Evidence:
     setting_facts = _read_settings(evidence)
     # `name_problem` is a message that says why the node's stored identity cannot be used, or "".
     history = History() if setting_facts.name_problem else _read_history()
-    return replace(evidence, peers=_read_peers(), history=history, settings=setting_facts)
+    evidence = replace(evidence, peers=_read_peers(), history=history, settings=setting_facts)
+    return _with_foreign_drives(evidence)
 
 
 def add_database(evidence: Evidence) -> Evidence:
@@ -153,6 +154,24 @@ def _disk_expected_by_path() -> dict[str, bool]:
             if disk.path and (disk.path in paths or disk.use is not DiskUse.UNUSED):
                 paths[str(Path(disk.path))] = disk.use is not DiskUse.NEW
     return paths
+
+
+def _with_foreign_drives(evidence: Evidence) -> Evidence:
+    """Return the evidence with the drives marked whose markers prove another region."""
+    has_secrets = evidence.settings.cluster_id or (
+        evidence.settings.has_key and not evidence.is_new
+    )
+    # A restore may bring other secrets along.
+    if not has_secrets or evidence.way is StartCommand.RESTORE:
+        return evidence
+    own_proofs = disk_probes.own_proofs()
+
+    def judged(drive: Folder) -> Folder:
+        marker = Marker("", drive.disk_id, drive.cluster_id, key_id=drive.key_id)
+        is_listed = drive.disk_id in evidence.data_dir.listed_disks
+        return replace(drive, is_foreign=marker.is_foreign_to(own_proofs) and not is_listed)
+
+    return replace(evidence, drives=tuple(map(judged, evidence.drives)))
 
 
 def _read_settings(evidence: Evidence) -> Settings:

@@ -57,17 +57,17 @@ def owner_named(node_id: str) -> Owner:
 
 
 def tend() -> None:
-    """Take this node's former disks back, and write the present cluster ID into the markers.
+    """Take this node's former disks back, and write its present proof into the markers.
 
-    Nothing is done on a node without peers, or until the node has all the writes that were
-    confirmed before it joined.
+    Only a node with peers takes disks back, once it has all the writes that were confirmed before
+    it joined.
 
     `disk_jobs` calls this whenever the disks' states have changed, because a disk may be mounted
     only after the node has joined.
     """
     if cluster.peers() and cluster.self_info().has_all_writes:
         take_back()
-        _update_markers()
+    _update_markers()
 
 
 def take_back() -> None:
@@ -101,17 +101,15 @@ def _is_own(path: str, marker: Marker) -> bool:
 
 
 def _update_markers() -> None:
-    """Rewrite the markers of working disks that do not have the present cluster ID.
-
-    Markers that were stored up to release 0.4.0 have no cluster ID, and the ID changes with the
-    cluster's secret.
-    """
+    """Give each working disk the present proof, which changes with the node's secrets."""
     for disk in disk_list.all_disks():
         marker = disk_probes.marker_at(disk) if disk.is_working else None
-        if marker and marker.disk_id == disk.id and marker.cluster_id != cluster_id():
-            # `write_marker` fills in the present cluster ID itself.
-            rewrite_marker = partial(disk_probes.write_marker, disk, marker.node_id)
-            # `run` makes the call in a thread of that disk. An error is ignored here, because the
-            # next health check of the disk reports a failure.
-            with suppress(OSError):
-                disk_folder(disk).run(rewrite_marker)
+        if marker is None or marker.disk_id != disk.id:
+            continue
+        wanted = disk_probes.with_own_proof(marker)
+        cluster_ids = {*disk.cluster_ids, marker.cluster_id, wanted.cluster_id} - {""}
+        # The next check of the disk reports a failure.
+        with suppress(OSError):
+            disk_list.update_disk(disk.id, cluster_ids=tuple(sorted(cluster_ids)))
+            if wanted != marker:
+                disk_folder(disk).run(partial(disk_probes.store_marker, disk.path, wanted))

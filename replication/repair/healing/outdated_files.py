@@ -105,12 +105,14 @@ def _recent_takeovers() -> dict[str, int]:
     """Return when this node took over each disk, in Unix milliseconds, by the disk's ID.
 
     A disk is included once the index has recorded all its files. It is left out again `KEPT_MS`
-    (14 days) after the takeover, because the members remember deletions only for that long.
+    (14 days) after the takeover, because the members remember deletions only for that long. A
+    disk that has not proven its region is never included: its files may be another region's.
     """
     return {
         disk.id: disk.taken_ms
         for disk in disk_list.all_disks()
         if disk.is_indexed and disk.taken_ms > clock.now_ms() - deleted_bodies.KEPT_MS
+        if not disk.is_origin_guessed
     }
 
 

@@ -26,10 +26,10 @@ from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.newer_index import Database
 from rs3gw.backup.on_disks.disk_recovery import READABLE_STATES, MayBeBehind, Recovery
 from rs3gw.backup.region import first_node
-from rs3gw.common import clock, identity, node_confirmation
+from rs3gw.common import clock, identity, node_confirmation, path_checks
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.private_file import sync_directory
-from rs3gw.storage.core.disk_states import Disk, DiskUse
+from rs3gw.storage.core.disk_states import Disk, DiskUse, Probe
 from rs3gw.storage.disks import disk_list, disk_probes
 
 
@@ -113,8 +113,9 @@ def _readable_disk_paths() -> dict[str, str]:
     """Return the paths of this node's readable disks, by disk ID.
 
     Each disk has a *marker*, a file with the disk's ID and the name of the node that owns the disk.
-    Only the disks whose marker names this node are returned. If there is no such disk, as when the
-    node's name was lost with its data directory, all readable disks with a marker are returned.
+    Only the disks whose marker names this node and no other region are returned. If there is no
+    such disk, as when the node's name was lost with its data directory, all readable disks with a
+    marker are returned.
     """
     probes = {path: disk_probes.probe_path(path) for path in newer_index.own_paths()}
     markers = {
@@ -126,11 +127,20 @@ def _readable_disk_paths() -> dict[str, str]:
     # may be one of the disks.
     data_dir_marker = markers.get(str(settings.RS3GW_DATA_DIR))
     own_name = data_dir_marker.node_id if data_dir_marker else None
-    if identity.path().exists():
+    if path_checks.exists(identity.path()):
         own_name = identity.load().node_id
     # The mount point of an unmounted disk may show the files of another node.
-    own_markers = {path: marker for path, marker in markers.items() if marker.node_id == own_name}
+    own_markers = {
+        path: marker
+        for path, marker in markers.items()
+        if marker.node_id == own_name and not _is_of_another_region(probes[path])
+    }
     return {marker.disk_id: path for path, marker in (own_markers or markers).items()}
+
+
+def _is_of_another_region(probe: Probe) -> bool:
+    """A listed disk may have missed a change of the node's secrets."""
+    return probe.is_foreign and not (probe.marker and disk_list.find(probe.marker.disk_id))
 
 
 def _add_backup_disks_to_list(
@@ -183,7 +193,7 @@ def _move_database_aside() -> Path | None:
     connection.close()
     database_path = connection.settings_dict["NAME"]
     candidates = [Path(f"{database_path}{suffix}") for suffix in ("", "-wal", "-shm", "-journal")]
-    files = [file for file in candidates if file.exists()]
+    files = list(filter(path_checks.exists, candidates))
     if not any(file.stat().st_size for file in files):
         return None
     folder = Path(database_path).with_name(f"before-recovery-{clock.utcnow():%Y%m%dT%H%M%SZ}")

@@ -119,20 +119,22 @@ def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> L
     def folder_of(drive: Drive) -> Folder:
         return drive.hidden if is_beside_minio else drive.top
 
-    # Question 2: which node? Only the winners of the folder vote take part.
+    # Question 2: which node? Nodes of two regions may have one name, so the region comes first.
+    foreign, region_tie = _of_other_regions(folder_vote_winners, folder_of)
     node_vote_winners, node_vote_tie = _count_votes(
-        folder_vote_winners, lambda drive: _voting_name(folder_of(drive))
+        [drive for drive in folder_vote_winners if drive not in foreign],
+        lambda drive: _voting_name(folder_of(drive)),
     )
     # A folder without a node (None) or with an unreadable name ("") does not contradict the winner.
     accepted_names = {None, "", *(folder_of(drive).name for drive in node_vote_winners)}
 
     def is_stranger(drive: Drive) -> bool:
-        """Return whether a drive has the files of a node that lost one of the two votes."""
+        """Return whether a drive has the files of a node that lost one of the votes."""
         # Losing the folder vote makes a stranger only of a drive with a node in its top folder. If
         # the top folders have won, a node in a hidden folder is ignored.
         has_outvoted_top_node = drive not in folder_vote_winners and drive.top.name is not None
         names_other_node = bool(node_vote_winners) and folder_of(drive).name not in accepted_names
-        return has_outvoted_top_node or names_other_node
+        return has_outvoted_top_node or names_other_node or drive in foreign
 
     strangers = list(filter(is_stranger, drives))
     mounted_strangers = [drive for drive in strangers if drive.top.device != _ROOT_DEVICE]
@@ -160,7 +162,7 @@ def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> L
         index=index_folder,
         data_dir=index_folder or folder_of(drive_for_new_node),
         strangers=tuple(drive.top.path for drive in strangers),
-        tie=tie or node_vote_tie,
+        tie=tie or region_tie or node_vote_tie,
     )
 
 
@@ -183,6 +185,34 @@ def _votes_for_hidden(drive: Drive, *, is_only_drive: bool) -> bool | None:
     if drive.top.has_minio or drive.hidden.reach is Reach.PRESENT:
         return True
     return None
+
+
+def _of_other_regions(
+    drives: Sequence[Drive], folder_of: Callable[[Drive], Folder]
+) -> tuple[list[Drive], tuple[str, ...]]:
+    """Return the drives whose markers prove another region than most do, and any tie."""
+    folders = sorted(map(folder_of, drives), key=_rank_for_index, reverse=True)
+
+    def region_of(drive: Drive) -> str | None:
+        # A disk that was away while its node's secrets changed is still in that node's list.
+        folder = folder_of(drive)
+        owner = next((one for one in folders if folder.disk_id in one.listed_disks), folder)
+        return owner.cluster_id or owner.key_id or None
+
+    winners, tie = _count_votes(drives, region_of)
+    losers = [drive for drive in drives if region_of(drive) and drive not in winners]
+    indexes = [drive for drive in (*winners, *losers) if folder_of(drive).node is not None]
+    if tie and len(set(map(region_of, indexes))) == 1:
+        # As many drives are foreign as not, and only one side has a node that could start.
+        own_region = region_of(indexes[0])
+        return [drive for drive in drives if region_of(drive) not in {None, own_region}], ()
+    can_winners_start = any(
+        folder.node is not None or folder.has_backup for folder in map(folder_of, winners)
+    )
+    if indexes and losers and not can_winners_start:
+        # A new node would be created on the winners, in place of the outvoted one.
+        tie = (indexes[0].top.path, winners[0].top.path)
+    return losers, tie
 
 
 def _voting_name(folder: Folder) -> str | None:

@@ -102,7 +102,11 @@ class Folder:
             file. If several drives have served as the data directory, the latest is chosen.
         disk_of: The node's name in the disk marker; "" if the marker names no node, and None
             without a marker.
+        disk_id: The disk's ID in the disk marker.
         cluster_id: The cluster's ID in the disk marker; "" for a node without a cluster.
+        key_id: What a node without a cluster has in the disk marker instead.
+        listed_disks: In a data directory, the IDs of the disks that its node has.
+        is_foreign: Whether the disk marker proves that the drive is of another region.
         has_backup: Whether the folder has a backup of an index.
         has_key: Whether the folder has the file with a node's generated secret key.
         has_minio: Whether the folder contains MinIO's system folder.
@@ -125,7 +129,11 @@ class Folder:
     node: str | None = None
     index_made_at: float = 0.0
     disk_of: str | None = None
+    disk_id: str = ""
     cluster_id: str = ""
+    key_id: str = ""
+    listed_disks: frozenset[str] = frozenset()
+    is_foreign: bool = False
     has_backup: bool = False
     has_key: bool = False
     has_minio: bool = False
@@ -299,12 +307,13 @@ class Evidence:
     @property
     def own_folders(self) -> tuple[Folder, ...]:
         """The folders that the node may use: all except the drives marked as another node's."""
+        drives = [drive for drive in self.drives if not drive.is_foreign]
         if self.is_new:
-            # A new node has no name yet to compare the markers with, so all drives count.
-            return (self.data_dir, *self.drives)
+            # A new node has no name yet to compare the markers with.
+            return (self.data_dir, *drives)
         # A drive without a marker (None), or whose marker names nobody (""), counts as this node's.
         own_names = (None, "", self.data_dir.node)
-        own_drives = [drive for drive in self.drives if drive.disk_of in own_names]
+        own_drives = [drive for drive in drives if drive.disk_of in own_names]
         return (self.data_dir, *own_drives)
 
     @property
@@ -317,9 +326,8 @@ class Evidence:
           lost its data directory, and with it its name.
         """
         own_name = self.data_dir.name
-        has_own_drive = own_name is not None and any(
-            drive.disk_of == own_name for drive in self.drives
-        )
+        drives = [drive for drive in self.drives if not drive.is_foreign]
+        has_own_drive = own_name is not None and any(drive.disk_of == own_name for drive in drives)
         if not has_own_drive:
             return self.drives
-        return tuple(drive for drive in self.drives if drive.disk_of in (None, own_name))
+        return tuple(drive for drive in drives if drive.disk_of in (None, own_name))

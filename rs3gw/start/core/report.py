@@ -60,7 +60,8 @@ def _states_of(folder: Folder) -> Iterator[str]:
     if folder.node is not None:
         yield f"has the node {folder.node}".rstrip()
     elif folder.disk_of is not None:
-        yield f"is a disk of the node {folder.disk_of}".rstrip()
+        region = " in another region" if folder.is_foreign else ""
+        yield f"is a disk of the node {folder.disk_of}".rstrip() + region
     elif folder.trace:
         # A trace is a file which shows that an object store, such as MinIO, has used the folder.
         yield f"has data of {folder.trace.store}, such as {folder.trace.file}"

@@ -78,6 +78,8 @@ class Disk:
         drives: The drives beneath the disk when it last answered; empty if they are unknown.
         is_indexed: False while the database may not know all of its files.
         taken_ms: When this index took the disk over with files on it; 0 if the disk came empty.
+        is_origin_guessed: Whether it was taken over for its files alone, without a proof.
+        cluster_ids: The IDs of the clusters that its marker has named while this node had it.
         returned_ms: When the disk last came back, or proved to be older or newer than the index.
     """
 
@@ -99,6 +101,8 @@ class Disk:
     drives: tuple[Drive, ...] = ()
     is_indexed: bool = True
     taken_ms: int = 0
+    is_origin_guessed: bool = False
+    cluster_ids: tuple[str, ...] = ()
     returned_ms: int = 0
 
     @property
@@ -174,8 +178,12 @@ class Disk:
 class Marker:
     """The file that says whose disk a folder is.
 
+    Nodes of different regions may have the same name, so only the `proofs` tell a disk's region.
+
     Attributes:
+        node_id: "" if the marker is lost, and only the folder's other files show a disk.
         cluster_id: "" if the node was in no cluster, or ran 0.4.0 or older.
+        key_id: A fingerprint of the secret key of a node without a cluster; "" up to 0.6.0.
         former_id: The ID that the disk had on the node from which it was taken.
     """
 
@@ -183,15 +191,29 @@ class Marker:
     disk_id: str
     cluster_id: str = ""
     former_id: str = ""
+    key_id: str = ""
+
+    @property
+    def proofs(self) -> frozenset[str]:
+        return frozenset({self.cluster_id, self.key_id} - {""})
+
+    def is_foreign_to(self, own_proofs: Collection[str]) -> bool:
+        """Return whether the marker proves another region. One without proofs does not."""
+        return bool(self.proofs) and self.proofs.isdisjoint(own_proofs)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Probe:
-    """What was found at a path. Without `total_bytes`, the path did not answer."""
+    """What was found at a path. Without `total_bytes`, the path did not answer.
+
+    Attributes:
+        is_foreign: Whether the marker proves that the disk is of another region.
+    """
 
     state: DiskState = DiskState.OK
     problem: str = ""
     marker: Marker | None = None
+    is_foreign: bool = False
     total_bytes: int = 0
     free_bytes: int = 0
     device: int = 0
@@ -265,6 +287,8 @@ def _apply_probe(
 ) -> Disk:
     if probe.marker is not None and probe.marker.disk_id != disk.id:
         problem = why_refused(probe.marker, paths, node_id)
+        if probe.is_foreign and probe.marker.disk_id not in paths:
+            problem = why_foreign(probe.marker)
         use = disk.use if disk.has_marker else DiskUse.UNUSED
         return replace(disk.with_state(DiskState.REFUSED, problem, now_ms), use=use)
     if probe.marker is None and probe.total_bytes and disk.use != DiskUse.NEW:
@@ -317,6 +341,11 @@ def why_refused(marker: Marker, paths: Mapping[str, str], node_id: str) -> str:
     """Say why a folder with this marker is not used; `paths` are those of known disks, by ID."""
     if marker.disk_id in paths:
         return f"It is the same disk as {paths[marker.disk_id]}, or a copy of it."
+    if not marker.node_id:
+        return (
+            f"It has the files of a node, but no readable {MARKER_NAME}. They may be "
+            "the only copies of objects. Give it back to its node, or mount another disk here."
+        )
     if marker.node_id != node_id:
         return (
             f"It belongs to the node {marker.node_id}, and may have the only copies of objects. "
@@ -327,6 +356,15 @@ def why_refused(marker: Marker, paths: Mapping[str, str], node_id: str) -> str:
         "It was removed from this node, or belongs to an earlier data directory of it. "
         "A member takes its own disks back when it has joined its region. Otherwise add it to "
         "use it again: its files are kept."
+    )
+
+
+def why_foreign(marker: Marker) -> str:
+    """Say that a folder with this marker is not used, because it is not of this region."""
+    return (
+        f"It belongs to the node {marker.node_id} of another region or installation, as far as "
+        "this node can tell. It may have the only copies of objects, and was left as it is. "
+        "Give it back to that node, or mount another disk here."
     )
 
 

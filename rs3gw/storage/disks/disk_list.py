@@ -113,6 +113,7 @@ def _parse(stored: dict[str, Any]) -> Disk:
         Drive(**{name: drive[name] for name in _DRIVE_FIELDS.intersection(drive)})
         for drive in stored.get("drives", ())
     )
+    known["cluster_ids"] = tuple(stored.get("cluster_ids", ()))
     known |= {"use": DiskUse(stored["use"]), "state": DiskState(stored["state"])}
     return Disk(**known)
 

@@ -1,6 +1,6 @@
 """Checks the path of each disk: whose marker is there, whether it answers, how much is free.
 
-A *marker* is a small file in a disk's folder that names the disk and its node.
+A *marker* is a small file in a disk's folder that names the disk, its node and its region.
 
 A healthy disk is checked from the kernel's caches alone, so it can sleep. Only a disk that had a
 problem must pass a real write before it is used again.
@@ -17,7 +17,8 @@ from pathlib import Path
 
 from django.conf import settings
 
-from rs3gw.common import clock, disk_check, identity, node_confirmation, process_state
+from rs3gw.common import clock, disk_check, identity, node_confirmation, path_checks, process_state
+from rs3gw.common.crypto import secretbox
 from rs3gw.common.private_file import sync_directory, write_durably
 from rs3gw.common.slots import Slot
 from rs3gw.storage.core.disk_states import MARKER_NAME as MARKER_NAME
@@ -40,6 +41,24 @@ os.register_at_fork(after_in_child=_unfinished.clear)
 
 def new_disk(path: str) -> Disk:
     return Disk(id=secrets.token_hex(4), path=path)
+
+
+def key_id(secret_key: str, region: str) -> str:
+    """Return what a node without a cluster writes into its markers in place of a cluster's ID."""
+    return secretbox.derive_key(secret_key, f"owner of disks/{region}")[:16].hex()
+
+
+def own_proofs() -> set[str]:
+    """Return the IDs by which a marker proves that its disk is of this node's region."""
+    keys = (key_id(secret, settings.RS3GW_REGION) for secret in secretbox.node_secrets())
+    return {cluster_id(), *keys} - {""}
+
+
+def with_own_proof(marker: Marker) -> Marker:
+    """Return the marker as this node writes it now."""
+    if own_cluster := cluster_id():
+        return replace(marker, cluster_id=own_cluster, key_id="")
+    return replace(marker, key_id=key_id(settings.SECRET_KEY, settings.RS3GW_REGION))
 
 
 def check_all(node_id: str = "") -> tuple[Disk, ...]:
@@ -75,7 +94,14 @@ def _is_data_directory_unmounted() -> bool:
     Its empty mount point must not be set up as a new disk.
     """
     is_disk = str(settings.RS3GW_DATA_DIR) in settings.RS3GW_BODY_DIRS
-    return is_disk and not os.access(identity.path(), os.F_OK)
+    return is_disk and not _has_readable_identity()
+
+
+def _has_readable_identity() -> bool:
+    try:
+        return path_checks.exists(identity.path())
+    except OSError:
+        return False
 
 
 def _with_listed_paths(disks: tuple[Disk, ...]) -> list[Disk]:
@@ -87,9 +113,9 @@ def _set_up_listed(disk: Disk, node_id: str) -> None:
     """Write the marker of a new disk, unless one has appeared: two paths may be the same folder."""
 
     def set_up() -> bool:
-        if not Path(disk.path, MARKER_NAME).exists():
+        if not path_checks.exists(Path(disk.path, MARKER_NAME)):
             write_marker(disk, node_id)
-        return _read_marker(disk.path) == Marker(node_id, disk.id, cluster_id())
+        return _read_marker(disk.path) == with_own_proof(Marker(node_id, disk.id))
 
     try:
         if disk_folder(disk).run(set_up):
@@ -111,7 +137,7 @@ def write_marker(disk: Disk, node_id: str) -> None:
     root = Path(disk_folder(disk).root)
     root.mkdir(mode=0o700, exist_ok=True)
     sync_directory(root.parent)
-    store_marker(disk.path, Marker(node_id, disk.id, cluster_id()))
+    store_marker(disk.path, with_own_proof(Marker(node_id, disk.id)))
 
 
 def store_marker(path: str, marker: Marker) -> None:
@@ -175,15 +201,17 @@ def _probe(disk: Disk, node_id: str) -> Probe:
         if node_confirmation.is_rehearsal() and _has_files_of_others(disk, marker):
             problem = "It has files, and a rehearsal takes only empty folders as disks."
             return Probe(state=DiskState.FAILING, problem=problem)
-        if marker is None and disk.has_marker and Path(disk_folder(disk).root).is_dir():
+        if marker is None and disk.has_marker and path_checks.is_dir(disk_folder(disk).root):
             write_marker(disk, node_id)
             marker = _read_marker(disk.path)
+        marker = _without_id_of_twin(marker) if marker else _marker_from_files(disk.path)
     except FileNotFoundError:
         return Probe(state=DiskState.MISSING, problem="Its folder does not exist.")
     except OSError as error:
         return Probe(state=DiskState.FAILING, problem=f"It cannot be read: {error.strerror}.")
     found = Probe(
         marker=marker,
+        is_foreign=marker is not None and marker.is_foreign_to(own_proofs()),
         total_bytes=max(1, usage.used + usage.free),
         free_bytes=max(0, usage.free - disk.kept_bytes),
         device=space.device,
@@ -201,6 +229,25 @@ def _probe(disk: Disk, node_id: str) -> Probe:
         left = "its reserve and the room for the index are" if disk.kept_bytes else "its reserve is"
         return replace(found, state=DiskState.FULL, problem=f"Only {left} free.")
     return found
+
+
+def _without_id_of_twin(marker: Marker) -> Marker:
+    """Keep a copy of a disk that another cluster has used since from passing for the original."""
+    listed = disk_list.find(marker.disk_id)
+    if listed and listed.cluster_ids and marker.cluster_id not in {"", *listed.cluster_ids}:
+        return marker if marker.cluster_id == cluster_id() else replace(marker, disk_id="")
+    return marker
+
+
+def _marker_from_files(path: str) -> Marker | None:
+    """Stand in for the marker of a folder that has none, but has the files of a node."""
+    for root in path_checks.matching(path, "disk-" + "[0-9a-f]" * 8):
+        if path_checks.matching(root):
+            return Marker("", root.name.removeprefix("disk-"))
+    other = Path(path, identity.FILE_NAME)
+    if path_checks.exists(other) and not other.parent.samefile(settings.RS3GW_DATA_DIR):
+        return Marker("", "")
+    return None
 
 
 def _has_files_of_others(disk: Disk, marker: Marker | None) -> bool:
@@ -241,7 +288,7 @@ def _parse_marker(file: Path, _version: tuple[int, int, int]) -> Marker | None:
         data = opened.read(MARKER_BYTES_MAX)
     try:
         stored = json.loads(data)
-        names = str(stored["node_id"]), str(stored["disk_id"])
-        return Marker(*names, str(stored.get("cluster_id", "")), str(stored.get("former_id", "")))
+        optional = (str(stored.get(name, "")) for name in ("cluster_id", "former_id", "key_id"))
+        return Marker(str(stored["node_id"]), str(stored["disk_id"]), *optional)
     except ValueError, TypeError, KeyError:
         return None

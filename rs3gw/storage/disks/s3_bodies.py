@@ -25,6 +25,7 @@ from django.conf import settings
 from rs3gw.common import clock, identity, node_confirmation, process_state
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
+from rs3gw.storage.disks import blind_periods
 from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait
 from rs3gw.storage.errors import BodyStoreRefused, StoredBodyMismatch
 
@@ -52,8 +53,14 @@ def _open_endpoint(config: BodyEndpoint) -> S3Endpoint:
     # Import boto3 only if it is needed: it takes time and memory.
     from rs3gw.storage.disks.s3_body_client import S3Endpoint
 
+    store = S3Endpoint(config, identity.load().node_id)
+    _claim(store)
+    return store
+
+
+def _claim(store: S3Endpoint) -> None:
+    """Mark the node's folder at the endpoint as its own; raise if it is another node's."""
     node_id = identity.load().node_id
-    store = S3Endpoint(config, node_id)
     # This id survives a lost disk, and differs for another node with the same name.
     purpose = f"owner of bodies/{settings.RS3GW_REGION}/{node_id}"
     own_id, *former_ids = (secretbox.derive_key(s, purpose).hex() for s in secretbox.node_secrets())
@@ -66,10 +73,13 @@ def _open_endpoint(config: BodyEndpoint) -> S3Endpoint:
             f"{store.owner_key} and start again."
         )
         logger.error(reason)
+        _open_endpoint.cache_clear()
         raise BodyStoreRefused(reason)
     if owner != own_id and node_confirmation.is_confirmed():
+        if not owner and next(store.names(), None):
+            # Nothing says whose these bodies are, so those that the index lacks must be kept.
+            blind_periods.record_used_disk(blind_periods.BODY_STORE)
         store.claim(own_id)
-    return store
 
 
 def upload(sha256: str, folder: Folder, path: Path) -> bool:
@@ -231,6 +241,8 @@ def tidy(*, now: float, grace_seconds: float) -> list[str]:
     if store is None:
         return []
     if _is_marker_older(swept, now - grace_seconds / SWEEPS_IN_GRACE, or_absent=True):
+        # Two nodes of one name may have claimed the folder at the same moment.
+        _claim(store)
         for mark in _deleting_marker("").glob("*"):
             if _is_marker_older(mark, now - grace_seconds):
                 mark.unlink(missing_ok=True)

@@ -1,7 +1,7 @@
 """Takes over a disk that already has files: this node's own former disk, or a dead node's disk.
 
 A disk is a folder for object files. A disk that has been used has a *marker*: a small file with the
-disk's ID, the name of its node, and the ID of its region (a region is one cluster of nodes).
+disk's ID, the name of its node, and a proof of its region (a region is one cluster of nodes).
 
 When an operator adds a folder that has a marker, `disk_changes` calls `take`, which does this:
 
@@ -19,17 +19,23 @@ from functools import partial
 from itertools import product
 from pathlib import Path
 
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, identity, path_checks
 from rs3gw.common.private_file import sync_directory
 from rs3gw.common.slots import Slot
 from rs3gw.storage.core import pieces
-from rs3gw.storage.core.disk_states import Disk, DiskUse, Marker, why_refused
-from rs3gw.storage.disks import blind_periods, body_references, disk_list, disk_probes, disk_stamps
+from rs3gw.storage.core.disk_states import Disk, DiskUse, Marker, why_foreign, why_refused
+from rs3gw.storage.disks import (
+    blind_periods,
+    body_references,
+    disk_list,
+    disk_probes,
+    disk_stamps,
+    disk_totals,
+)
 from rs3gw.storage.disks.body_folders import DIRECTORIES, PREFIXES, disk_folder
 from rs3gw.storage.errors import DiskError
 
-# How many files of a disk are compared with the index, if its marker names no region. If the
-# index knows none of these files, the disk counts as another region's.
+# How many files of a disk are compared with the index, if its marker has no proof.
 SAMPLE_FILES = 5000
 
 
@@ -64,7 +70,8 @@ def take(path: str, marker: Marker) -> Disk:
     try:
         if reason := _reason_to_refuse(path, marker):
             raise DiskError(f"{path} cannot be used. {reason}")
-        disk = _adopt(path, marker)
+        is_guessed = not _is_proven(marker)
+        disk = replace(_adopt(path, marker), is_origin_guessed=is_guessed)
     except OSError as error:
         raise DiskError(f"{path} cannot be used: {disk_probes.why_not_written(error)}") from None
     # A "blind period" is a time in which files were written that the index may not know. Garbage
@@ -85,15 +92,18 @@ def _reason_to_refuse(path: str, marker: Marker) -> str:
     The first case that fits the disk's marker decides:
 
     - The disk's ID is in this node's list already: refused.
+    - The disk is not of this region, whatever the name of its node: refused.
     - The marker has this node's name: allowed, unless the index should be recovered from the disk.
-    - The marker has another name: allowed only if that node is of this region and is dead.
+    - The marker has another name: allowed only if that node is dead.
     """
     own_node_id, owner_name = identity.load().node_id, marker.node_id
     path_by_disk_id = {disk.id: disk.path for disk in disk_list.all_disks() if disk.path}
-    if marker.disk_id in path_by_disk_id:
-        # The node has a disk with this ID already, so the folder is that disk again, or a copy of
-        # it. `why_refused` always refuses such a folder, and names the path of the existing disk.
+    if marker.disk_id in path_by_disk_id or not owner_name:
         return why_refused(marker, path_by_disk_id, own_node_id)
+    if not is_from_this_region(path, marker):
+        # The operator of a node that has lost its index needs the way to a recovery.
+        is_lone_namesake = owner_name == own_node_id and not disk_stamps.has_other_members()
+        return (why_for_recovery(path) if is_lone_namesake else "") or why_foreign(marker)
     if owner_name == own_node_id:
         # Only a node that is alone in its region needs the check for a backup. Such a node keeps
         # the backups of its index on its disks, so this disk may have the only backup of an index
@@ -102,12 +112,8 @@ def _reason_to_refuse(path: str, marker: Marker) -> str:
             return ""
         return why_for_recovery(path)
     owner = owner_named(owner_name)
-    if owner is Owner.UNKNOWN or not is_from_this_region(path, marker):
-        return (
-            f"It belongs to the node {owner_name} of another region or installation, as far as "
-            "this node can tell. It may have the only copies of objects, and was left as it is. "
-            "Give it back to that node, or mount another disk here."
-        )
+    if owner is Owner.UNKNOWN:
+        return why_foreign(marker)
     if owner is Owner.RUNNING:
         return (
             f"It belongs to the node {owner_name}, which has not failed. Put it back there. "
@@ -120,33 +126,39 @@ def _reason_to_refuse(path: str, marker: Marker) -> str:
 def is_from_this_region(path: str, marker: Marker) -> bool:
     """Return whether a disk was written by a node of this region.
 
-    The node's name in the marker is no proof, because nodes of two regions may have the same name.
-    The region's ID (`cluster_id`) decides. If the marker has none, the disk is from this region if
-    the index knows at least one file in a sample of the disk's files, or if the disk is empty.
+    Its marker decides. If that has no proof, the index must know most of the disk's files.
 
     Raises:
         OSError: The disk cannot be read.
     """
-    if marker.cluster_id:
-        return marker.cluster_id == disk_probes.cluster_id()
-    # Releases up to 0.4.0 wrote markers without `cluster_id`.
+    if marker.proofs or _is_proven(marker):
+        return _is_proven(marker)
     folder = disk_folder(Disk(id=marker.disk_id, path=path))
-    unknown_file_count = 0
-    # An object file lies in `DIRECTORY/PREFIX/`. Its name has the SHA-256 hash of the object's
-    # bytes, and PREFIX is the hash's first two hex digits.
+    if not folder.run(partial(path_checks.is_dir, folder.root)):
+        return True
+    known_count = unknown_count = 0
     for prefix, directory in product(PREFIXES, DIRECTORIES):
         names = list(filter(pieces.is_file_name, folder.list_names(f"{directory}/{prefix}")))
-        if not names:
-            continue
-        # These are the hashes with this prefix to which the index refers. One match is enough.
-        hashes_in_index = body_references.with_prefix(prefix)
-        if any(pieces.hash_of(name) in hashes_in_index for name in names):
-            return True
-        unknown_file_count += len(names)
-        if unknown_file_count >= SAMPLE_FILES:
+        hashes_in_index = body_references.with_prefix(prefix) if names else set()
+        known = sum(pieces.hash_of(name) in hashes_in_index for name in names)
+        known_count, unknown_count = known_count + known, unknown_count + len(names) - known
+        if known_count + unknown_count >= SAMPLE_FILES:
             break
-    is_empty = unknown_file_count == 0
-    return is_empty
+    if known_count + unknown_count == 0:
+        # A backup of an index has the small objects, even where no object has a file.
+        return not folder.list_names("index")
+    # A lone node's objects may have been copied to this region, whose index then knows them all.
+    stamp = folder.run(partial(disk_stamps.read_file, Path(folder.root)))
+    is_of_lone_node = stamp.is_alone and disk_stamps.has_other_members()
+    return known_count > unknown_count and not is_of_lone_node
+
+
+def _is_proven(marker: Marker) -> bool:
+    """Return whether a marker has this region's proof, or names a disk that this index has had."""
+    if not marker.proofs.isdisjoint(disk_probes.own_proofs()):
+        return True
+    was_own = marker.disk_id in disk_stamps.expectations() or disk_totals.has_rows(marker.disk_id)
+    return was_own and marker.node_id == identity.load().node_id
 
 
 def _adopt(path: str, marker: Marker) -> Disk:
@@ -164,8 +176,8 @@ def _adopt(path: str, marker: Marker) -> Disk:
     # its rename first. Normally, this call does nothing.
     run_with_timeout(partial(_rename_subfolder_if_pending, path, marker))
     if not is_own:
-        new_marker = Marker(
-            own_node_id, disk.id, disk_probes.cluster_id(), former_id=marker.disk_id
+        new_marker = disk_probes.with_own_proof(
+            Marker(own_node_id, disk.id, former_id=marker.disk_id)
         )
         run_with_timeout(partial(disk_probes.store_marker, path, new_marker))
         run_with_timeout(partial(_rename_subfolder_if_pending, path, new_marker))
@@ -178,6 +190,6 @@ def _rename_subfolder_if_pending(path: str, marker: Marker) -> None:
     # become parts of paths, so they must not contain "/" or "..".
     if marker.former_id.isalnum() and marker.disk_id.isalnum():
         former = Path(disk_folder(Disk(id=marker.former_id, path=path)).root)
-        if former.is_dir():
+        if path_checks.is_dir(former):
             former.rename(disk_folder(Disk(id=marker.disk_id, path=path)).root)
             sync_directory(Path(path))

@@ -153,6 +153,30 @@ def test_disks_of_running_members_and_of_strangers_stay_as_they_are(pair):
     assert disk_states(new) == ["refused"] * 2 and list(map(contents, two.disks)) == before
 
 
+def test_namesake_of_another_region_cannot_give_its_disk_to_a_member(pair):
+    one, two = pair.nodes
+    kill(pair, two)
+    change_marker(disk := two.disks[0], node_id=one.name, cluster_id="another")
+    before, answer = contents(disk), add(one, disk)
+    assert "another region" in answer.text and contents(disk) == before
+
+
+def test_unknown_files_stay_on_a_disk_that_has_not_proven_its_region(region_with_disks):
+    region = coded(region_with_disks(2, 2, 2))
+    old = region.nodes[2]
+    region.put_some(3)
+    wait_until_coded(region)
+    switch_to_quorum(region)
+    trace = leave_file(old, b"q")
+    kill(region, old)
+    change_marker(old.disks[0], cluster_id="")
+
+    new = start_with_new_index(region, old)
+    region.wait_for(lambda: disk_states(new) == ["ok"] * 2)
+    pass_grace_periods(region)
+    assert trace.exists() and trace.name in unknown_hashes(new)
+
+
 def test_takeover_that_a_crash_has_interrupted_can_be_repeated(pair):
     one, two = pair.nodes
     kill(pair, two)

@@ -63,3 +63,30 @@ def test_disks_of_a_dead_member_do_not_outvote_the_node_that_gets_them():
     moved = [drive(number, top=disk("dead", cluster_id="ours")) for number in (2, 3)]
     layout = choose([drive(1, top=index("alive")), *moved], may_recover=True)
     assert (layout.data_dir.path, layout.tie) == ("/d1", ())
+
+
+def of_region(proof, number, *, lists=(), kind=disk, **more):
+    found = {"disk_id": f"id{number}", "key_id": proof, "listed_disks": frozenset(lists)}
+    return drive(number, top=kind("same") | found | more)
+
+
+def test_newer_index_of_a_namesake_in_another_region_is_not_chosen():
+    foreign = of_region("theirs", 1, kind=index, index_made_at=9.0)
+    for own in (of_region("ours", 2, kind=index), of_region("ours", 2)):
+        layout = choose([foreign, own, of_region("ours", 3)], may_recover=True)
+        assert (layout.data_dir.path, layout.strangers, layout.tie) == ("/d2", ("/d1",), ())
+
+
+def test_disks_that_missed_a_new_key_do_not_outvote_their_index():
+    own = of_region("new", 1, kind=index, lists=["id1", "id2", "id3"])
+    layout = choose([own, of_region("old", 2), of_region("old", 3)], may_recover=True)
+    assert (layout.data_dir.path, layout.strangers, layout.tie) == ("/d1", (), ())
+
+
+def test_two_regions_tie_only_if_both_or_neither_could_start():
+    own = of_region("ours", 1, kind=index)
+    layout = choose([of_region("theirs", 2), own], may_recover=True)
+    assert (layout.data_dir.path, layout.tie) == ("/d1", ())
+    assert choose([own, of_region("theirs", 2, kind=index)], may_recover=True).tie
+    plain = [of_region("theirs", number, has_backup=False) for number in (2, 3)]
+    assert choose([own, *plain], may_recover=True).tie

@@ -29,6 +29,7 @@ def swap(one, other):
 
 def test_marker_names_node_and_disk(mounts):
     marker = json.loads((mounts[0] / "rs3gw-disk.json").read_text())
+    assert marker.pop("key_id")
     assert marker == {"node_id": identity.load().node_id, "disk_id": checked(mounts[0]).id}
 
 

@@ -28,6 +28,7 @@ from rs3gw.storage import checks
 from rs3gw.storage.core import pieces
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.disks import (
+    blind_periods,
     blobs,
     body_locations,
     body_upkeep,
@@ -487,3 +488,18 @@ def test_s3_api_works_unchanged_with_s3_body_store(client, place):
     client.node.start()
     assert client.get_object(Bucket="photos", Key="copy")["Body"].read() == DATA
     assert not [path for path in client.node.directory.rglob("*") if path.name == SHA256]
+
+
+def test_node_stops_using_a_folder_that_a_namesake_has_claimed_since(at_endpoint):
+    s3_bodies.endpoint().claim("a namesake")
+    for use in (lambda: s3_bodies.tidy(now=clock.now() + 9, grace_seconds=1), s3_bodies.endpoint):
+        with pytest.raises(BodyStoreRefused):
+            use()
+
+
+def test_bodies_in_a_folder_without_an_owner_are_searched_before_any_is_deleted(at_endpoint):
+    blobs.stage([DATA]).install()
+    s3_bodies.endpoint().claim("")
+    process_state.reset()
+    s3_bodies.endpoint()
+    assert blind_periods.open_periods()[blind_periods.BODY_STORE].since == 0
