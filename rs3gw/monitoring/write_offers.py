@@ -72,13 +72,13 @@ def do_others_serve_more(own: Ability, passed_on: str) -> bool:
     """
     if own is Ability.SYNC or own >= max(needed := _needed.get()):
         return False
-    _ask_members()
+    _collect_offers()
     offers = [*_offers.copy().values(), offer_from_header(passed_on, settings.RS3GW_REGION)]
     since = _last_ability[1] / 1000
     return is_outdone(own, needed, filter(None, offers), since=since, now=clock.now())
 
 
-def _ask_members() -> None:
+def _collect_offers() -> None:
     if not node_confirmation.is_confirmed():
         return
     now, pending = clock.monotonic(), []
