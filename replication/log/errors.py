@@ -130,6 +130,21 @@ class WriteIndeterminate(Rs3gwError):
         return _indeterminate_outcome(self.version_id, self.acked, self.needed)
 
 
+class ClaimLapsed(WriteIndeterminate):
+    """A conditional write is stored, but it did not hold its key all the time."""
+
+    def __init__(self) -> None:
+        super().__init__(version_id="", acked=0, needed=0)
+        self.message = (
+            "The change was stored, but this node lost contact with the others meanwhile, so "
+            "another conditional write may have been accepted too. Read the key again."
+        )
+        self.args = (self.message,)
+
+    def outcome(self) -> str:
+        return "indeterminate"
+
+
 class OrderUnknown(Rs3gwError):
     """Enough nodes have the change, but they may go on serving an earlier change instead."""
 

@@ -172,6 +172,7 @@ class ClaimRequest(TypedDict):
     key: str
     token: str
     seconds: NotRequired[int]
+    is_renewal: NotRequired[bool]
 
 
 _IS_GRANTED: Format[bool] = text_of().converted(
@@ -191,7 +192,8 @@ READ_KEY = Endpoint(
 MERGE_KEY = Endpoint(
     "PUT", "/_cluster/key", request=_BATCH, answer=_MERGED, timeout_seconds=QUICK_SECONDS
 )
-#: Grants the sender the right to decide about a key for 15 s or fewer `seconds`.
+#: Grants the sender the right to decide about a key for 15 s or fewer `seconds`. For 5 s
+#: after its start, a node grants a `quorum` write only what `is_renewal`.
 CLAIM_KEY = Endpoint(
     "POST",
     "/_cluster/claim",

@@ -2,10 +2,12 @@
 
 A writer needs the claims of a majority, or in `async` mode those of all members that are up. A
 claim is a lease of a few seconds in the memory of the node that granted it, which forgets it on a
-restart.
+restart. So a writer relies on a majority's claims only for `TRUSTED_SECONDS` after it last renewed
+them, and for that long after its start a node grants only renewals.
 """
 
 import contextlib
+import math
 import random
 import secrets
 import threading
@@ -14,9 +16,11 @@ from dataclasses import dataclass
 from functools import partial
 
 from cluster import selectors as cluster_selectors
+from cluster.core.voting_sets import Electorate
 from cluster.errors import PeerError
 from cluster.rpc import Peer, call, call_many, start_calls
-from replication.log.errors import KeyClaimed, ReadRefused
+from cluster.transport import PeerClient
+from replication.log.errors import ClaimLapsed, KeyClaimed, ReadRefused
 from replication.log.member_endpoints import CLAIM_KEY, RELEASE_KEY, ClaimRequest
 from replication.log.status import member_progress
 from replication.log.visibility import change_notes, latest_changes, promise_table
@@ -26,7 +30,9 @@ from replication.log.writes.quorum_reads import refresh_key, usable_peers
 from rs3gw.common import clock, identity, process_state, shared_state
 from rs3gw.storage.models import Bucket
 
-CLAIM_WAIT_SECONDS_MAX = 3.0
+TRUSTED_SECONDS = 5.0
+# Long enough for a region whose nodes have all just started.
+CLAIM_WAIT_SECONDS_MAX = TRUSTED_SECONDS
 CLAIM_SECONDS = 15.0
 # An `async` write waits out the claim of a node that has died, so that claim is short.
 ASYNC_CLAIM_SECONDS = 5
@@ -80,12 +86,12 @@ def _lock_at_live_members(
 
     attempts = {member.node.node_id: partial(claim_at, member) for member in members}
     attempts[identity.load().node_id] = partial(grant, request)
-    deadline = clock.monotonic() + ASYNC_CLAIM_SECONDS + CLAIM_WAIT_SECONDS_MAX
+    deadline = clock.monotonic() + ASYNC_CLAIM_SECONDS + 2 * RENEW_SECONDS
     try:
         # All nodes claim in the same order, so no two of them wait for each other.
         for node_id in sorted(attempts):
             _retry_until_granted(attempts[node_id], deadline)
-        with _renewing(request, [member.client for member in asked.values()]):
+        with _renewing(partial(_renew_at, [member.client for member in asked.values()], request)):
             unfetched = answered.intersection(fetch())
             if not all(map(member_progress.is_evicted_or_removed, unfetched)):
                 raise ReadRefused(latest_changes.STILL_FETCHING)
@@ -96,17 +102,21 @@ def _lock_at_live_members(
         start_calls(RELEASE_KEY, [(member.client, request) for member in asked.values()])
 
 
+def _renew_at(peers: Sequence[Peer], request: ClaimRequest) -> None:
+    start_calls(CLAIM_KEY, [(peer, request) for peer in peers])
+    grant(request)
+
+
 @contextlib.contextmanager
-def _renewing(request: ClaimRequest, peers: Sequence[Peer]) -> Iterator[None]:
+def _renewing(renew: Callable[[], None]) -> Iterator[None]:
     """Keep a claim for as long as a slow disk or a large body delays its write."""
     is_done = threading.Event()
 
-    def renew() -> None:
+    def run() -> None:
         while not is_done.wait(RENEW_SECONDS):
-            start_calls(CLAIM_KEY, [(peer, request) for peer in peers])
-            grant(request)
+            renew()
 
-    threading.Thread(target=renew, name="claim", daemon=True).start()
+    threading.Thread(target=run, name="claim", daemon=True).start()
     try:
         yield
     finally:
@@ -115,10 +125,51 @@ def _renewing(request: ClaimRequest, peers: Sequence[Peer]) -> Iterator[None]:
 
 def grant(request: ClaimRequest) -> bool:
     """Return whether this node grants a claim."""
-    seconds = min(request.get("seconds", CLAIM_SECONDS), CLAIM_SECONDS)
-    return claims.grant(
-        request["bucket"], request["key"], request["token"], clock.monotonic(), seconds
-    )
+    now, seconds = clock.monotonic(), min(request.get("seconds", CLAIM_SECONDS), CLAIM_SECONDS)
+    # Claims of `async` writes, and those with a purpose, promise nothing across a restart.
+    is_exempt = request.get("is_renewal") or "seconds" in request or "@" in request["bucket"]
+    if _start.is_recent(now) and not is_exempt and cluster_selectors.registered_peers():
+        return False
+    return claims.grant(request["bucket"], request["key"], request["token"], now, seconds)
+
+
+class _Start:
+    """When this node began with no claims. Its web processes inherit that time."""
+
+    def __init__(self) -> None:
+        self.at = clock.monotonic()
+
+    def is_recent(self, now: float) -> bool:
+        return 0 <= now - self.at < TRUSTED_SECONDS
+
+    def clear(self) -> None:
+        self.at = -math.inf
+
+
+_start = process_state.resettable(_Start())
+
+
+class _Lease:
+    """A majority's claims of a conditional write, which were asked for at `asked_at`."""
+
+    def __init__(self, request: ClaimRequest, asked_at: float) -> None:
+        self._renewal: ClaimRequest = {**request, "is_renewal": True}
+        self._electorate = cluster_selectors.electorate()
+        self._peers = [
+            PeerClient(node.address, node_id=node.node_id, waits_for_sync=False, level=node.level)
+            for node in cluster_selectors.registered_peers()
+        ]
+        self._trusted_until = asked_at + TRUSTED_SECONDS if self._peers else math.inf
+
+    def is_held(self) -> bool:
+        return clock.monotonic() < self._trusted_until
+
+    def renew(self) -> None:
+        asked_at = clock.monotonic()
+        answers = _request_claim(self._renewal, self._peers, self._electorate)
+        # After a gap, another writer may have had the key.
+        if self._electorate.is_reached(_granting_nodes(answers)) and self.is_held():
+            self._trusted_until = max(self._trusted_until, asked_at + TRUSTED_SECONDS)
 
 
 def _retry_until_granted(attempt: Callable[[], bool], deadline: float) -> None:
@@ -142,30 +193,40 @@ def lock_key(bucket: Bucket, key: str, *, purpose: str = "") -> Iterator[None]:
     Raises:
         KeyClaimed: Somebody else holds the key for too long.
         ReadRefused: Too few members answer.
+        ClaimLapsed: The block has run, but another conditional write may have run beside it.
     """
     # Names of buckets cannot contain "@".
     scope = f"{bucket.name}@{purpose}" if purpose else str(bucket.name)
-    token = ""
+    token, asked_at = "", 0.0
 
     def attempt() -> bool:
         # A new token each time: the release after an attempt may arrive after the next claim.
-        nonlocal token
-        token = secrets.token_hex(12)
+        nonlocal token, asked_at
+        token, asked_at = secrets.token_hex(12), clock.monotonic()
         return _claim_majority(scope, key, token)
 
     try:
         _retry_until_granted(attempt, clock.monotonic() + CLAIM_WAIT_SECONDS_MAX)
-        request = ClaimRequest(bucket=scope, key=key, token=token)
-        with contextlib.nullcontext() if purpose else _renewing(request, usable_peers()):
+        if purpose:
             refresh_key(bucket, key)
             yield
+            return
+        lease = _Lease(ClaimRequest(bucket=scope, key=key, token=token), asked_at)
+        with _renewing(lease.renew):
+            refresh_key(bucket, key)
+            if not lease.is_held():
+                raise KeyClaimed
+            yield
+            if not lease.is_held():
+                raise ClaimLapsed
     finally:
         _release_claim(scope, key, token)
 
 
 def _claim_majority(scope: str, key: str, token: str) -> bool:
-    answers = _request_claim(scope, key, token)
     electorate = cluster_selectors.electorate()
+    request = ClaimRequest(bucket=scope, key=key, token=token)
+    answers = _request_claim(request, usable_peers(), electorate)
     if electorate.is_reached(_granting_nodes(answers)):
         return True
     if not electorate.is_reached(answers):
@@ -174,15 +235,15 @@ def _claim_majority(scope: str, key: str, token: str) -> bool:
     return False
 
 
-def _request_claim(scope: str, key: str, token: str) -> dict[str, bool]:
+def _request_claim(
+    request: ClaimRequest, peers: Sequence[Peer], electorate: Electorate
+) -> dict[str, bool]:
     """Request a claim from all members; return which granted it, this node included."""
-    is_granted = claims.grant(scope, key, token, clock.monotonic())
-    own = {identity.load().node_id: is_granted}
-    electorate = cluster_selectors.electorate()
+    own = {identity.load().node_id: grant(request)}
     answers = call_many(
-        usable_peers(),
+        peers,
         CLAIM_KEY,
-        ClaimRequest(bucket=scope, key=key, token=token),
+        request,
         until=lambda answers: electorate.is_reached(_granting_nodes({**own, **answers})),
     ).answers
     return {**own, **answers}

@@ -35,6 +35,7 @@ from rs3gw.storage import bucket_rows, selectors
 from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.core.siblings import ConcurrentWinner
 from rs3gw.storage.errors import BucketNotEmpty, NoSuchBucket
+from tests.helpers.servers import wait_until
 from tests.integration.replication.log.played_members import PEERS, PlayedMembers, answer_with, put
 
 DAY_MS = 86_400_000
@@ -177,6 +178,44 @@ def test_claim_is_renewed_while_its_write_is_under_way(region, bucket, monkeypat
     monkeypatch.setattr(key_claims, "grant", lambda _: renewed.set())
     with key_claims.lock_key(bucket, "k"):
         assert renewed.wait(60)
+
+
+def test_node_that_has_just_started_grants_only_renewals(region, monkeypatch):
+    monkeypatch.setattr(key_claims._start, "at", clock.monotonic())
+    monkeypatch.setattr(key_claims, "TRUSTED_SECONDS", 600.0)
+    rival = {"bucket": "photos", "key": "k", "token": "rival"}
+
+    assert not key_claims.grant(rival)
+    assert key_claims.grant({**rival, "token": "holder", "is_renewal": True})
+    monkeypatch.setattr(key_claims, "TRUSTED_SECONDS", 0.0)
+    assert not key_claims.grant(rival)
+    assert key_claims.grant({**rival, "key": "other"})
+
+
+def test_conditional_write_that_outlives_its_claim_is_not_acknowledged(region, bucket, monkeypatch):
+    region.answers, now = dict.fromkeys(PEERS, b"granted"), clock.monotonic
+    monkeypatch.setattr(key_claims, "refresh_key", lambda *_: None)
+
+    def confirm_late(write, peer):
+        monkeypatch.setattr(clock, "monotonic", lambda: now() + key_claims.TRUSTED_SECONDS)
+        write.confirm(peer)
+
+    region.on_push = confirm_late
+    with pytest.raises(WriteIndeterminate, match="another conditional write"):
+        put(bucket, "new", condition=refuse_existing)
+
+
+def test_renewals_by_a_majority_keep_a_slow_conditional_write_valid(region, bucket, monkeypatch):
+    region.answers, now, renewals = dict.fromkeys(PEERS, b"granted"), clock.monotonic, []
+    monkeypatch.setattr(key_claims, "refresh_key", lambda *_: None)
+    monkeypatch.setattr(key_claims, "RENEW_SECONDS", 0.01)
+    monkeypatch.setattr(key_claims, "TRUSTED_SECONDS", 600.0)
+    monkeypatch.setattr(key_claims, "grant", lambda request: not renewals.append(request))
+    with key_claims.lock_key(bucket, "k"):
+        for ahead in (400, 800):
+            monkeypatch.setattr(clock, "monotonic", lambda ahead=ahead: now() + ahead)
+            renewals.clear()
+            wait_until(lambda: len(renewals) > 2, seconds=10, what="a whole renewal")
 
 
 def test_conditional_write_without_a_majority_stores_nothing(region, bucket):
