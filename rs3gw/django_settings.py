@@ -77,6 +77,7 @@ MIDDLEWARE = [
     "django.middleware.security.SecurityMiddleware",
     "csp.middleware.CSPMiddleware",
     "whitenoise.middleware.WhiteNoiseMiddleware",
+    "rs3gw.console.repeated_forms.act_once",
     "rs3gw.people.browser_sessions.SessionMiddleware",
     "rs3gw.common.web.middleware.AnyHostMiddleware",
     "django.middleware.csrf.CsrfViewMiddleware",

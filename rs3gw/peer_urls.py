@@ -9,6 +9,7 @@ from replication.repair.anti_entropy import key_comparison
 from rs3gw.alerts import mirror_channels
 from rs3gw.backup import earlier_bytes
 from rs3gw.backup.region import source_reads
+from rs3gw.console import form_records
 from rs3gw.kms import login_turns
 from rs3gw.monitoring import member_findings, task_list
 from rs3gw.notifications import queue_sync
@@ -25,6 +26,7 @@ urlpatterns = [
         include(
             routes(
                 answer_relayed_request,
+                form_records.handle_record,
                 queue_sync.handle_queue_request,
                 class_reports.serve_report,
                 issued_sessions.serve_sessions,

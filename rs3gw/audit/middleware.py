@@ -94,7 +94,7 @@ class AuditMiddleware:
             via=_way_in(request),
             address=request.META.get("REMOTE_ADDR", ""),
             action=_action_of(request),
-            outcome="refused" if is_refused else _outcome(response),
+            outcome="refused" if is_refused else "failed" if has_failed(response) else "done",
             status=status,
             changes=changes,
         )
@@ -119,7 +119,8 @@ def _way_in(request: HttpRequest) -> str:
     return "api" if request.path.startswith("/api/") else "page"
 
 
-def _outcome(response: HttpResponse) -> str:
+def has_failed(response: HttpResponse) -> bool:
+    """Return whether a response is an error, or shows a form with errors."""
     context = getattr(response, "context_data", None) or {}
     has_errors = context.get("errors") or getattr(context.get("form"), "errors", None)
-    return "failed" if has_errors or response.status_code >= 400 else "done"
+    return bool(has_errors) or response.status_code >= 400

@@ -253,6 +253,11 @@ def _open(text: str) -> _Cookie:
         return _Cookie()
 
 
+def login_secret(cookie_text: str | None) -> str:
+    """Return the secret of the login that a session cookie claims, unverified; "" without one."""
+    return _open(cookie_text or "").secret
+
+
 def _read_overflow(record: LoginRecord, secret: str) -> dict[str, Any]:
     """Decrypt the session data that were too large for the cookie and are in the login record."""
     if not record["overflow"]:

@@ -143,7 +143,7 @@ def routes(patterns=None, prefix="/"):
             yield route
 
 
-def _visits_of_route(route):
+def visits_of_route(route):
     name = next((name for word, name in NAMES.items() if word in route), "photos")
 
     def value(match):
@@ -203,7 +203,7 @@ def _kind(visit):
 def tour(client, region, meter):
     """Visit each kind of page up to two links from a route; return what `meter` yields for each."""
     found, typed = {}, typed_visits(region)
-    waiting = typed + [visit for route in routes() for visit in _visits_of_route(route)]
+    waiting = typed + [visit for route in routes() for visit in visits_of_route(route)]
     seen = set()
     for _ in range(3):
         visits, waiting = waiting, []

@@ -2,6 +2,7 @@
 
 import itertools
 import re
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import requests
@@ -78,6 +79,22 @@ def test_browser_works_with_each_request_at_another_node(cluster, east):
     for node in east:
         replayed = requests.get(node["admin_url"], cookies=stolen, timeout=90)
         assert 'name="password"' in replayed.text
+
+
+def test_form_that_reaches_all_nodes_at_once_acts_once(cluster, east):
+    browser = RotatingSession(east, cluster.report["admin_user"], cluster.report["admin_password"])
+    path = "s3/accesskey/add/"
+    token = re.search(r'name="csrfmiddlewaretoken" value="([^"]+)"', browser.get(path).text)[1]
+    fields = {"name": "clicked-twice", "user": "root", "csrfmiddlewaretoken": token}
+
+    def send(node):
+        url = node["admin_url"] + path
+        return requests.post(url, fields, cookies=browser.cookies, timeout=90).text
+
+    with ThreadPoolExecutor(2 * len(east)) as pool:
+        pages = {*pool.map(send, 2 * east)}
+    pages |= {*map(send, east)}
+    assert ["New access key" in page for page in pages] == [True]
 
 
 def test_wrong_password_is_refused(cluster, east):

@@ -5,6 +5,7 @@
 document.addEventListener("DOMContentLoaded", () => {
   const SHOWN_MS = 10000;
   const TIMEOUT_MS = 30000;
+  const TOKEN = "[name=csrfmiddlewaretoken]";
   const toasts = document.getElementById("toasts");
   if (!toasts) return;
 
@@ -43,8 +44,16 @@ document.addEventListener("DOMContentLoaded", () => {
     for (const line of page.querySelectorAll("ul.messagelist:not(.toasts) li")) {
       show(document.importNode(line, true));
     }
+    // With the token that it has sent, this page could only repeat what it has done.
+    const token = page.querySelector(TOKEN)?.value;
+    if (token) for (const field of document.querySelectorAll(TOKEN)) field.value = token;
     document.dispatchEvent(new CustomEvent("refresh"));
   }
+
+  // The answer to the first half of a double click may be here before the second.
+  document.addEventListener("click", (event) => {
+    if (event.detail > 1 && event.target.closest("[data-stay]")) event.preventDefault();
+  });
 
   document.addEventListener("submit", async (event) => {
     const button = event.submitter;

@@ -56,6 +56,8 @@ document.addEventListener("DOMContentLoaded", () => {
   // Gives an element the attributes and children of another one, and touches only what differs: focus,
   // opened details and typed text survive.
   function update(element, wanted) {
+    // With a new token, the second half of a double click would count as another form.
+    if (element.name === "csrfmiddlewaretoken" && wanted.name === element.name) return;
     for (const { name } of [...element.attributes])
       if (!wanted.hasAttribute(name) && name !== "open") element.removeAttribute(name);
     for (const { name, value } of wanted.attributes)
