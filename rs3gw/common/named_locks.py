@@ -13,7 +13,7 @@ from io import FileIO
 
 from django.conf import settings
 
-from rs3gw.common import clock
+from rs3gw.common import clock, file_locks
 
 POLL_SECONDS = 0.005
 _FLOCK = struct.Struct("hhqqi4x")
@@ -69,8 +69,4 @@ def _open(file_name: str) -> FileIO:
 
 def _try_lock(file: FileIO, name: str) -> bool:
     offset = int.from_bytes(hashlib.sha256(name.encode()).digest()[:7])
-    try:
-        fcntl.fcntl(file, fcntl.F_OFD_SETLK, _FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, offset, 1, 0))
-    except BlockingIOError:
-        return False
-    return True
+    return file_locks.try_range(file, _FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, offset, 1, 0))

@@ -20,7 +20,7 @@ from django.conf import settings
 from django.db import OperationalError, connection
 
 from rs3gw.backup_status import index_copies
-from rs3gw.common import clock, database
+from rs3gw.common import clock, database, file_locks
 from rs3gw.common.private_file import write_durably
 from rs3gw.server import supervisor
 from rs3gw.start import folders
@@ -161,12 +161,9 @@ def _is_locked(path: Path) -> bool:
     """Return whether a process holds an exclusive `flock` on the file at `path`."""
     try:
         with path.open("rb") as file:
-            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return True
+            return not file_locks.try_flock(file, fcntl.LOCK_SH)
     except FileNotFoundError:
         return False
-    return False
 
 
 def _write_test_file(folder: Path) -> None:

@@ -8,6 +8,7 @@ from pathlib import Path
 import click
 
 from rs3gw.bodies.core import schemes
+from rs3gw.common import path_checks
 from rs3gw.setup import node_processes
 from rs3gw.setup.core.choices import Choices, SetupError
 from rs3gw.setup.node_files import NodeFiles
@@ -81,7 +82,9 @@ def _disk_count(choices: Choices) -> int:
 
     A folder that does not exist yet will be on the file system of its nearest existing parent.
     """
-    paths = (next(filter(Path.exists, (disk, *disk.parents))) for disk in map(Path, choices.disks))
+    paths = (
+        next(filter(path_checks.exists, (disk, *disk.parents))) for disk in map(Path, choices.disks)
+    )
     working = Disk(id="", path="", use=DiskUse.IN_USE, state=DiskState.OK)
     disks = [replace(working, **shared_space.space_at(path)._asdict()) for path in paths]
     return max(1, len(by_drive(disks)))

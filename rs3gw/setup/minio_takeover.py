@@ -9,11 +9,11 @@ a *drive* is a path as the operator has given it, such as /mnt/d1. A *disk* is t
 node will use, such as /mnt/d1/.rs3gw. Without MinIO the two are the same.
 """
 
-import os
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
+from rs3gw.common import path_checks
 from rs3gw.common.environment import minio_drives, minio_variables, restored_settings, silent_drives
 from rs3gw.importing.minio.core import known_settings
 from rs3gw.setup.core.choices import Choices, SetupError
@@ -65,7 +65,9 @@ def adapt(choices: Choices, survived_disks: int | None, *, is_new: bool) -> Choi
         choices, disks=tuple(str(drive / minio_drives.OWN_FOLDER) for drive in drives)
     )
     # `SYSTEM_FOLDER` is MinIO's `.minio.sys`. Without it, there is nothing left to take over.
-    has_minio_data = any(os.access(drive / minio_drives.SYSTEM_FOLDER, os.F_OK) for drive in drives)
+    has_minio_data = any(
+        path_checks.may_exist(drive / minio_drives.SYSTEM_FOLDER) for drive in drives
+    )
     begins_takeover = is_new and has_minio_data
     if not begins_takeover:
         return choices

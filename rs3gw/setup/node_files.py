@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
+from rs3gw.common import path_checks
 from rs3gw.common.environment import env_file, folder_node, systemd_node
 from rs3gw.common.environment.systemd_node import HIDDEN_FROM_SERVICES, SECRET_BYTES, USER
 from rs3gw.common.identity import FILE_NAME as IDENTITY_FILE_NAME
@@ -48,7 +49,7 @@ class NodeFiles:
         except FileNotFoundError:
             return ""
         is_example = text == (HOME / "docker" / "env.example").read_text(encoding="utf-8")
-        is_used = stored_name(self.default_data_dir) and not self.draft.exists()
+        is_used = stored_name(self.default_data_dir) and not path_checks.exists(self.draft)
         return "" if is_example and not is_used else text
 
     def values(self) -> dict[str, str]:
@@ -62,7 +63,7 @@ class NodeFiles:
     def secret(self, name: str) -> Path:
         """Return the file of a secret, which is generated if it is missing."""
         file = self.secrets / name
-        if not file.exists():
+        if not path_checks.exists(file):
             self.secrets.mkdir(mode=0o700, parents=True, exist_ok=True)
             self.write(file, secrets.token_hex(SECRET_BYTES[name]))
         return file
@@ -74,7 +75,7 @@ class NodeFiles:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         if os.statvfs(folder).f_flag & os.ST_RDONLY:
             # Accept a read-only disk that already has a node's files, because they can be read.
-            if any(folder.glob("disk-*/")):
+            if _has_disk(folder):
                 return
             raise SetupError(f"{folder} is read-only. Mount it for writing, or use another.")
         if not os.access(folder, os.W_OK):
@@ -82,7 +83,7 @@ class NodeFiles:
         with suppress(KeyError):  # Its owner may have no name.
             if not self.is_service or folder.owner() == USER:
                 return
-        if any(folder.glob("disk-*/")):
+        if _has_disk(folder):
             raise SetupError(
                 f"{folder} is a disk of another user's node. If that node is gone, run "
                 f"`chown -R {USER}: {folder}`."
@@ -107,3 +108,7 @@ def stored_name(data_dir: Path) -> str:
 
 def forget_name(data_dir: Path) -> None:
     (data_dir / IDENTITY_FILE_NAME).unlink(missing_ok=True)
+
+
+def _has_disk(folder: Path) -> bool:
+    return any(map(path_checks.is_dir, path_checks.matching(folder, "disk-*")))

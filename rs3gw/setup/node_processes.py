@@ -12,7 +12,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
-from rs3gw.common import clock
+from rs3gw.common import clock, path_checks
 from rs3gw.common.environment import env_file
 from rs3gw.common.environment.systemd_node import UNITS, USER
 from rs3gw.common.installation import management_command_line
@@ -50,7 +50,7 @@ def output_of(*words: str, **variables: str) -> str:
 def install_service() -> None:
     if os.geteuid() != 0:
         raise SetupError("Only root can set up the service. Run the command again with sudo.")
-    if not shutil.which("systemctl") or not Path("/run/systemd/system").is_dir():
+    if not shutil.which("systemctl") or not path_checks.seems_to_exist("/run/systemd/system"):
         raise SetupError(
             "systemd does not run on this machine. Run `rs3gw setup --dir FOLDER` without "
             "--systemd, and then `rs3gw serve` in that folder."

@@ -11,6 +11,7 @@ from enum import Enum, auto
 from hashlib import sha256
 from pathlib import Path
 
+from rs3gw.common import path_checks
 from rs3gw.common.environment import env_file, join_grant, rehearsal_mark
 from rs3gw.common.private_file import sync_directory
 from rs3gw.setup import minio_takeover, node_processes, wanted_settings
@@ -45,7 +46,7 @@ def configure(files: NodeFiles, choices: Choices) -> Outcome:
     present = files.values()
     data_dir = _data_dir(files, present or choices.settings)
     name = stored_name(data_dir)
-    was_interrupted = files.draft.exists()
+    was_interrupted = path_checks.exists(files.draft)
     if _is_restore_open(files, data_dir):
         raise SetupError(
             f"A restore was interrupted here. Run it again, or empty {data_dir} and "
@@ -161,7 +162,9 @@ def recover(files: NodeFiles, choices: Choices, key: str, *, allows_damage: bool
 
 def is_unconfirmed(files: NodeFiles) -> bool:
     """Return whether the node is marked as restored or copied, and awaits a confirmation."""
-    return (_data_dir(files, files.values()) / rehearsal_mark.UNCONFIRMED_FILE_NAME).exists()
+    return path_checks.may_exist(
+        _data_dir(files, files.values()) / rehearsal_mark.UNCONFIRMED_FILE_NAME
+    )
 
 
 def time_first_start(files: NodeFiles) -> rehearsal_mark.Record:
@@ -184,7 +187,7 @@ def join_mirror(files: NodeFiles, token: Token) -> None:
     record = (
         _data_dir(files, files.values()) / f"used-{sha256(token.text.encode()).hexdigest()[:16]}"
     )
-    if record.exists():
+    if path_checks.exists(record):
         return
     with node_processes.running(files):
         node_processes.run(files, files.settings, "mirror", "join", "-", typed=token.text)
@@ -287,7 +290,7 @@ def require_empty(files: NodeFiles, choices: Choices, *, is_rehearsal: bool) -> 
 
 
 def _is_restore_open(files: NodeFiles, data_dir: Path) -> bool:
-    return files.draft.exists() and (data_dir / RESTORE_MARK).exists()
+    return path_checks.exists(files.draft) and path_checks.exists(data_dir / RESTORE_MARK)
 
 
 def _adopt_draft(files: NodeFiles) -> None:

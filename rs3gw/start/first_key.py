@@ -24,7 +24,7 @@ from cluster import conf as cluster_conf
 from cluster import last_members
 from cluster.models import Node
 from replication.log.receiving import copy_on_join
-from rs3gw.common import identity
+from rs3gw.common import identity, path_checks
 from rs3gw.common.environment import join_grant
 from rs3gw.common.errors import SealError, SettingError
 from rs3gw.s3.accounts import access_keys, first_credentials
@@ -67,9 +67,9 @@ def from_minio() -> tuple[str, str]:
     """
     # An operator may forget MINIO_ROOT_USER at the first start. `rs3gw server` then leaves this
     # marker file, so that the node still counts as new once the variable is set.
-    awaits_root_user = (settings.RS3GW_DATA_DIR / minio_root_key.AWAITED_MARK).exists()
+    awaits_root_user = path_checks.exists(settings.RS3GW_DATA_DIR / minio_root_key.AWAITED_MARK)
     # A node gets its identity file at its first start.
-    is_new = awaits_root_user or not identity.path().exists()
+    is_new = awaits_root_user or not path_checks.exists(identity.path())
     has_key_in_settings = settings.RS3GW_INIT_ACCESS_KEY or settings.RS3GW_INIT_SECRET_KEY
     if not is_new or cluster_conf.is_enabled() or has_key_in_settings:
         return "", ""

@@ -29,7 +29,7 @@ from enum import Enum, auto
 from functools import partial
 from pathlib import Path
 
-from rs3gw.common import clock, process_state, shared_state
+from rs3gw.common import clock, file_locks, process_state, shared_state
 from rs3gw.common.environment import silent_drives
 
 logger = logging.getLogger(__name__)
@@ -150,10 +150,8 @@ def holder_of(folder: Path) -> str:
     """Describe the other process that has locked a folder; "" if no such process is known."""
     try:
         with (folder / FILE_NAME).open("rb") as file:
-            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
-    except BlockingIOError:
-        # The folder is locked, by another node or by this one.
-        return _other_holder(folder)
+            is_free = file_locks.try_flock(file, fcntl.LOCK_SH)
+        return "" if is_free else _other_holder(folder)
     except FileNotFoundError:
         # There is no lock file, but a node of release 0.5.0 may run here. If the file `ANCHOR_NAME`
         # can be locked, no such node runs. Closing the file frees this trial lock again.
@@ -233,8 +231,7 @@ def _try_lock(descriptor: int) -> bool:
     """
     for attempt in range(TRIES):
         clock.sleep(PAUSE_SECONDS if attempt else 0)
-        with suppress(BlockingIOError):
-            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        if file_locks.try_flock(descriptor):
             return True
     return False
 

@@ -26,7 +26,7 @@ from pathlib import Path
 from typing import Any
 
 from rs3gw.backup import disk_layout
-from rs3gw.common import disk_check
+from rs3gw.common import disk_check, path_checks
 from rs3gw.common.environment import generated_key, minio_drives, silent_drives
 from rs3gw.start import folder_locks, store_traces
 from rs3gw.start.core.evidence import Folder, Reach
@@ -74,21 +74,24 @@ def look(path: Path, own_folders: Collection[Path] = ()) -> Folder:
         own_folders: The node's folders. Any that are direct subfolders of `path` are not searched.
     """
     try:
+        return _look(path, own_folders)
+    except OSError as error:
+        is_within = error.filename and Path(error.filename) != path
+        problem = f"{error.filename}: {error.strerror}" if is_within else error.strerror or ""
+        return Folder(path=str(path), reach=Reach.UNREADABLE, problem=problem)
+
+
+def _look(path: Path, own_folders: Collection[Path]) -> Folder:
+    try:
         folder = _read(path)
     except FileNotFoundError:
         folder = Folder(path=str(path), reach=Reach.ABSENT)
-    except OSError as error:
-        return Folder(path=str(path), reach=Reach.UNREADABLE, problem=error.strerror or "")
-    # `name` is the node's name from the identity or the disk marker, and None if neither file
-    # exists. A damaged file gives the name "", so that folder counts as used too.
+    # A damaged identity or marker gives the name "", so that folder counts as used too.
     if folder.name is not None:
         return folder
     if _lacks_mount(path):
         return Folder(path=str(path), reach=Reach.UNMOUNTED)
-    # A trace is a file of an object store. If the search fails, the folder is returned without one.
-    with suppress(OSError):
-        return replace(folder, trace=store_traces.find(path, own_folders))
-    return folder
+    return replace(folder, trace=store_traces.find(path, own_folders))
 
 
 def require_working(folder: Path) -> None:
@@ -135,8 +138,8 @@ def _read(path: Path) -> Folder:
         # `HEADS` is the pattern of the file names by which a backup of the database is recognised.
         has_backup=bool(disk_layout.files_on(str(path), disk_layout.HEADS)),
         # This is the file with a secret key that a node has generated.
-        has_key=os.access(path / generated_key.FILE_NAME, os.F_OK),
-        has_minio=os.access(path / minio_drives.SYSTEM_FOLDER, os.F_OK),
+        has_key=path_checks.exists(path / generated_key.FILE_NAME),
+        has_minio=path_checks.exists(path / minio_drives.SYSTEM_FOLDER),
         # This describes the other process that has locked the folder, and is "" if none has.
         holder=folder_locks.holder_of(path),
         is_writable=is_writable,
@@ -177,31 +180,31 @@ def _read_json(file: Path) -> dict[str, Any] | None:
 
 def _lacks_mount(path: Path) -> bool:
     """Return whether /etc/fstab puts this folder on a file system that is not mounted."""
-    real_path = Path(os.path.realpath(path))
-    enclosing_points = [point for point in _mount_points(FSTAB) if real_path.is_relative_to(point)]
-    if not enclosing_points:
-        return False
-    mounted = _mount_points(MOUNTS)
+    mounted = set(_mount_points(MOUNTS))
     if not mounted:
-        # The list of mounts cannot be read, so nothing is known.
+        # Without /proc, no mount can be told from a missing one.
         return False
-    innermost_point = max(enclosing_points, key=lambda point: len(point.parts))
     # The root always counts as mounted, because a chroot does not list it among the mounts.
-    return innermost_point not in {*mounted, Path("/")}
+    mounted.add(Path("/"))
+    # `mount` follows symbolic links. A mounted point has none, and may hang if it is looked at.
+    wanted = {Path(os.path.realpath(one)) for one in _mount_points(FSTAB) if one not in mounted}
+    # The innermost mount point decides, whatever is or is not mounted above it.
+    real_path, points = Path(os.path.realpath(path)), mounted | wanted
+    return next(one for one in (real_path, *real_path.parents) if one in points) not in mounted
 
 
 def _mount_points(table: Path) -> list[Path]:
-    """Return the mount points in a table of the format of /etc/fstab; none if it is unreadable."""
+    """Return the mount points in a table of the format of /etc/fstab.
+
+    There are none if the table is absent, or if it is for root only, as an fstab with passwords is.
+    """
     try:
-        rows = [line.split() for line in table.read_text("utf-8", errors="replace").splitlines()]
-    except OSError:
+        rows = [line.split() for line in table.read_bytes().splitlines()]
+    except FileNotFoundError, PermissionError:
         return []
-    entries = [row for row in rows if len(row) > 1]
-    return [
-        Path(_unescape(mount_point))
-        for source, mount_point, *_ in entries
-        if not source.startswith("#")
-    ]
+    points = (row[1] for row in rows if len(row) > 1 and not row[0].startswith(b"#"))
+    # Swap has a word in place of a mount point.
+    return [Path(_unescape(os.fsdecode(point))) for point in points if point.startswith(b"/")]
 
 
 def _unescape(mount_point: str) -> str:

@@ -30,7 +30,7 @@ from cluster.core.readmission_votes import Occupant
 from cluster.services import member_table, readmission
 from rs3gw.backup import newer_index
 from rs3gw.backup_status import index_copies
-from rs3gw.common import data_location, identity, node_confirmation
+from rs3gw.common import data_location, identity, node_confirmation, path_checks
 from rs3gw.common.environment import (
     env,
     folder_node,
@@ -224,7 +224,7 @@ def _unread_settings_file() -> str:
     # A program that runs from a checkout of the source ignores the system service.
     if IS_INSTALLED:
         files.append(systemd_node.SETTINGS)
-    return next((str(file) for file in files if os.access(file, os.F_OK)), "")
+    return next((str(file) for file in files if path_checks.may_exist(file)), "")
 
 
 def _other_volume_of_minio(own_folders: list[str]) -> str:
@@ -238,7 +238,7 @@ def _other_volume_of_minio(own_folders: list[str]) -> str:
     named_volumes = map(Path, minio_drives.expand(os.environ.get("MINIO_VOLUMES", "").split()))
     # The image's volume counts if it exists, and a named one if MinIO or a node has used it.
     volumes = [
-        *filter(os.path.isdir, image_volumes),
+        *filter(path_checks.may_exist, image_volumes),
         *filter(minio_drives.has_minio_or_own_folder, named_volumes),
     ]
     for volume in map(os.path.realpath, volumes):

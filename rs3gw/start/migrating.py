@@ -13,6 +13,7 @@ from django.db.migrations import Migration
 from django.db.migrations.executor import MigrationExecutor
 from django.db.migrations.recorder import MigrationRecorder
 
+from rs3gw.common import path_checks
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.version import VERSION
 
@@ -45,7 +46,7 @@ def migration_names() -> set[tuple[str, str]]:
     return {
         (app.label, path.stem)
         for app in apps.get_app_configs()
-        for path in Path(app.path, "migrations").glob("[!_~.]*.py")
+        for path in path_checks.matching(Path(app.path, "migrations"), "[!_~.]*.py")
     }
 
 

@@ -7,11 +7,13 @@ folder of unrelated files.
 """
 
 import os
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
-from itertools import islice
+from fnmatch import fnmatchcase
+from itertools import islice, product
 from pathlib import Path
 
+from rs3gw.common import path_checks
 from rs3gw.start.core.evidence import Trace
 from rs3gw.start.core.new_nodes import MINIO, OUR_STORE
 
@@ -64,22 +66,37 @@ def find(folder: Path, own_folders: Collection[Path]) -> Trace | None:
 
     Args:
         own_folders: The node's other folders. They may lie inside `folder`, and are not searched.
+
+    Raises:
+        OSError: A part of the folder cannot be read, and so may have anything.
     """
     direct_names, subfolders = _list(folder)
     if trace := _trace_among(folder, direct_names):
         return trace
     searched_subfolders = [path for path in subfolders if path not in own_folders]
-    for pattern in _OUR_PATTERNS:
-        for file in folder.glob(pattern):
-            subfolder_name, *_ = file.relative_to(folder).parts
-            # `glob` also looks into the subfolders that the search must skip.
-            if folder / subfolder_name in searched_subfolders:
-                return Trace(store=OUR_STORE, file=str(file))
+    for pattern, subfolder in product(_OUR_PATTERNS, searched_subfolders):
+        if file := next(_matches(subfolder, pattern.split("/")), None):
+            return Trace(store=OUR_STORE, file=str(file))
     for subfolder in searched_subfolders[:TOP_FOLDERS_MAX]:
         for visited, names in islice(_walk(subfolder), FOLDERS_BELOW_EACH_MAX):
             if trace := _trace_among(visited, names):
                 return trace
     return None
+
+
+def _matches(path: Path, patterns: Sequence[str]) -> Iterator[Path]:
+    """Yield the paths at or below `path` that match a pattern for each name, from its own on."""
+    first, *rest = patterns
+    if not fnmatchcase(path.name, first):
+        return
+    if not rest:
+        yield path
+    elif "?" not in rest[0]:
+        if path_checks.exists(path / rest[0]):
+            yield from _matches(path / rest[0], rest)
+    elif path_checks.is_dir(path):
+        for name in _list(path)[0]:
+            yield from _matches(path / name, rest)
 
 
 def _walk(top: Path) -> Iterator[tuple[Path, list[str]]]:
@@ -98,10 +115,9 @@ def _walk(top: Path) -> Iterator[tuple[Path, list[str]]]:
 def _list(folder: Path) -> tuple[list[str], list[Path]]:
     """Return the names of a folder's first entries, and the subfolders among them to search.
 
-    Symbolic links and system folders are not searched. Both lists are empty if the folder cannot be
-    read.
+    Symbolic links and system folders are not searched. An absent folder has no entries.
     """
-    with suppress(OSError), os.scandir(folder) as scan:
+    with suppress(FileNotFoundError), os.scandir(folder) as scan:
         entries = list(islice(scan, NAMES_IN_FOLDER_MAX))
         folder_names = [entry.name for entry in entries if entry.is_dir(follow_symlinks=False)]
         subfolders = [folder / name for name in sorted(folder_names) if not _is_system_folder(name)]

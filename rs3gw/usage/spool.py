@@ -5,7 +5,6 @@ no request waits for the database or the disk. A process that is killed loses th
 """
 
 import atexit
-import fcntl
 import json
 import logging
 import threading
@@ -18,7 +17,7 @@ from typing import Any
 
 from django.conf import settings
 
-from rs3gw.common import clock, path_checks, process_state
+from rs3gw.common import clock, file_locks, path_checks, process_state
 
 logger = logging.getLogger(__name__)
 TRAFFIC, ACCESS_LOGS = "traffic", "access-logs"
@@ -141,12 +140,7 @@ def consume(kind: str) -> Iterator[list[Any]]:
 def try_lock(kind: str) -> Iterator[bool]:
     """Try to lock this kind's folder without blocking; yield whether that succeeded."""
     with (_folder(kind) / "lock").open("a") as file:
-        try:
-            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            yield False
-        else:
-            yield True
+        yield file_locks.try_flock(file)
 
 
 def _folder(kind: str) -> Path:

@@ -1,10 +1,10 @@
 """Reads every version of every object as a client's request would, and lists those that fail."""
 
-import fcntl
 import hashlib
 import logging
 import secrets
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import replace
 
 from django.db.models import Count, Max, QuerySet, Sum
@@ -13,7 +13,7 @@ from replication.log.errors import ControlError
 from rs3gw.backup_status import object_check_state
 from rs3gw.backup_status.object_check_state import Check, CheckState, UnreadableObject
 from rs3gw.bodies import body_reads
-from rs3gw.common import clock, node_confirmation, stopping
+from rs3gw.common import clock, file_locks, node_confirmation, stopping
 from rs3gw.common.background_tasks.error_summary import summarize
 from rs3gw.common.crypto import named_keys
 from rs3gw.common.errors import Rs3gwError
@@ -61,11 +61,9 @@ def take_turn(seconds: float = TURN_SECONDS) -> None:
     if object_check_state.load().state is not CheckState.RUNNING:
         return
     with (object_check_state.folder() / "turn.lock").open("ab") as lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            _Turn().run(clock.monotonic() + seconds)
-        except BlockingIOError, _Halted:
-            return
+        if file_locks.try_flock(lock):
+            with suppress(_Halted):
+                _Turn().run(clock.monotonic() + seconds)
 
 
 def _require_rehearsal() -> None:

@@ -25,7 +25,7 @@ from pathlib import Path
 from django.conf import settings
 from django.db.models import Max
 
-from rs3gw.common import clock, hlc, node_confirmation
+from rs3gw.common import clock, hlc, node_confirmation, path_checks
 from rs3gw.common.node_confirmation import Cause
 from rs3gw.common.private_file import locked_directory, write_durably
 from rs3gw.storage.disks import disk_list, disk_totals
@@ -180,7 +180,7 @@ def changed_prefixes(folder: Folder, since: float) -> Sequence[str]:
             with suppress(FileNotFoundError):
                 if Path(folder.root, directory, prefix).stat().st_mtime >= since:
                     changed.append(prefix)
-        return sorted(set(changed)) if Path(folder.root).is_dir() else PREFIXES
+        return sorted(set(changed)) if path_checks.is_dir(folder.root) else PREFIXES
 
     with suppress(OSError):
         if folder.is_working:

@@ -19,7 +19,7 @@ from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
 
-from rs3gw.common import process_state
+from rs3gw.common import path_checks, process_state
 from rs3gw.storage.core.drives import Drive
 
 SYSFS = Path("/sys")
@@ -79,7 +79,7 @@ def _volumes(device: int, source: str) -> list[Path]:
     # A btrfs may span several devices, of which `source` names only one. Find the btrfs that has
     # this device, and return all its devices.
     source_name = Path(os.path.realpath(source)).name
-    for devices_folder in SYSFS.glob("fs/btrfs/*/devices"):
+    for devices_folder in path_checks.matching(SYSFS / "fs/btrfs", "*/devices"):
         members = list(devices_folder.iterdir())
         # A device of the device mapper has two names, such as "dm-0" and, in `dm/name`, "data".
         if any(source_name in (member.name, _read(member / "dm/name")) for member in members):
@@ -90,10 +90,10 @@ def _volumes(device: int, source: str) -> list[Path]:
 def _whole_devices(volume: Path) -> Iterator[Path]:
     """Yield the folders in /sys of the whole drives beneath a partition or a stacked volume."""
     volume = volume.resolve(strict=True)
-    if (volume / "partition").exists():
+    if path_checks.exists(volume / "partition"):
         volume = volume.parent
     # The kernel lists the volumes that this one is built on in `slaves`.
-    lower_volumes = list(volume.glob("slaves/*"))
+    lower_volumes = path_checks.matching(volume / "slaves")
     if not lower_volumes:
         yield volume
     for lower in lower_volumes:
@@ -166,11 +166,11 @@ def _is_virtual(whole: Path, model: str) -> bool:
     """Return whether a block device is a virtual or network volume, and not a physical drive."""
     hardware = whole / "device"
     # A block device without any hardware, such as a loop device, has no link `device`.
-    if not hardware.exists() or _VIRTUAL_BUS.search(str(whole)):
+    if not path_checks.exists(hardware) or _VIRTUAL_BUS.search(str(whole)):
         return True
     if whole.name.startswith("nvme"):
         # `hardware` is either the NVMe controller, or a subsystem with its controllers inside.
-        controllers = (hardware, *hardware.glob("nvme*"))
+        controllers = (hardware, *path_checks.matching(hardware, "nvme*"))
         transports = {_read(controller / "transport") for controller in controllers}
         network_transports = transports - {"", "pcie"}
         if network_transports:

@@ -18,7 +18,7 @@ from typing import Any
 
 from django.conf import settings
 
-from rs3gw.common import clock, process_state, write_failures
+from rs3gw.common import clock, path_checks, process_state, write_failures
 from rs3gw.common.private_file import sync_directory
 from rs3gw.storage.core.disk_states import Disk, DiskState
 from rs3gw.storage.core.pieces import HASH_CHARS
@@ -183,13 +183,13 @@ class Folder:
 
     def require_mounted(self) -> None:
         """Raise `OSError` if the disk is gone, so that its files are not taken for deleted."""
-        if self.disk is not None and not Path(self.root).is_dir():
+        if self.disk is not None and not path_checks.is_dir(self.root):
             self.report(DiskState.MISSING, "Its folder is gone.")
             raise OSError(errno.ENODEV, "the disk is not mounted")
 
     def make_directory(self, directory: Path) -> None:
         """Create a directory below the root, but never the root."""
-        if directory.is_dir():
+        if path_checks.is_dir(directory):
             return
         if directory.parent != Path(self.root):
             self.make_directory(directory.parent)

@@ -17,7 +17,7 @@ from django.db import DatabaseError, connection
 from django.db.models import CharField, Expression, F, Q, Value
 from django.db.models.functions import Concat
 
-from rs3gw.common import database, node_confirmation
+from rs3gw.common import database, node_confirmation, path_checks
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.named_locks import NamedLock
 from rs3gw.storage import commit
@@ -203,9 +203,9 @@ def restore_from_trash(folder: Folder, sha256: str) -> None:
 
     def restore() -> None:
         with contextlib.suppress(FileNotFoundError):
-            if path.exists():
+            if path_checks.exists(path):
                 trashed.unlink()
-            elif trashed.exists():
+            elif path_checks.exists(trashed):
                 folder.create_in(str(path.parent), partial(trashed.replace, path))
 
     folder.run(restore)
@@ -231,7 +231,9 @@ def search_unindexed(sha256: str, more_ids: Collection[str] = ()) -> Folder | No
         if (not disk.is_indexed or disk.id in more_ids) and disk.is_readable:
             folder = disk_folder(disk)
             with contextlib.suppress(OSError):
-                if folder.run(folder.file_path(sha256).exists, wait=Wait.BRIEFLY):
+                if folder.run(
+                    partial(path_checks.exists, folder.file_name(sha256)), wait=Wait.BRIEFLY
+                ):
                     return folder
     return None
 

@@ -13,6 +13,7 @@ from typing import IO
 
 from django.conf import settings
 
+from rs3gw.common import file_locks
 from rs3gw.storage.disks import backup_holds, body_locations
 
 LOCK_NAME = "collector.lock"
@@ -41,12 +42,8 @@ def try_collector_lock(*, heeds_region: bool = True) -> Iterator[bool]:
         yield False
         return
     with lock_path().open("a+") as file:
-        try:
-            _request(file, fcntl.F_OFD_SETLK, fcntl.F_RDLCK, _DELETING)
-        except BlockingIOError:
-            is_free = False
-        else:
-            is_free = not _is_paused(file)
+        request = _FLOCK.pack(fcntl.F_RDLCK, os.SEEK_SET, _DELETING, 1, 0)
+        is_free = file_locks.try_range(file, request) and not _is_paused(file)
         if not is_free:
             file.close()
         yield is_free

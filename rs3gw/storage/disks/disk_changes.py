@@ -16,7 +16,7 @@ from pathlib import Path
 
 from django.conf import settings
 
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, identity, path_checks
 from rs3gw.common.environment import minio_drives
 from rs3gw.common.environment.systemd_node import (
     HIDDEN_FROM_SERVICES,
@@ -63,7 +63,7 @@ def folder_on(path: str) -> str:
     found = disk_probes.probe_path(plain)
     if found.marker or not found.total_bytes:
         return path
-    if os.access(f"{hidden}/{MARKER_NAME}", os.F_OK):
+    if path_checks.may_exist(f"{hidden}/{MARKER_NAME}"):
         return hidden
     folders = known or {str(settings.RS3GW_DATA_DIR)}
     was_taken_over = any(Path(one).name == minio_drives.OWN_FOLDER for one in folders)
@@ -200,8 +200,8 @@ def _make_own_folder(folder: Path) -> None:
     A new file system belongs to root, so the node may lack the permission.
     """
     minio_drives.make_own_folder(folder)
-    is_missing = folder.name == minio_drives.OWN_FOLDER and not os.access(folder, os.F_OK)
-    if is_missing and os.access(folder.parent, os.F_OK):
+    is_missing = folder.name == minio_drives.OWN_FOLDER and not path_checks.may_exist(folder)
+    if is_missing and path_checks.seems_to_exist(folder.parent):
         raise DiskError(
             f"The node cannot create {folder}. Check that the drive is mounted for writing, and "
             f"run as root: install -d -m 700 -o {os.geteuid()} {shlex.quote(str(folder))}"

@@ -94,14 +94,7 @@ def _is_data_directory_unmounted() -> bool:
     Its empty mount point must not be set up as a new disk.
     """
     is_disk = str(settings.RS3GW_DATA_DIR) in settings.RS3GW_BODY_DIRS
-    return is_disk and not _has_readable_identity()
-
-
-def _has_readable_identity() -> bool:
-    try:
-        return path_checks.exists(identity.path())
-    except OSError:
-        return False
+    return is_disk and not path_checks.seems_to_exist(identity.path())
 
 
 def _with_listed_paths(disks: tuple[Disk, ...]) -> list[Disk]:

@@ -21,6 +21,8 @@ from typing import NamedTuple
 
 from django.conf import settings
 
+from rs3gw.common import path_checks
+
 # The folder within the data directory that has the marks.
 DIRECTORY_NAME = "unrecorded"
 # `O_TRUNC` renews the modification time of a mark that exists already. That time matters, because
@@ -56,7 +58,7 @@ class Mark(NamedTuple):
 
     def exists(self) -> bool:
         """Return whether the mark is set."""
-        return Path(self.path).exists()
+        return path_checks.exists(self.path)
 
 
 def mark_for(disk_id: str, name: str) -> Mark:

@@ -23,7 +23,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
-from rs3gw.common import clock
+from rs3gw.common import clock, file_locks, path_checks
 from rs3gw.storage.core.block_sums import BlockHasher
 from rs3gw.storage.core.byte_ranges import ByteRange, gaps
 from rs3gw.storage.core.disk_choice import order_for_writing
@@ -261,16 +261,16 @@ def _open(folder: Folder, body: _Partial, kind: int) -> BodyFile | None:
     folder.make_directory(folder.incoming)
     try:
         if kind == fcntl.LOCK_SH:
-            disk_reserve.require_space(folder.root, 0 if path.exists() else size_bytes)
+            disk_reserve.require_space(folder.root, 0 if path_checks.exists(path) else size_bytes)
     except OSError as error:
         if error.errno == errno.ENOSPC:
             path.unlink(missing_ok=True)
         raise
     file = BodyFile(folder, os.open(path, os.O_RDWR | os.O_CREAT, 0o600), "r+b")
-    with suppress(BlockingIOError, FileNotFoundError):
-        fcntl.flock(file, kind | fcntl.LOCK_NB)
+    with suppress(FileNotFoundError):
+        is_locked = file_locks.try_flock(file, kind)
         status = os.fstat(file.fileno())
-        if status.st_ino == path.stat().st_ino:
+        if is_locked and status.st_ino == path.stat().st_ino:
             if status.st_size < size_bytes:
                 # Unlike `truncate`, this never cuts off the records of a faster writer.
                 os.posix_fallocate(file.fileno(), size_bytes - 1, 1)

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING
 
 from django.conf import settings
 
-from rs3gw.common import clock, identity, node_confirmation, process_state
+from rs3gw.common import clock, identity, node_confirmation, path_checks, process_state
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.storage.disks import blind_periods
@@ -90,7 +90,7 @@ def upload(sha256: str, folder: Folder, path: Path) -> bool:
         DiskTimeout: The folder's disk is slow or hangs.
     """
     store = endpoint() if node_confirmation.is_confirmed() else None
-    if store is None or _deleting_marker(sha256).exists():
+    if store is None or is_being_deleted(sha256):
         return False
     try:
         open_file = partial(BodyFile, folder, path, wait=Wait.IF_FEW)
@@ -101,7 +101,7 @@ def upload(sha256: str, folder: Folder, path: Path) -> bool:
         _delete(store, sha256)
         return False
     reset_age(sha256)
-    return not _deleting_marker(sha256).exists()
+    return not is_being_deleted(sha256)
 
 
 def size_of(sha256: str) -> int | None:
@@ -110,7 +110,7 @@ def size_of(sha256: str) -> int | None:
     if store is None:
         return None
     body = store.find(sha256)
-    return None if body is None or _deleting_marker(sha256).exists() else body.size_bytes
+    return None if body is None or is_being_deleted(sha256) else body.size_bytes
 
 
 def open_range(
@@ -152,12 +152,12 @@ def reset_age(sha256: str) -> None:
 
 
 def is_being_deleted(sha256: str) -> bool:
-    return _deleting_marker(sha256).exists()
+    return path_checks.exists(_deleting_marker(sha256))
 
 
 def mark_unused(sha256: str) -> None:
     """Let the collector look at a body after the grace period, unless it is marked already."""
-    if not _unused_marker(sha256).exists():
+    if not path_checks.exists(_unused_marker(sha256)):
         _touch(_unused_marker(sha256))
 
 
@@ -197,7 +197,7 @@ def drop(sha256: str, *, older_than: float) -> bool:
 def quarantine(sha256: str, target: Path) -> bool:
     """Move a damaged body to a file; return False if it is intact after all, or gone."""
     store, mark = endpoint(), _deleting_marker(sha256)
-    if store is None or mark.exists() or not node_confirmation.is_confirmed():
+    if store is None or path_checks.exists(mark) or not node_confirmation.is_confirmed():
         return False
     # From now on, a new copy stays a local file. Check whether one arrived before.
     _touch(mark)
@@ -243,7 +243,7 @@ def tidy(*, now: float, grace_seconds: float) -> list[str]:
     if _is_marker_older(swept, now - grace_seconds / SWEEPS_IN_GRACE, or_absent=True):
         # Two nodes of one name may have claimed the folder at the same moment.
         _claim(store)
-        for mark in _deleting_marker("").glob("*"):
+        for mark in path_checks.matching(_deleting_marker("")):
             if _is_marker_older(mark, now - grace_seconds):
                 mark.unlink(missing_ok=True)
         _touch(swept)

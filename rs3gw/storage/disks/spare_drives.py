@@ -22,6 +22,7 @@ from pathlib import Path
 from django.conf import settings
 from django.db import connection
 
+from rs3gw.common import path_checks
 from rs3gw.storage.core import room_for_index
 from rs3gw.storage.core.disk_states import MARKER_NAME, Disk, DiskUse
 from rs3gw.storage.disks import disk_devices, disk_list, disk_reserve
@@ -90,7 +91,8 @@ def _disks_on_other_drives() -> list[Disk]:
     The list is empty unless the index is an SQLite database on one of the node's storage disks.
     """
     # Every disk has a marker file in its top folder, so this tells if the data directory is a disk.
-    if connection.vendor != "sqlite" or not Path(settings.RS3GW_DATA_DIR, MARKER_NAME).exists():
+    marker = Path(settings.RS3GW_DATA_DIR, MARKER_NAME)
+    if connection.vendor != "sqlite" or not path_checks.exists(marker):
         return []
     on_index_drive = disk_devices.beside_data_directory()
     return [

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from django.conf import settings
 
+from rs3gw.common import path_checks
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, separate_sizes
 from rs3gw.storage.disks import shared_space
 
@@ -38,7 +39,7 @@ def _measure(folder: Path) -> Disk:
     For a folder that does not exist yet, the nearest existing parent is measured. The folder has no
     ID yet, so its path stands in. It is marked as in use and working, so that its size is counted.
     """
-    existing_path = next(path for path in (folder, *folder.parents) if path.exists())
+    existing_path = next(filter(path_checks.exists, (folder, *folder.parents)))
     usage = shutil.disk_usage(existing_path)
     # `storage` identifies the folder's file system (`device`), its ZFS `dataset` if there is one,
     # and the `drives` below. These show which folders share space or a drive.

@@ -85,3 +85,12 @@ def test_node_goes_on_without_locks_and_says_so(drives, monkeypatch, caplog):
     monkeypatch.setattr(fcntl, "flock", refuse)
     assert take(drives[0]) and not folder_locks.holder_of(drives[0])
     assert f"the file system of {drives[0]} has no locks" in caplog.text
+
+
+def test_lock_that_is_busy_as_on_an_smb_share_keeps_a_node_out(drives, monkeypatch):
+    def refuse(*_):
+        raise OSError(errno.EACCES, "Permission denied")
+
+    (drives[0] / folder_locks.FILE_NAME).touch()
+    monkeypatch.setattr(fcntl, "flock", refuse)
+    assert folder_locks.holder_of(drives[0]) and not take(drives[0])

@@ -2,6 +2,7 @@
 
 import errno
 import mmap
+import os
 
 import pytest
 
@@ -69,3 +70,38 @@ def test_file_system_without_shared_memory_is_noticed(tmp_path, monkeypatch):
     assert folders.look(tmp_path).can_map
     monkeypatch.setattr(mmap, "mmap", refuse)
     assert not folders.look(tmp_path).can_map
+
+
+@pytest.mark.parametrize(
+    ("in_fstab", "mounted", "reach"),
+    [
+        ("link/disk", "/", Reach.UNMOUNTED),
+        ("link/disk/", "real/disk", Reach.ABSENT),
+        ("real/other/../disk", "/", Reach.UNMOUNTED),
+        ("real", "real/disk", Reach.ABSENT),
+        ("real/disk", "real", Reach.UNMOUNTED),
+    ],
+)
+@pytest.mark.parametrize("given", ["real", "link"])
+def test_mount_points_are_resolved_as_mount_does(
+    tmp_path, monkeypatch, in_fstab, mounted, reach, given
+):
+    (tmp_path / "real/disk").mkdir(parents=True), (tmp_path / "link").symlink_to("real")
+    (tmp_path / "fstab").write_text(f"UUID=1 none swap\nUUID=2 {tmp_path}/{in_fstab} xfs nofail\n")
+    (tmp_path / "mounts").write_text(f"/dev/sdb {tmp_path / mounted} xfs rw 0 0\n")
+    monkeypatch.setattr(folders, "FSTAB", tmp_path / "fstab")
+    monkeypatch.setattr(folders, "MOUNTS", tmp_path / "mounts")
+    assert folders.look(tmp_path / given / "disk/rs3gw").reach is reach
+
+
+@pytest.mark.parametrize("failing", ["", "photos", "photos/2026"])
+def test_folder_whose_search_fails_is_unknown(tmp_path, monkeypatch, failing):
+    def scan(path, real=os.scandir):
+        if path == tmp_path / failing:
+            raise OSError(errno.EIO, "Input/output error", str(path))
+        return real(path)
+
+    make(tmp_path, "photos/2026/cat.jpg/xl.meta")
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "scandir", scan)
+        assert folders.look(tmp_path).reach is Reach.UNREADABLE
