@@ -769,12 +769,16 @@ _SECRETLESS = {"check", "makemigrations", "migrate", "collectstatic", "spectacul
 _SECRETLESS |= {"devcluster", "demo", "cluster_ca", "systemd", "help", "version"}
 #: At least 32 random bytes. Signs sessions and encrypts stored secrets. Make one with `openssl rand
 #: -hex 32`. A new node on SQLite that has none makes one and keeps it as `secret-key` in its data
-#: directory; whoever can read that directory can then decrypt its secrets.
+#: directory, or only [in shares](../guide/recover-from-disks.md#the-key) if that is one of
+#: several drives.
 #: Default: made by a new node
 SECRET_KEY = envsecret("RS3GW_SECRET_KEY", bytes_min=32)
 _may_generate_key = not SECRET_KEY and not is_set("RS3GW_DATABASE_URL")
 if _may_generate_key:
-    SECRET_KEY = generated_key.read_for_settings(RS3GW_DATA_DIR)
+    SECRET_KEY = generated_key.read_for_settings(RS3GW_DATA_DIR, RS3GW_BODY_DIRS)
+#: Whether the drives get [shares of the secret key](../guide/recover-from-disks.md#the-key),
+#: with which they alone recover the node.
+RS3GW_KEY_ON_DISKS = envbool("RS3GW_KEY_ON_DISKS", default=True)
 # Without a key, the process runs on a random key, which is stored only if this start creates the
 # node.
 RS3GW_LACKS_KEY = not SECRET_KEY
@@ -793,6 +797,8 @@ SECRET_KEY_FALLBACKS += secrets_with_bom("RS3GW_SECRET_KEY", "RS3GW_CLUSTER_SECR
 if not SECRET_KEY:
     _needs_no_key = _command in _SECRETLESS or _command.startswith("-") or RS3GW_AWAITS_KEY
     if not _needs_no_key and not RS3GW_HAS_OWN_KEY:
+        if _may_generate_key:
+            generated_key.refuse_too_few_shares(RS3GW_DATA_DIR)
         raise SettingError(
             "RS3GW_SECRET_KEY",
             "",

@@ -84,7 +84,7 @@ def _fresh_node(request):
         (DATA_DIR / name).unlink(missing_ok=True)
     for name in ("rehearsal.json", "blind-periods.json", "clock-gaps.json", "last-members"):
         (DATA_DIR / name).unlink(missing_ok=True)
-    for name in ("journal.state", "index-copies.json", "disk-key-shown", "stamp.json"):
+    for name in ("journal.state", "index-copies.json", "key-holders.json", "stamp.json"):
         (DATA_DIR / name).unlink(missing_ok=True)
     for mark in DATA_DIR.glob(".first-*"):
         mark.unlink()

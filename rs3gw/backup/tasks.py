@@ -5,7 +5,7 @@ import math
 from cluster import selectors as cluster
 from rs3gw.backup import backup_turns, restored_versions, row_changes
 from rs3gw.backup.on_disks import index_changes
-from rs3gw.backup_status import index_copies, node_backups
+from rs3gw.backup_status import index_copies, key_holders, node_backups
 from rs3gw.backup_status.backup_registers import SCHEDULES
 from rs3gw.backup_status.core.backup_plans import Contents
 from rs3gw.common import clock, path_checks
@@ -51,14 +51,17 @@ def back_up(**_: object) -> NextRun:
 def back_up_index(**_: object) -> NextRun:
     """Keep the index on the object disks, where the nodes alone have too few copies of it."""
     count, state = index_copies.wanted_count(), index_copies.load()
-    if not count and not state.key_ids:
+    has_shares = key_holders.load().threshold or key_holders.wanted(count).threshold
+    if not count and not state.key_ids and not has_shares:
         return IDLE
     from rs3gw.backup.journal import opening
-    from rs3gw.backup.on_disks import copy_upkeep
+    from rs3gw.backup.on_disks import copy_upkeep, key_sharing
     from rs3gw.storage.disks import spare_drives
 
     if count:
         copy_upkeep.take_turn(count)
+    elif not state.key_ids:
+        key_sharing.take_turn()
     elif index_copies.is_ended():
         copy_upkeep.end(state)
     else:

@@ -25,21 +25,18 @@ from django.db import OperationalError
 
 from cluster import selectors as cluster
 from replication.repair.protection import protection_goal
-from rs3gw.backup_status import journal_state
+from rs3gw.backup_status import journal_state, key_holders
 from rs3gw.backup_status.journal_state import Holder, Phase
 from rs3gw.common import clock, json_codec, node_confirmation, unchanged_files
 from rs3gw.common.crypto.secretbox import derive_key
 from rs3gw.common.private_file import write_durably
-from rs3gw.storage.core.disk_states import MARKER_NAME, Disk
+from rs3gw.storage.core.disk_states import Disk
 from rs3gw.storage.disks import disk_list
 
 # The file with the `State`.
 FILE_NAME = "index-copies.json"
-# The file with a fingerprint of the key that was last shown to an operator.
-SHOWN_KEY_FILE_NAME = "disk-key-shown"
 # How long a backup may be due before the status reports that as a problem.
 LATE_SECONDS = 600.0
-KEY_COMMAND = "rs3gw backup disk-key"
 
 
 @dataclass(slots=True, kw_only=True)
@@ -99,15 +96,17 @@ class IndexBackup:
         made_at: The time of the oldest backup on those disks; None if there is none.
         is_current: Whether each disk that should have the index has all of it.
         problem: Why a disk lacks a part of the index; "" if no reason is known.
-        was_key_shown: Whether an operator has been given the current key of the backups.
+        key_threshold: How many drives give the node's key; 0 if they have no shares.
+        spare_drives: How many more drives may fail before a node that has its key only in shares
+            has lost it; None for any other node.
     """
 
     made_at: datetime | None
     disks: list[str]
     is_current: bool
     problem: str
-    was_key_shown: bool
-    key_command: str = KEY_COMMAND
+    key_threshold: int
+    spare_drives: int | None
 
     def not_covered(self) -> Iterator[str]:
         """Yield a sentence for each risk against which these backups do not protect."""
@@ -120,13 +119,15 @@ class IndexBackup:
                 f" The index was backed up to {', '.join(self.disks)} at {self.made_at:%F %T} UTC, "
                 "and a journal there has each later change."
             )
-        if should_copy_key_to_disks():
-            yield f"The theft of a drive: the node's key lies beside its index.{where}"
-        else:
+        if not settings.RS3GW_KEY_ON_DISKS:
             yield (
-                f"The loss of the machine and of the key to its disks. `{KEY_COMMAND}` on the node "
-                f"prints that key: keep it off the machine.{where}"
+                "The loss of the machine and of the key to its disks, as RS3GW_KEY_ON_DISKS is "
+                f"false. `rs3gw backup disk-key` on the node prints that key.{where}"
             )
+        elif self.key_threshold > 1:
+            yield f"The theft of {self.key_threshold} drives: together they give the key.{where}"
+        else:
+            yield f"The theft of a drive: each must be enough to recover the node.{where}"
         if self.made_at is not None and not self.is_current:
             yield f"The index, if all of those disks fail with the database. {self._why_not()}"
 
@@ -218,12 +219,16 @@ def status() -> IndexBackup | None:
     # The working disks that were chosen for a backup, whether it is up to date or not.
     chosen = [disk for disk in disk_list.all_disks() if disk.is_working and disk.id in state.copies]
     made_at = min((state.copies[disk.id].made_at for disk in up_to_date), default=0.0)
+    is_on_enough_disks = bool(up_to_date) and len(up_to_date) >= min(wanted_disk_count, len(chosen))
+    shares, wanted_shares = key_holders.load(), key_holders.wanted(wanted_disk_count)
+    needs_shares = shares.threshold and key_holders.is_only_in_shares()
     return IndexBackup(
         made_at=clock.from_ms(int(1000 * made_at)) if up_to_date else None,
         disks=sorted(disk.path for disk in up_to_date),
-        is_current=bool(up_to_date) and len(up_to_date) >= min(wanted_disk_count, len(chosen)),
-        problem=next(_problems(state, chosen), ""),
-        was_key_shown=_read(SHOWN_KEY_FILE_NAME) == key_fingerprint(),
+        is_current=is_on_enough_disks and shares.fulfils(wanted_shares),
+        problem=next(_problems(state, chosen), shares.problem),
+        key_threshold=wanted_shares.threshold,
+        spare_drives=shares.spare_drives() if needs_shares else None,
     )
 
 
@@ -241,13 +246,8 @@ def _problems(state: State, disks: list[Disk]) -> Iterator[str]:
 
 
 def should_copy_key_to_disks() -> bool:
-    """Return whether the node copies its secret key to the disks that have a backup.
-
-    It does so if it has generated the key itself, and its data directory is one of its disks.
-    Otherwise the key would be lost together with that disk.
-    """
-    # `MARKER_NAME` is the file that marks a folder as a disk of a node.
-    return settings.RS3GW_HAS_OWN_KEY and _path(MARKER_NAME).exists()
+    """Return whether the node has its secret key only on its disks."""
+    return key_holders.is_only_in_shares()
 
 
 def key(secret_key: str = "") -> str:
@@ -257,21 +257,6 @@ def key(secret_key: str = "") -> str:
     backup.
     """
     return derive_key(secret_key or settings.SECRET_KEY, "index-on-disks").hex()
-
-
-def key_fingerprint() -> str:
-    """Return a short text that identifies the backups' key without revealing it."""
-    return derive_key(key(), "fingerprint")[:8].hex()
-
-
-def note_key_shown() -> None:
-    """Record that an operator has been given the current key of the backups."""
-    write_durably(_path(SHOWN_KEY_FILE_NAME), key_fingerprint(), mode=0o644)
-
-
-def has_key_changed() -> bool:
-    """Return whether the key was shown to an operator, and has changed since."""
-    return _read(SHOWN_KEY_FILE_NAME) not in ("", key_fingerprint())
 
 
 def load() -> State:

@@ -21,6 +21,20 @@ def write_durably(target: Path, text: str, *, mode: int = 0o600) -> None:
         sync_directory(target.parent)
 
 
+def shred(file: Path) -> None:
+    """Overwrite a small file with zeros and delete it, if it exists.
+
+    An SSD or a copy-on-write file system may keep the former bytes for a while all the same.
+    """
+    with suppress(FileNotFoundError):
+        with file.open("r+b") as opened:
+            opened.write(bytes(os.fstat(opened.fileno()).st_size))
+            opened.flush()
+            os.fsync(opened.fileno())
+        file.unlink()
+        sync_directory(file.parent)
+
+
 def sync_directory(directory: Path | str) -> None:
     """Make the names in a directory durable: a rename is lost at power loss without it."""
     fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)

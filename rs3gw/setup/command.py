@@ -69,7 +69,7 @@ COLUMNS = 100
 @click.option(
     "--recover",
     is_flag=True,
-    help="Bring a node back from its disks. A new machine needs --disks and --key-file.",
+    help="Bring a node back from its disks. A new machine needs --disks.",
 )
 @click.option(
     rehearsal_mark.FLAG,
@@ -77,7 +77,7 @@ COLUMNS = 100
     help="With --restore: only try it. The node changes nothing outside itself, and cannot be "
     "confirmed.",
 )
-@click.option("--key-file", type=click.File("rb"), help="The key for --restore or --recover.")
+@click.option("--key-file", type=click.File("rb"), help="The backup key, for --restore.")
 @click.option("--at", metavar="TIME", help="With --restore: the newest backup up to then, in UTC.")
 @click.option("--allow-damage", is_flag=True, help="With --restore: go on despite damaged packs.")
 @click.option("--endpoint", metavar="URL", help="For s3://, the address of the S3 endpoint.")

@@ -81,11 +81,8 @@ def with_recovery(flags: dict[str, Any], choices: Choices) -> tuple[dict[str, An
     """Turn `--recover` on an empty machine into a restore whose destination is the disks."""
     if not flags["recover"]:
         return flags, choices
-    if not (choices.disks and flags["key_file"]):
-        raise SetupError(
-            "Give --disks the folders of all disks that are left, and --key-file the key that "
-            "`rs3gw backup disk-key` printed on their node."
-        )
+    if not choices.disks:
+        raise SetupError("Give --disks the folders of all disks that are left.")
     disks = ",".join(choices.disks)
     # Settings that have outlived the data may name dead disks.
     settings = {**choices.settings, "RS3GW_BODY_DIRS": disks}
@@ -99,7 +96,7 @@ def check_flags(flags: Mapping[str, Any], files: NodeFiles, *, has_token: bool) 
             raise SetupError(f"--{given[0].replace('_', '-')} needs --restore DESTINATION.")
     elif has_token:
         raise SetupError("Restore the first node without a token. Further nodes join with one.")
-    elif not (place and flags["key_file"]):
+    elif not (place and (flags["key_file"] or flags["recover"])):
         raise SetupError("Give --restore the destination, and --key-file the backup key.")
     elif files.is_service and not place.startswith("s3:") and _is_hidden(Path(place).resolve()):
         raise SetupError(f"Services cannot see {place}. Mount or move it below /var/backups.")
@@ -107,7 +104,8 @@ def check_flags(flags: Mapping[str, Any], files: NodeFiles, *, has_token: bool) 
 
 def find(flags: Mapping[str, Any]) -> FoundBackup:
     """Look at the destination; nothing changes on this machine."""
-    key, secret_file = read_secret(flags["key_file"]), flags["secret_key_file"]
+    key = read_secret(flags["key_file"]) if flags["key_file"] else ""
+    secret_file = flags["secret_key_file"]
     variables = {"AWS_SECRET_ACCESS_KEY": read_secret(secret_file)} if secret_file else {}
     try:
         return _find(flags, key, variables)
@@ -126,13 +124,16 @@ def _find(flags: Mapping[str, Any], key: str, variables: Mapping[str, str]) -> F
     ]
     with tempfile.TemporaryDirectory() as folder:
         key_file = Path(folder, "backup.key")
-        key_file.write_text(key, "utf-8")
-        words = [flags["restore"], f"--key-file={key_file}", f"--output={folder}", "--json"]
+        words = [flags["restore"], f"--output={folder}", "--json"]
         words += [*options, *_options(flags, "at", "region")]
+        if flags["key_file"]:
+            key_file.write_text(key, "utf-8")
+            words.append(f"--key-file={key_file}")
         try:
             found = json.loads(node_processes.output_of("backup", "secrets", *words, **variables))
         except SetupError as error:
-            raise SetupError(error.message.replace(str(key_file), flags["key_file"].name)) from None
+            name = flags["key_file"].name if flags["key_file"] else ""
+            raise SetupError(error.message.replace(str(key_file), name)) from None
         secrets = {path.name: path.read_text("utf-8") for path in map(Path, found["files"])}
     if flags["allow_damage"]:
         options.append("--allow-damage")

@@ -77,6 +77,8 @@ class FailureFacts:
         is_exact: Whether `unreadable_objects` is an exact count, and not an estimate.
         silent_nodes: The nodes that do not answer.
         with_silent_disks: The nodes with a disk that hangs, or whose files are still being read.
+        spare_drives: How many drives may fail before the only node has lost its secret key; None
+            if that does not depend on them.
     """
 
     tally: Tally
@@ -88,6 +90,7 @@ class FailureFacts:
     is_exact: bool = True
     silent_nodes: frozenset[str] = frozenset()
     with_silent_disks: frozenset[str] = frozenset()
+    spare_drives: int | None = None
 
 
 def answer(facts: FailureFacts) -> MayFail:
@@ -95,6 +98,8 @@ def answer(facts: FailureFacts) -> MayFail:
     # This is the margin of the least protected object, among the stored ones and the next one that
     # would be written. It is None while files, or possible losses of files, are being counted.
     margin = failure_margins.counted(facts.tally, facts.plan, facts.sharing)
+    if margin is not None and facts.spare_drives is not None:
+        margin = Margin(disks=min(margin.disks, facts.spare_drives), nodes=margin.nodes)
     if facts.unreadable_objects:
         # With unreadable objects nothing more may fail, even if the count is not finished.
         margin = Margin(disks=0, nodes=0)

@@ -36,6 +36,9 @@ class IndexBackup(Protocol):
     @property
     def problem(self) -> str: ...
 
+    @property
+    def spare_drives(self) -> int | None: ...
+
     def not_covered(self) -> Iterator[str]: ...
 
 

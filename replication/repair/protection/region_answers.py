@@ -74,6 +74,8 @@ def may_fail(protection: CountedProtection | None = None) -> MayFail:
         for node_id, problem in disk_problems
         if problem["kind"] == DiskState.HANGING or problem.get("is_being_read")
     )
+    # Only after a failure can the shares of the node's key allow less than the objects do.
+    index = goal_status.index_backup() if has_failed_disks and not cluster.peers() else None
     facts = FailureFacts(
         # The counted copies and pieces of all objects.
         tally=protection.tally,
@@ -89,6 +91,7 @@ def may_fail(protection: CountedProtection | None = None) -> MayFail:
         is_exact=protection.is_exact,
         silent_nodes=silent_nodes,
         with_silent_disks=nodes_with_silent_disks,
+        spare_drives=index.spare_drives if index else None,
     )
     return may_fail_answer.answer(facts)
 

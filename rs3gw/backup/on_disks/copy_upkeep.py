@@ -15,7 +15,7 @@ from contextlib import suppress
 
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.journal import journal_keys, opening, writing
-from rs3gw.backup.on_disks import copy_writing, due_copies, index_changes, key_copies
+from rs3gw.backup.on_disks import copy_writing, due_copies, index_changes, key_sharing
 from rs3gw.backup.on_disks.due_copies import FAILURES_MAX
 from rs3gw.backup_status import index_copies
 from rs3gw.backup_status.index_copies import Copy, State
@@ -39,6 +39,8 @@ def take_turn(count: int) -> None:
     erased. If no backup is due, no disk is touched.
     """
     writing.keep_notes_few()
+    # The shares come first, because a backup is of no use without its key.
+    key_sharing.take_turn()
     state, key_id = index_copies.load(), journal_keys.current().id
     chosen = spare_drives.keep_room(_choose(state, count))
     copies = {disk: _copy_on(disk, state) for disk in chosen}
@@ -137,7 +139,6 @@ def _write(state: State, disk: Disk, copy_count: int) -> None:
         opening.begin_if_off()
         state.serial = disk_stamps.renew(disk, above=state.serial)
         index_copies.save(state)
-        key_copies.renew(disk)
         run = copy_writing.CopyRun(disk, TURN_SECONDS if takes_turns else math.inf)
         copy.position = run.write(state.serial, copy_count, is_first=not copy.mark)
         copy.made_at = began_at
@@ -169,8 +170,6 @@ def _erase_others(state: State, chosen: list[Disk], key_id: str) -> None:
         kept = {key_id} if disk.id in state.copies else set()
         with suppress(BackupError):
             copy_writing.erase(disk, set(state.key_ids) - kept)
-            if not kept:
-                key_copies.remove(disk)
 
 
 def _compared_disks() -> list[Disk]:

@@ -36,7 +36,7 @@ from rs3gw.backup.destinations import FolderDestination
 from rs3gw.backup.disk_layout import HEADS, STORE_ID, ended_serial, files_on
 from rs3gw.backup.journal.journal_link import JournalLink
 from rs3gw.backup.journal.replay import Continuation, FoundJournal
-from rs3gw.backup.on_disks import recovered_node, recovered_takeover
+from rs3gw.backup.on_disks import key_sharing, recovered_node, recovered_takeover
 from rs3gw.backup.packs.pack_store import Store, key_id
 from rs3gw.backup.region import first_node
 from rs3gw.backup.region.stored_backup import RegionBackup
@@ -252,6 +252,13 @@ class Recovery:
         }
 
 
+def shared_keys(disks: Sequence[str]) -> list[BackupKey]:
+    """Return the keys that the shares on these disks give; [] if there are too few."""
+    # A disk that cannot be read is reported by `Recovery`.
+    readable = [disk for disk in disks if disk_probes.probe_path(disk).state in READABLE_STATES]
+    return [BackupKey(key, is_passphrase=False) for key in key_sharing.keys_on(readable)]
+
+
 def _id_of(disk: str) -> str:
     """Return the ID of the disk at a path, or "" if it has none; raise if it is unreadable."""
     probe = disk_probes.probe_path(disk)
@@ -273,9 +280,9 @@ def _open_all(disks: Sequence[str], disk_keys: Sequence[str]) -> list[tuple[str,
     ]
     if not heads:
         raise WrongKey(
-            "The key is wrong. These disks need the one that "
-            f"`{index_copies.KEY_COMMAND}` printed on their node, or its RS3GW_SECRET_KEY. "
-            "Give it with --key-file."
+            "These disks have too few shares of their node's key, and no other key fits. Name more "
+            "of its disks. Or give --key-file its RS3GW_SECRET_KEY, or the key that "
+            "`rs3gw backup disk-key` printed there."
         )
     backups, problem = [], ""
     for name, folder, disk in heads:

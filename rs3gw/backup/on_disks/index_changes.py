@@ -45,14 +45,14 @@ def newest_at() -> float:
 def basis(copy_count: int) -> str:
     """Return a fingerprint of the facts that a backup records, but the journal does not.
 
-    These are the secrets, the working disks, the number of backups (`copy_count`), the database's
-    schema, and whether the node has generated its `SECRET_KEY` itself (`RS3GW_HAS_OWN_KEY`).
+    These are the secrets, the working disks, the number of backups (`copy_count`), and the
+    database's schema.
     """
     secrets = settings.SECRET_KEY, settings.RS3GW_CLUSTER_SECRET, settings.RS3GW_KEYRING
     disks = sorted(
         (disk.id, disk.path, disk.use) for disk in disk_list.all_disks() if disk.is_working
     )
-    return _digest(secrets, disks, copy_count, tables.last_migrations(), settings.RS3GW_HAS_OWN_KEY)
+    return _digest(secrets, disks, copy_count, tables.last_migrations())
 
 
 def _digest(*values: object) -> str:

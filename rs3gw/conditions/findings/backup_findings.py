@@ -40,11 +40,8 @@ def backup_findings() -> Iterator[Finding]:
 
 
 def _index_findings() -> Iterator[Finding]:
-    if status := index_copies.status():
-        if status.problem:
-            yield declared.INDEX_BACKUP_BEHIND.finding(detail=status.problem)
-        if index_copies.has_key_changed():
-            yield declared.DISK_KEY_CHANGED.finding()
+    if (status := index_copies.status()) and status.problem:
+        yield declared.INDEX_BACKUP_BEHIND.finding(detail=status.problem)
 
 
 def _run_findings(statuses: list[node_backups.NodeBackup]) -> Iterator[Finding]:

@@ -7,7 +7,6 @@ from django.conf import settings
 
 from replication.log.errors import ControlError
 from replication.regions.sync_status.remote_copies import RemoteCopies
-from rs3gw.backup_status import index_copies
 from rs3gw.common.crypto import named_keys
 from rs3gw.common.web.buttons import Button
 from rs3gw.conditions.core import declared
@@ -89,15 +88,6 @@ _GOALS = {
         note=readiness.backup_note,
         undone_by=[declared.NODE_UNCONFIRMED],
         manual="docs/guide/backups.md#schedule-them",
-    ),
-    "disk_key": _Goal(
-        "The key that brings the node back from its disks was fetched",
-        "Keep the disk key off the machine",
-        lambda _: readiness.disk_key(),
-        applies=lambda: (
-            bool(index_copies.wanted_count()) and not index_copies.should_copy_key_to_disks()
-        ),
-        manual="docs/guide/recover-from-disks.md#keep-the-key",
     ),
     "alerts": _Goal(
         "Alerts reach somebody from each region",

@@ -32,7 +32,7 @@ from replication.repair.protection import (
 )
 from rs3gw.alerts import channel_list, mirror_channels
 from rs3gw.alerts import selectors as alert_selectors
-from rs3gw.backup_status import index_copies, node_backups
+from rs3gw.backup_status import node_backups
 from rs3gw.bodies import body_holders
 from rs3gw.common import clock, identity
 from rs3gw.common.crypto import named_keys
@@ -182,14 +182,6 @@ def backup_note() -> str:
         "The backups are on the same disk as a node's data, and would be lost with it. Copy them "
         "to another machine, or choose another destination."
     )
-
-
-def disk_key() -> Remedy | None:
-    status = index_copies.status()
-    if status is None or status.was_key_shown:
-        return None
-    advice = "If this machine is lost, its disks are of no use without this key. Keep it elsewhere."
-    return Remedy(advice, status.key_command)
 
 
 def alerts() -> Remedy | None:

@@ -111,7 +111,7 @@ def _why_not_over_former_node(data_dir: Folder, drives: Sequence[Folder], cluste
         return (
             f"{with_backup[0].path} has the objects of a node, and a backup of its index. If that "
             "node's data directory is only not mounted, mount it. If it is lost, bring the node "
-            f"back:\n  rs3gw setup --recover --disks {paths} --key-file FILE\n"
+            f"back:\n  rs3gw setup --recover --disks {paths}\n"
             f"For a container, see {RECOVERY_GUIDE}. A new node needs empty disks."
         )
     for folder in (*drives, data_dir):

@@ -79,7 +79,7 @@ class Restic:
 
 
 def test_restic_backs_up_while_the_drive_of_the_index_and_one_more_die(server):
-    assert "protected: 2 disks may fail" in server.log and "key lies on its drives" in server.log
+    assert "protected: 2 disks may fail" in server.log
     restic, wanted = Restic(server), [float("inf")]
     with ThreadPoolExecutor(1) as pool:
         client = pool.submit(restic.back_up_until, lambda: len(restic.reported) >= wanted[0])
@@ -98,6 +98,14 @@ def test_restic_backs_up_while_the_drive_of_the_index_and_one_more_die(server):
     assert set(restic.reported) <= set(listed) and index_drive(server) not in dead
     assert (check := restic.run("check", "--read-data")).returncode == 0, check.stderr
     assert json.loads(command(server, "unknown-files", "--json"))["files"] == 0
+
+
+def test_no_drive_has_the_key_of_the_node(server, tmp_path):
+    paths = ",".join(str(drive.mount_point) for drive in server.drives)
+    command(server, "backup", "secrets", "--from-disks", paths, "--output", str(tmp_path / "out"))
+    key = (tmp_path / "out/secret_key").read_bytes()
+    files = [file for one in server.drives for file in one.mount_point.rglob("*") if file.is_file()]
+    assert [file for file in files if key in file.read_bytes()] == []
 
 
 def test_index_on_a_drive_that_returns_is_known_to_be_old(server):

@@ -65,4 +65,4 @@ def files(*disks):
 
 
 def conditions():
-    return {one.id for one in machine_findings()} & {"index_backup_behind", "disk_key_changed"}
+    return {one.id for one in machine_findings()} & {"index_backup_behind"}

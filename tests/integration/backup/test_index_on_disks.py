@@ -17,7 +17,6 @@ from rs3gw.backup.packs import index_blocks
 from rs3gw.backup_status import index_copies, node_backups
 from rs3gw.bodies.core.schemes import Goal
 from rs3gw.common import clock, commit_detection
-from rs3gw.console.checklist import readiness
 from rs3gw.storage import selectors
 from rs3gw.storage.core.disk_states import DiskUse
 from rs3gw.storage.disks import disk_changes, disk_list, disk_probes
@@ -31,7 +30,6 @@ from tests.integration.backup.index_disks import (
     conditions,
     files,
     found_on,
-    keep_key,
     recover,
 )
 from tests.integration.backup.schedules import SMALL, delete, flip, packs, put_some
@@ -187,20 +185,17 @@ def test_recovery_says_what_is_wrong(disks, tmp_path):
     with pytest.raises(CommandError, match="setup --recover"):
         schedules.command(disks[0], "restore", folder, "--replace")
     (tmp_path / "key").write_text("x" * 64)
-    with pytest.raises(CommandError, match="The key is wrong"):
-        recover(disks)
+    with pytest.raises(CommandError, match="too few shares"):
+        recover(back_up()[:1])
 
 
-def test_new_secret_key_replaces_the_backup_and_warns(disks, settings, tmp_path):
+def test_new_secret_key_replaces_the_backup(disks, settings):
     back_up()
     before = files(*disks)
     settings.SECRET_KEY_FALLBACKS, settings.SECRET_KEY = [settings.SECRET_KEY], "n" * 64
     back_up()
     assert len(found_on(disks)) == 3 and not before.keys() & files(*disks)
-    assert conditions() == {"disk_key_changed"}
-    assert readiness.disk_key().command == "rs3gw backup disk-key"
-    keep_key(tmp_path)
-    assert not conditions() and readiness.disk_key() is None
+    assert not conditions()
 
 
 def test_backup_ends_with_the_protection_and_returns_with_it(disks):

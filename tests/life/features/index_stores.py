@@ -4,7 +4,6 @@ import re
 
 from tests.life.feature_kit import advice, early_step, episode, only_if, step
 from tests.life.features import disks, members, objects
-from tests.life.world.namespaces import HOME
 
 JOURNAL_SECONDS = 60
 RECOVERY_COMMAND = re.compile("setup --recover|backup restore --from-disks")
@@ -80,8 +79,6 @@ def _prepare_loss(life, node):
     only_if(life.is_calm and not life.procedures and node.site.spare_disks)
     is_kept = life.wait_until(lambda: _has_index_on_disks(node), JOURNAL_SECONDS)
     assert is_kept, f"unprotected: {node} does not keep its index on its disks"
-    assert node.command("backup", "disk-key"), f"refused: {node.output}"
-    (HOME / "disk.key").write_text(re.search(r"^\S{32,}$", node.output, re.MULTILINE)[0])
     life.disturb()
 
 
@@ -187,7 +184,7 @@ def recover_on_new_machine(life, node):
 
     def recover():
         if not node.has_settings:
-            node.set_up("--recover", "--key-file", HOME / "disk.key")
+            node.set_up("--recover")
         return _serve_and_confirm(life, node)
 
     life.procedures[node] = recover

@@ -18,9 +18,7 @@ pytestmark = pytest.mark.timeout(900)
 SECONDS, CODED = 180, 700_000
 # Five objects, one part, and the object that is deleted.
 CODED_BODIES = 7
-KEEP_KEY, RECOVER_HERE, RECOVER, CONFIRM = (
-    script for _, script in commands_in("recover-from-disks.md")
-)
+RECOVER_HERE, RECOVER, CONFIRM = (script for _, script in commands_in("recover-from-disks.md"))
 
 
 class Mounts:
@@ -66,12 +64,12 @@ def mounts():
         yield Mounts(stack)
 
 
-def test_two_of_four_disks_and_the_key_bring_every_object_back(mounts):
+def test_two_of_four_disks_bring_every_object_back(mounts):
     mounts.add("1234")
     old = mounts.machine()
     old.start_region("--disks /mnt/1,/mnt/2,/mnt/3,/mnt/4")
     old.wait_until_ready()
-    old.shell(f"rs3gw protection set --disks 2 --yes --wait\n{KEEP_KEY}")
+    old.shell("rs3gw protection set --disks 2 --yes --wait")
     s3 = old.s3(old.printed_key)
     fill(s3, sizes=(0, 500, 70_000, CODED))
     s3.put_object(Bucket="busy", Key="deleted", Body=os.urandom(CODED))
@@ -89,9 +87,8 @@ def test_two_of_four_disks_and_the_key_bring_every_object_back(mounts):
     assert "setup --recover" in refusal
     serve = f"RS3GW_BODY_DIRS=/mnt/a,/mnt/b RS3GW_BIND_ADDR=127.0.0.1:{new.port} rs3gw serve"
     assert "setup --recover" in new.shell(f"! {serve} 2>&1")
-    (new.folder / "disk.key").write_text("x" * 64)
-    assert "The key is wrong" in new.shell(f"! {RECOVER.replace('--systemd', '2>&1')}")
-    (new.folder / "disk.key").write_text((old.folder / "disk.key").read_text())
+    one_disk = RECOVER.replace(",/mnt/b", "").replace("--systemd", "2>&1")
+    assert "too few shares" in new.shell(f"! {one_disk}")
     new.start(RECOVER)
     new.wait_until_ready()
 

@@ -30,8 +30,6 @@ def test_both_recover_with_the_writes_that_only_one_had(disks):
         second.wait_until_ready()
         first.s3(key).create_bucket(Bucket="photos")
         first.shell("rs3gw protection set --disks 2 --yes --wait")
-        for machine in (first, second):
-            machine.shell("rs3gw backup disk-key > ~/disk.key")
         bodies, first_log = write(first, key, "both"), first.log
         second.kill()
         bodies |= write(first, key, "unsent")
@@ -39,7 +37,7 @@ def test_both_recover_with_the_writes_that_only_one_had(disks):
         first.erase(), second.erase()
         (first.home / "log").write_text(first_log.partition("serving on")[0])
         for machine, paths in zip((first, second), own_disks, strict=True):
-            flags = f"--disks {paths} --key-file ~/disk.key --address {HOSTS[machine.name]}"
+            flags = f"--disks {paths} --address {HOSTS[machine.name]}"
             machine.start(f"rs3gw setup --recover {flags} --systemd")
 
         for machine in (first, second):

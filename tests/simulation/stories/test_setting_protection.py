@@ -114,7 +114,7 @@ def test_dry_run_uses_the_real_sizes_and_nothing_changes_without_yes(lone):
     assert "turns erasure coding on" in run("protection set --nodes 0")[1]
     assert "add --copies-only" in run("protection set --nodes 0 --yes")[1]
     assert protection_goal.current() == Goal(disks=2, nodes=0)
-    assert "disk-key" in run("protection")[1]
+    assert "The theft of" in run("protection")[1]
 
 
 def test_what_the_machine_cannot_give_is_refused(lone, monkeypatch):

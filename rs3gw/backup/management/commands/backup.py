@@ -26,13 +26,13 @@ from rs3gw.backup import (
     serve_backup,
     services,
 )
-from rs3gw.backup.backup_encryption import BackupKey, read_key
+from rs3gw.backup.backup_encryption import BackupKey, WrongKey, read_key
 from rs3gw.backup.core import unfinished_imports
 from rs3gw.backup.core.backup_names import SUFFIX
 from rs3gw.backup.core.region_format import HEAD_SUFFIX
 from rs3gw.backup.destinations import Destination
 from rs3gw.backup.on_disks import own_recovery, recovered_takeover
-from rs3gw.backup.on_disks.disk_recovery import Recovery
+from rs3gw.backup.on_disks.disk_recovery import Recovery, shared_keys
 from rs3gw.backup.region import finding, first_node
 from rs3gw.backup.region.finding import Found, Location
 from rs3gw.backup.rehearsal import rehearsal_node
@@ -146,7 +146,6 @@ class Command(ReportCommand):
             return
         if action == "disk-key":
             self.show({"key": index_copies.key()}, [index_copies.key()])
-            index_copies.note_key_shown()
             return
         if options.get("from_disks"):
             self._handle_disks(options)
@@ -172,7 +171,6 @@ class Command(ReportCommand):
         else:
             recovery = _named_disks(options)
             summary = recovery.restore(is_replacing=options["replace"], allows_damage=allows_damage)
-            index_copies.note_key_shown()
         self._show_summary("The node is recovered from its disks", summary)
         location_fill.finish()
         mark = node_confirmation.unconfirmed_mark()
@@ -339,8 +337,13 @@ def _given_key(options: dict[str, Any]) -> BackupKey:
 
 def _named_disks(options: dict[str, Any]) -> Recovery:
     """Open the backups on the disks that the argument lists, separated by commas."""
-    disks = [path.strip() for path in options["file"].split(",") if path.strip()]
-    return Recovery(list(map(disk_changes.folder_on, disks)), _given_key(options))
+    paths = filter(None, map(str.strip, options["file"].split(",")))
+    disks = list(map(disk_changes.folder_on, paths))
+    if options["key_file"] or options["passphrase_file"]:
+        # A saved key may be from before the node's secret key was replaced.
+        with suppress(WrongKey):
+            return Recovery(disks, _given_key(options))
+    return Recovery(disks, *shared_keys(disks))
 
 
 def _handle_stop_signal(*_: object) -> None:
