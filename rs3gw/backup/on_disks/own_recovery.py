@@ -24,7 +24,7 @@ from rs3gw.backup import newer_index, services
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.newer_index import Database
-from rs3gw.backup.on_disks.disk_recovery import READABLE_STATES, MayBeBehind, Recovery
+from rs3gw.backup.on_disks.disk_recovery import READABLE_STATES, MayBeBehind, Recovery, shared_keys
 from rs3gw.backup.region import first_node
 from rs3gw.common import clock, identity, node_confirmation, path_checks
 from rs3gw.common.crypto import secretbox
@@ -43,7 +43,8 @@ def recover(
     """Replace the database by the newer index on the disks, and return a summary of the restore.
 
     Args:
-        key: The encryption key of the backups; None to try the node's own secret keys.
+        key: The encryption key of the backups; None to try the node's own secret keys, or the
+            shares on its disks if it has lost them.
         say: Shows one line to the operator.
         allows_damage: Whether to restore a damaged backup as far as possible.
         must_be_whole: Whether to raise `MayBeBehind` if the disks may lack acknowledged writes.
@@ -80,6 +81,8 @@ def recover(
         raise BackupError("No disk of this node was found. Mount them, and set RS3GW_BODY_DIRS.")
     if key:
         keys = [key]
+    elif settings.RS3GW_LACKS_KEY:
+        keys = shared_keys(list(readable_paths.values()))
     else:
         keys = [BackupKey(secret, is_passphrase=False) for secret in secretbox.node_secrets()]
     # Prefer the disks that have a newer backup, because the backups on the other disks may have
