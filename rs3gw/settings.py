@@ -681,8 +681,9 @@ RS3GW_INIT_SECRET_KEY = envsecret("RS3GW_INIT_SECRET_KEY")
 #: Buckets of the account `root`, separated by commas. `serve` makes those that the region does not
 #: have, at every start.
 RS3GW_INIT_BUCKETS = envlist("RS3GW_INIT_BUCKETS")
-#: So many disks may fail. A region without a [protection](deployments.md#protection-from-the-start)
-#: gets this one as soon as it has the disks and nodes. It never changes one that is set.
+#: So many disks may fail, unless a [protection](deployments.md#protection-from-the-start) has been
+#: chosen. `0` declines the default.
+#: Default: one, if a node has several drives
 RS3GW_INIT_PROTECTION_DISKS = envint("RS3GW_INIT_PROTECTION_DISKS", 0, minimum=0, maximum=8)
 #: Or so many nodes, from 0 to 8. Without it, `RS3GW_REPLICATION_FACTOR` says how many.
 _failing_nodes = envstr("RS3GW_INIT_PROTECTION_NODES", pattern="[0-8]", allowed="0 to 8")

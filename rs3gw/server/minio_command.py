@@ -123,8 +123,9 @@ def _use_drives(drives: Sequence[Path], failed_drive: str) -> Layout:
         operator_lines.note(
             f"Each folder is a disk, and {layout.data_dir.path} also has the index."
         )
-    # A takeover chooses the protection itself, from MinIO's settings and the free room.
-    if len(drives) > 1 and not layout.is_beside_minio:
+    # A takeover chooses the protection itself, from MinIO's settings and the free room, unless
+    # the operator wants none.
+    if len(drives) > 1 and (not layout.is_beside_minio or _parity() == "0"):
         _set_default("RS3GW_INIT_PROTECTION_DISKS", _parity())
     for other in layout.older_indexes:
         operator_lines.note(

@@ -10,7 +10,7 @@ RECOVERY_COMMAND = re.compile("setup --recover|backup restore --from-disks")
 
 
 def is_lone_and_protected(installation):
-    return len(installation.nodes()) == 1 and installation.protection and installation.nodes()[0]
+    return len(installation.nodes()) == 1 and installation.is_protected and installation.nodes()[0]
 
 
 @step
