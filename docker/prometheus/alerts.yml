@@ -149,7 +149,7 @@ groups:
     rules:
       - alert: Rs3gwBodiesLost
         expr: rs3gw_healing_lost_bodies > 0 or rs3gw_damaged_bodies > 0 or rs3gw_damaged_entries > 0
-        for: 1h
+        for: 1m
         labels: { severity: critical }
         annotations:
           summary: "Objects without a readable copy, as found by {{ $labels.instance }}: {{ $value }}."
@@ -291,6 +291,13 @@ groups:
 # <!-- generated: condition_list prometheus -->
 
 # These read the findings, as the nodes' own alerts do.
+      - alert: Rs3gwObjectsUnreadable
+        expr: max without (instance) (rs3gw_condition_value{id="objects_unreadable"}) > 0
+        for: 0m
+        labels: { severity: critical }
+        annotations:
+          summary: "Objects that cannot be read in this region: {{ $value }}."
+          runbook: docs/alerts.md#rs3gwobjectsunreadable
       - alert: Rs3gwReleaseTooOld
         expr: max without (instance) (rs3gw_condition_value{id="release_too_old"}) > 0
         for: 1m
@@ -480,6 +487,13 @@ groups:
         annotations:
           summary: "The disk {{ $labels.subject }} of {{ $labels.instance }} may fail soon."
           runbook: docs/alerts.md#rs3gwdrivemayfail
+      - alert: Rs3gwDisksUnprotected
+        expr: max without (instance) (rs3gw_condition_value{id="disks_unprotected"}) > 0
+        for: 60m
+        labels: { severity: warning }
+        annotations:
+          summary: "A disk that fails takes objects with it."
+          runbook: docs/alerts.md#rs3gwdisksunprotected
       - alert: Rs3gwUnknownFiles
         expr: rs3gw_condition_value{id="unknown_files"} > 0
         for: 60m

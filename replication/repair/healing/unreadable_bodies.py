@@ -16,6 +16,8 @@ from rs3gw.bodies import (
     indexed_sizes,
     table_answers,
 )
+from rs3gw.bodies.body_endpoints import HELD_BODIES, OfferedBodies
+from rs3gw.bodies.core.copy_tally import Tally
 from rs3gw.bodies.group_bodies import Selection
 from rs3gw.common import clock, traffic_tables
 from rs3gw.common.commit_detection import cached_while_quiet
@@ -29,6 +31,8 @@ from rs3gw.storage.models import BodyLocation, Bucket, ObjectState, ObjectVersio
 from rs3gw.storage.selectors import SERVED_STATES
 
 KNOWN_MAX = 200
+CONFIRMED_MAX = 20
+CONFIRM_SECONDS = 1.5
 SAMPLE_SECONDS_MAX = 15.0
 # The hashes of bodies by the ID of their bucket; None if they are too many to list.
 ByBucket = dict[int, list[str]] | None
@@ -68,6 +72,32 @@ def are_all_known() -> bool:
     """Return whether the census can name every body that has no copy on a running member."""
     tally = copy_counts.tally()
     return tally.is_counted and not tally.perhaps_below(1).bodies
+
+
+def is_loss_confirmed(tally: Tally) -> bool:
+    """Return whether the disks agree that bodies without a counted copy cannot be read.
+
+    The census knows only what it has read, and falls behind if a database hangs, here or at a
+    member. So a few such bodies are looked for. One of them must be missing on all running members.
+    """
+    return _is_any_missing(Selection.of(tally, tally.below(1)), tally.live)
+
+
+def _look_for_sample(selection: Selection, _live: frozenset[str]) -> bool:
+    sample = [(one.sha256, one.size_bytes) for one in islice(selection.bodies(), CONFIRMED_MAX)]
+    absent = [body for body in sample if not _is_here(body)]
+    peers, question = (
+        body_requests.reachable_peers() if absent else [],
+        OfferedBodies(bodies=absent),
+    )
+    answers = call_many(peers, HELD_BODIES, question, timeout_seconds=CONFIRM_SECONDS).answers
+    files = [name for one in answers.values() for name in (*one["present"], *one.get("pieces", ()))]
+    missing = body_search.unreadable(absent, [*files, *body_search.own_pieces(absent)])
+    return bool(missing) and len(answers) == len(peers)
+
+
+# A member may answer the next time, which commits nothing here.
+_is_any_missing = cached_while_quiet(_look_for_sample, is_lasting=bool)
 
 
 def _find_lost(doubtful: Collection[Body]) -> set[Body]:

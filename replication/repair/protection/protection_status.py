@@ -21,6 +21,7 @@ from replication.repair.core.repair_outlook import (
     predict_repair,
 )
 from replication.repair.core.room_for_copies import RoomCheck, check_room
+from replication.repair.healing import unreadable_bodies
 from replication.repair.placement import goal_checks, node_maintenance
 from replication.repair.protection import goal_status, object_counts, repair_progress
 from rs3gw.bodies import body_queue, copy_counts, outside_copies
@@ -82,6 +83,8 @@ class CountedProtection(Protection):
 def current() -> CountedProtection:
     """Count the copies, and return the present state of the protection."""
     tally = copy_counts.tally()
+    if tally.is_counted and tally.below(1) and not unreadable_bodies.is_loss_confirmed(tally):
+        tally = replace(tally, unknown=tally.unknown | {tally.own})
     return CountedProtection(**asdict(_from_tally(tally)), tally=tally)
 
 
@@ -111,7 +114,7 @@ def _from_tally(tally: Tally) -> Protection:
         fewer = f"{_have(degraded)} fewer than {wanted} copies"
         if plan:
             fewer = f"{_have(degraded)} too little protection for {plan_texts.failures(plan)}"
-        headline = f"{fewer}, and {headline}" if unreadable.objects else fewer
+        headline = f"{headline}, and {fewer}" if unreadable.objects else fewer
     return replace(
         whole,
         headline=headline.capitalize(),
@@ -167,7 +170,7 @@ def _not_counted(tally: Tally) -> Protection:
         headline="The copies of objects are not counted yet",
         detail=f"The list of files of {format_nodes(tally.unknown)} is incomplete. A node makes "
         "it in the background, as a confirmed member: after an upgrade, after a restore, and when "
-        "a disk has come back.",
+        "a disk has come back or a database has hung.",
         wanted_copies=tally.wanted_copies,
         is_counted=False,
         is_exact=False,

@@ -31,6 +31,16 @@ REHEARSAL = Condition(
     sentence="This node is the rehearsal of a restore, and changes nothing outside itself",
     advice="Delete the node when you are done.",
 )
+OBJECTS_UNREADABLE = Condition(
+    id="objects_unreadable",
+    tone="bad",
+    sentence="Objects that cannot be read in this region: {value}",
+    advice="Start the nodes that are down, and bring back failed disks. Otherwise restore the "
+    "objects that `rs3gw protection list` names first.",
+    unit=Unit.COUNT,
+    is_of_region=True,
+    alerts=[Alert("Rs3gwObjectsUnreadable", "Objects cannot be read", _CRITICAL, for_seconds=0.0)],
+)
 REGION_LOST = Condition(
     id="region_lost",
     tone="bad",
@@ -697,10 +707,12 @@ DISKS_SHARED = Condition(
 )
 DISKS_UNPROTECTED = Condition(
     id="disks_unprotected",
-    tone="info",
-    sentence="{node} loses objects if one of its disks fails",
-    advice="`rs3gw checklist` has the command that prevents that. If each disk is a RAID, run "
+    tone="warn",
+    sentence="A disk that fails takes objects with it",
+    advice="The region protects them by itself as soon as it can. If each disk is a RAID, run "
     "`rs3gw protection set --disks 0`.",
+    is_of_region=True,
+    alerts=[Alert("Rs3gwDisksUnprotected", "Disks cannot be protected", for_seconds=_HOUR)],
 )
 UNKNOWN_FILES = Condition(
     id="unknown_files",
@@ -720,7 +732,7 @@ BODIES_LOST = Condition(
     title="Objects without a readable copy",
     unit=Unit.COUNT,
     alerts=[
-        Alert("Rs3gwBodiesLost", "Objects without a readable copy", _CRITICAL, for_seconds=_HOUR)
+        Alert("Rs3gwBodiesLost", "Objects without a readable copy", _CRITICAL, for_seconds=_MINUTE)
     ],
 )
 COPIES_MISSING = Condition(

@@ -21,7 +21,7 @@ from replication.regions.sync_status.canaries import LinkSyncStatus
 from replication.regions.sync_status.region_watch import WatchReport
 from replication.regions.sync_status.remote_copies import RemoteCopies
 from replication.repair.protection import protection_status
-from replication.repair.protection.protection_status import CountedProtection, Protection
+from replication.repair.protection.protection_status import CountedProtection
 from rs3gw.alerts import selectors as alerts
 from rs3gw.common import clock, identity, node_confirmation, shared_state
 from rs3gw.common.background_tasks import task_states
@@ -139,7 +139,7 @@ def own_findings() -> list[Finding]:
     return _examine_node(protection_status.current())[1]
 
 
-def _examine_node(protection: Protection) -> tuple[Facts, list[Finding]]:
+def _examine_node(protection: CountedProtection) -> tuple[Facts, list[Finding]]:
     tasks, node = task_states.local_statuses(), identity.load().node_id
     facts = read_facts(tasks, region_watch.contact_report(tasks))
     facts = replace(facts, copies=_with_received_buckets(facts.copies, facts.watch))

@@ -89,9 +89,9 @@ def _describe_failure(headline: str, disk: DiskProblem) -> tuple[str, str, str]:
         # A count of zero does not prove that all objects are safe, because a recovered index does
         # not know what a missing disk had.
         return "warn", headline, disk["problem"]
-    if (elsewhere := other_regions_text()) and _was_only_copy(disk):
+    if _was_only_copy(disk):
         objects = "1 object is" if count == 1 else f"{count:,} objects are"
-        detail = f"{disk['problem']} {elsewhere} {_repair_text(disk)}"
+        detail = " ".join(filter(None, [disk["problem"], other_regions_text(), _repair_text(disk)]))
         return "bad", f"{headline}: {objects} unreadable here", detail
     objects = "1 object has" if count == 1 else f"{count:,} objects have"
     lack = "less protection" if body_holders.current_plan().protection else "fewer copies"

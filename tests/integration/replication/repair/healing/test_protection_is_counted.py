@@ -22,6 +22,7 @@ from rs3gw.bodies import body_queue, copy_counts, table_answers
 from rs3gw.bodies.census import member_tables, table_reports
 from rs3gw.bodies.core.node_room import Room
 from rs3gw.common import clock
+from rs3gw.conditions.core.finding_lists import worst_first
 from rs3gw.conditions.findings.assessment import own_findings
 from rs3gw.storage import usage
 from rs3gw.storage.disks import blobs, body_locations, disk_probes, location_fill
@@ -209,6 +210,31 @@ def test_nothing_is_called_safe_or_lost_while_a_table_fills(region, put, aged, m
     monkeypatch.setattr(latest_copies, "HELD_MAX", 1)
     found = simulator.simulate(nodes=["node-1"])
     assert not found.region.is_exact and "not counted yet" in found.notes[0]
+
+
+def test_unreadable_objects_lead_the_overview_and_alert_at_once(region, written):
+    remove_here(written[0][0])
+    fail(region, "node-2")
+    count(region)
+    first = worst_first(own_findings())[0]
+    assert first.headline == "1 object cannot be read in this region"
+    assert "Start node-2" in first.detail
+    assert [one.for_seconds for one in first.condition.alerts] == [0]
+    assert current().headline.startswith("1 object has no copy on a running node, and 3")
+
+
+def test_copies_that_a_member_has_not_reported_are_no_loss(region, written, put, aged):
+    name, data, _ = put("late")
+    remove_here(name)
+    count(region)
+    assert current().unreadable_objects == 1
+    # Its database hangs, so it announces nothing.
+    region.members["node-2:9001"].take((name, data))
+    put("other", 10)
+    assert (current().is_counted, current().unreadable_objects) == (False, None)
+    assert not {"objects_unreadable", "copies_missing"} & {one.id for one in own_findings()}
+    count(region)
+    assert (current().degraded_objects, current().unreadable_objects) == (1, 0)
 
 
 def test_new_write_raises_no_warning_until_it_has_had_time(region, written, put, request):
