@@ -21,11 +21,11 @@ None for a drive that hangs.
 
 import json
 import os
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -44,6 +44,17 @@ FIRST_READ_BYTES = 4096
 # The values of `format` in `format.json` that can be read: for several drives, and for a single
 # one.
 _FORMATS = ("xl", "xl-single")
+# All fields of `format.json`, with their known values; None allows any. `xl.` marks the inner ones.
+_KNOWN_FIELDS = {
+    "version": ("1",),
+    "format": _FORMATS,
+    "id": None,
+    "xl": None,
+    "xl.version": ("3",),
+    "xl.this": None,
+    "xl.sets": None,
+    "xl.distributionAlgo": ("CRCMOD", "SIPMOD", "SIPMOD+PARITY"),
+}
 # MinIO keeps this file on a drive that it is filling after the drive was replaced.
 _HEALING_FILE = f"{SYSTEM_FOLDER}/buckets/.healing.bin"
 # The reason that `Volume.absent` gives for a drive that hangs.
@@ -183,8 +194,8 @@ def open_volume(folders: Sequence[str]) -> Volume:
     A folder that cannot be read is listed in `Volume.absent`.
 
     Raises:
-        VolumeUnusable: The drives have an older format or belong to several MinIOs, or the master
-            key is malformed.
+        VolumeUnusable: The drives have an older or unknown format or belong to several MinIOs, or
+            the master key is malformed.
     """
     # A layout identifies a pool: it is the pool's drive ids, set by set, from `format.json`.
     # `layouts` maps each layout to {drive id: folder} for the pool's drives that were found.
@@ -205,6 +216,7 @@ def open_volume(folders: Sequence[str]) -> Volume:
                 raise VolumeUnusable(
                     f"{folder} has MinIO's older format {values['format']}, with plain files."
                 )
+            _require_known_format(folder, values)
             layout = tuple(tuple(map(str, ids)) for ids in values["xl"]["sets"])
             own_drive_id = str(values["xl"]["this"])
             layouts.setdefault(layout, {})[own_drive_id] = folder
@@ -229,6 +241,26 @@ def open_volume(folders: Sequence[str]) -> Volume:
         healing=frozenset(healing),
         master_key=_master_key(),
     )
+
+
+def _require_known_format(folder: str, values: Mapping[str, Any]) -> None:
+    """Refuse the drive of a newer MinIO or a fork, which may name or place objects differently.
+
+    A file that lacks a known field is damaged instead, and raises `KeyError`.
+    """
+    fields = {**values, **{f"xl.{name}": value for name, value in dict(values["xl"]).items()}}
+    if missing := _KNOWN_FIELDS.keys() - fields.keys():
+        raise KeyError(missing)
+    unknown = [
+        name if name not in _KNOWN_FIELDS else f"{name}={value}"
+        for name, value in fields.items()
+        if name not in _KNOWN_FIELDS or value not in (_KNOWN_FIELDS[name] or [value])
+    ]
+    if unknown:
+        raise VolumeUnusable(
+            f"The format.json of {folder} has what rs3gw does not know, and what may change the "
+            f"names or places of objects: {', '.join(unknown)[:200]}."
+        )
 
 
 def _read_drive(drive: str) -> tuple[bytes, bool]:
