@@ -8,9 +8,9 @@ from replication.core.job_state import DesiredState, effective_state
 from replication.log import registers
 from replication.log.job_owners import ORDERS, JobValue
 from replication.log.writes.register_writes import write_register
-from replication.models import CopyJob, JobState
+from replication.models import CopyJob, CopyKind, JobState
 from replication.models.jobs import FIRST_PASS
-from rs3gw.common import clock
+from rs3gw.common import cache, clock
 
 
 class ProgressValue(TypedDict):
@@ -76,6 +76,9 @@ def apply_job(name: str, order: JobValue | None) -> None:
     elif order["wish"] == DesiredState.CANCEL:
         fields["finished_at"] = clock.utcnow()
     CopyJob.objects.update_or_create(name=name, defaults=fields)
+    if order["kind"] == CopyKind.IMPORT:
+        # Requests cache which buckets are being imported.
+        cache.invalidate()
     progress = PROGRESS.read(name)
     if is_new and progress is not None:
         apply_progress(name, progress)

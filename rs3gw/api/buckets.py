@@ -21,11 +21,11 @@ from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.common.rest.api_values import parse_text_values
 from rs3gw.people import members
-from rs3gw.s3 import member_access, team_buckets
+from rs3gw.s3 import imported_objects, member_access, team_buckets
 from rs3gw.s3.api.finding import CriteriaSerializer
 from rs3gw.s3.finding import object_search
 from rs3gw.s3.member_access import current_actor
-from rs3gw.storage import listing, local_writes, selectors
+from rs3gw.storage import local_writes, selectors
 from rs3gw.storage.core.bucket_name_rules import check_bucket_name
 from rs3gw.storage.core.key_order import Page
 from rs3gw.storage.core.objects import Entry
@@ -298,7 +298,9 @@ class BucketViewSet(
                 bucket, options["prefix"], options["delimiter"]
             )
             read_repair.prepare_listing(bucket)
-            page = listing.list_keys(bucket=bucket, max_keys=options.pop("limit"), **options)
+            page = imported_objects.lister(bucket).list_keys(
+                bucket=bucket, max_keys=options.pop("limit"), **options
+            )
         return Response(
             {
                 "objects": ObjectSerializer(page.entries, many=True).data,

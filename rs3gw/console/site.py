@@ -11,10 +11,12 @@ from django.conf import settings
 from django.contrib import admin
 from django.contrib.auth.views import PasswordChangeView
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.shortcuts import render
 from django.urls import URLPattern, URLResolver, path, reverse
 
 from rs3gw.common import identity, node_confirmation
 from rs3gw.common.environment import rehearsal_mark
+from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.identity import IdentityError
 from rs3gw.common.web.pages import member_rules, registered
 from rs3gw.console import navigation, overview
@@ -73,7 +75,14 @@ class Rs3gwAdminSite(admin.AdminSite):
                 if rule is None:
                     raise members.NotForMember("This page is not for members of teams.")
                 members.grant_for_request(request.user, rule(request, **kwargs))
-            return view(request, *args, **kwargs)
+            try:
+                return view(request, *args, **kwargs)
+            except Rs3gwError as error:
+                if not error.retryable:
+                    raise
+                context = {"title": "This is not possible now", "advice": error.message}
+                context |= self.each_context(request)
+                return render(request, "console/error.html", context, status=503)
 
         return super().admin_view(admit, cacheable)
 

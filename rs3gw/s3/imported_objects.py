@@ -15,15 +15,32 @@ An `Entry` is the metadata of one version of an object.
 from collections.abc import Iterator
 from typing import Protocol
 
+from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.slots import Slot
+from rs3gw.storage import listing
 from rs3gw.storage.core.key_order import Page
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.listing import VersionPage, Visible
 from rs3gw.storage.models import Bucket
 
 
+class NotArrived(Rs3gwError):
+    """The request needs objects that an import has not copied yet."""
+
+    code = "ServiceUnavailable"
+    retryable = True
+    default_message = (
+        "The bucket is being imported, and this needs objects that have not arrived. Retry when "
+        "`rs3gw imports` says that they are here."
+    )
+
+
 class SourceReads(Protocol):
     """Reads from the source of a bucket's import. Each call can raise `ServiceUnavailable`."""
+
+    def is_importing(self, bucket: Bucket) -> bool: ...
+
+    def require_arrived(self, bucket: Bucket) -> None: ...
 
     def find_at_source(
         self,
@@ -63,7 +80,7 @@ class SourceReads(Protocol):
 
 
 class MergedListings(Protocol):
-    """Lists the keys of a bucket together with the keys that are still on MinIO's drives.
+    """Lists the keys of a bucket together with the keys that are still at the source of its import.
 
     `is_visible` is a function that says whether the client may see a version; None shows all.
     """
@@ -72,11 +89,11 @@ class MergedListings(Protocol):
         self,
         *,
         bucket: Bucket,
-        prefix: str,
-        delimiter: str,
-        start_after: str,
-        max_keys: int,
-        is_visible: Visible | None,
+        prefix: str = "",
+        delimiter: str = "",
+        start_after: str = "",
+        max_keys: int = 1000,
+        is_visible: Visible | None = None,
     ) -> Page[Entry]:
         """Return a page of current objects, like `rs3gw.storage.listing.list_keys`."""
 
@@ -84,12 +101,12 @@ class MergedListings(Protocol):
         self,
         *,
         bucket: Bucket,
-        prefix: str,
-        delimiter: str,
-        key_marker: str,
-        version_marker: str,
-        max_keys: int,
-        is_visible: Visible | None,
+        prefix: str = "",
+        delimiter: str = "",
+        key_marker: str = "",
+        version_marker: str = "",
+        max_keys: int = 1000,
+        is_visible: Visible | None = None,
     ) -> VersionPage:
         """Return a page of versions, like `rs3gw.storage.listing.list_versions`."""
 
@@ -97,12 +114,30 @@ class MergedListings(Protocol):
 # These two return the implementations of the protocols above.
 source_reads: Slot[[], SourceReads] = Slot()
 merged_listings: Slot[[], MergedListings] = Slot()
-# Whether the bucket is being imported from MinIO's drives, so that it needs `merged_listings`.
+# Whether the bucket is being imported from MinIO's drives.
 is_imported_from_drives: Slot[[Bucket], bool] = Slot()
 # Whether the bucket with this name has an open "exact" import, which keeps the version ids and
 # dates that the objects have at the source. Lifecycle rules wait for such an import, because an old
 # version may look like the current one until all versions have arrived.
 is_exact_import_open: Slot[[str], bool] = Slot()
+
+
+def is_importing(bucket: Bucket) -> bool:
+    """Return whether an import may still add objects to a bucket."""
+    return source_reads().is_importing(bucket)
+
+
+def require_arrived(bucket: Bucket) -> None:
+    """Raise `NotArrived` while an import has not copied all objects of a bucket.
+
+    Call this before work that takes the database's rows for all that the bucket has.
+    """
+    source_reads().require_arrived(bucket)
+
+
+def lister(bucket: Bucket) -> MergedListings:
+    """Return what lists a bucket whole. During an import, that may raise `ServiceUnavailable`."""
+    return merged_listings() if is_importing(bucket) else listing
 
 
 def is_at_source(entry: Entry) -> bool:

@@ -184,7 +184,7 @@ def buckets_lacking_imported_objects() -> frozenset[str]:
     unchecked = {job.bucket for job in jobs if job.state == JobState.DONE}
     for bucket in {job.bucket for job in jobs if _is_cancelled_takeover(job)}:
         jobs += _finished_imports_of(bucket)
-    return import_gaps.buckets_lacking_objects(map(_import_progress, jobs)) | unchecked
+    return import_gaps.buckets_lacking_objects(map(import_progress, jobs)) | unchecked
 
 
 def keys_awaiting_import(keys: Collection[tuple[str, str]]) -> set[tuple[str, str]]:
@@ -215,7 +215,7 @@ def _finished_imports_of(bucket: str) -> QuerySet[CopyJob]:
     return CopyJob.objects.filter(kind=CopyKind.IMPORT, state=JobState.DONE, bucket=bucket)
 
 
-def _import_progress(job: CopyJob) -> import_gaps.ImportProgress:
+def import_progress(job: CopyJob) -> import_gaps.ImportProgress:
     return import_gaps.ImportProgress(
         bucket=job.bucket,
         state=job.state,

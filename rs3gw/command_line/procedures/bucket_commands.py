@@ -21,7 +21,7 @@ _SECRET_FILE = click.Option(
 _DELETES = click.Option(
     ["--deletes"],
     type=click.Choice(["apply", "keep"]),
-    help="For copies that MinIO has deleted. Default: the delete guard decides.",
+    help="For copies that MinIO has deleted. Default: stop and ask, if there are any.",
 )
 
 

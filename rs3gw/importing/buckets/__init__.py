@@ -2,5 +2,5 @@
 
 `import_jobs` starts and ends the jobs, and `import_runs` walks the listing of a job's source.
 `fetch_on_read` fetches a key that a client asks for before it has arrived, and `whole_listings`
-adds such keys to the listings of a bucket that comes from MinIO's drives.
+adds such keys to listings, with the help of `source_listings`.
 """

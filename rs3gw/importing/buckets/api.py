@@ -59,7 +59,7 @@ class ImportEndSerializer(Serializer):
     deletes = serializers.ChoiceField(
         choices=[Deletes.APPLY.value, Deletes.KEEP.value],
         required=False,
-        help_text="For copies that MinIO has deleted. Without it, the delete guard decides.",
+        help_text="For copies that MinIO has deleted. Without it, the import stops to ask.",
     )
 
 

@@ -14,6 +14,7 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
+from typing import TYPE_CHECKING
 from uuid import UUID
 
 from django.conf import settings
@@ -24,12 +25,11 @@ from replication.log.core.circuit_breaker import Outcome, Permission
 from replication.log.errors import EventRefused, KeyClaimed
 from replication.log.sending import link_breakers
 from replication.log.writes import bucket_consistency
-from replication.models import OPEN_STATES, CopyJob, CopyKind, ReplicationRegion
+from replication.models import CopyJob, ReplicationRegion
 from rs3gw.bodies.body_reads import prepend_chunk
-from rs3gw.common import clock
+from rs3gw.common import cache, clock
 from rs3gw.common.cache import Expiring
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.prepared_query import prepared
 from rs3gw.importing.buckets import import_jobs
 from rs3gw.importing.core import version_comparison
 from rs3gw.importing.core.import_plan import (
@@ -52,16 +52,24 @@ from rs3gw.importing.objects.fetched_objects import (
     import_version,
 )
 from rs3gw.importing.objects.import_source import Source
+from rs3gw.s3.imported_objects import NotArrived
 from rs3gw.storage import key_heads, selectors
 from rs3gw.storage.core.objects import NULL_VERSION, Entry, PartInfo
 from rs3gw.storage.models import Bucket
 
-# A process sees a new import within this time, so that not every 404 queries the database.
+if TYPE_CHECKING:
+    from rs3gw.importing.s3_source.source_bucket import S3Source
+
+# A process sees an import's progress within this time, so that not every 404 queries the database.
 CACHE_SECONDS = 1.0
 # How many requests of one process may ask source servers at once, and how many seconds a further
 # request waits for its turn.
 FETCHES_MAX = 8
 WAIT_SECONDS_MAX = 5.0
+UNREADABLE = (
+    "The bucket is being imported, and some of its objects cannot be read from MinIO's drives. "
+    "`rs3gw takeover` names them. Bring them back, or finish the import to go on without them."
+)
 
 
 class SourceUnavailable(Rs3gwError):
@@ -70,37 +78,58 @@ class SourceUnavailable(Rs3gwError):
     code = "ServiceUnavailable"
     retryable = True
     default_message = (
-        "The bucket is being imported. This key has not arrived, and its source does not give "
-        "it now. Retry later."
+        "The bucket is being imported, and its source does not give now what has not arrived. "
+        "Retry later. If the source is gone for good, cancel the import."
     )
 
 
-def _read_imports() -> dict[UUID, CopyJob]:
-    """Return the imports that read through, by the incarnation of their bucket."""
-    by_incarnation = {}
-    for job in _open_imports():
+def _read_imports() -> tuple[bytes, dict[UUID, CopyJob]]:
+    """Return the caches' version, and the imports that still copy by their bucket's incarnation."""
+    version, by_incarnation = cache.version(), {}
+    for job in import_jobs.unfinished():
         bucket = selectors.find_bucket(job.bucket)
-        is_wanted = Options.from_json(job.options).reads_through and job.phase != Phase.PROTECT
-        if is_wanted and bucket is not None and job_owners.job_bucket_owner(job) == bucket.owner:
+        is_copying = job.phase != Phase.PROTECT
+        if is_copying and bucket is not None and job_owners.job_bucket_owner(job) == bucket.owner:
             by_incarnation[bucket.incarnation] = job
-    return by_incarnation
+    return version, by_incarnation
 
 
-_open_imports = prepared(CopyJob.objects.filter(kind=CopyKind.IMPORT, state__in=OPEN_STATES))
 _imports = Expiring(_read_imports, CACHE_SECONDS)
 _fetches = threading.BoundedSemaphore(FETCHES_MAX)
 forget = _imports.forget
 
 
+def _import_of(bucket: Bucket) -> CopyJob | None:
+    version, jobs = _imports.get()
+    if version != cache.version():
+        # An import may have begun, and even one second of empty listings would be wrong.
+        forget()
+        _, jobs = _imports.get()
+    return jobs.get(bucket.incarnation)
+
+
 def open_import(bucket: Bucket) -> CopyJob | None:
-    """Return the bucket's open import if that import serves missing keys, or else None."""
-    return _imports.get().get(bucket.incarnation)
+    """Return the bucket's unfinished import if that import serves missing keys, or else None."""
+    job = _import_of(bucket)
+    return job if job is not None and job.options.get("reads_through", True) else None
 
 
 def is_imported_from_drives(bucket: Bucket) -> bool:
     """Return whether an open import reads the bucket's missing objects from MinIO's drives."""
     job = open_import(bucket)
     return job is not None and bool(job.options.get("is_from_drives"))
+
+
+def is_importing(bucket: Bucket) -> bool:
+    """Return whether an import may still add objects to a bucket."""
+    return _import_of(bucket) is not None
+
+
+def require_arrived(bucket: Bucket) -> None:
+    """Raise `NotArrived` unless the bucket's import, if any, has copied all that it found."""
+    job = _import_of(bucket)
+    if job is not None and not import_jobs.has_copied_all(job):
+        raise NotArrived
 
 
 def find_at_source(
@@ -132,7 +161,9 @@ def find_at_source(
             if held is None or (job.options.get("is_from_drives") and not is_stored):
                 raise
             return held
-    if held or version_id or key_heads.has_values(bucket.pk, key):
+    # A listing gives an object the id `null` before it arrives, unless the bucket has versions.
+    is_other_version = version_id and (version_id != NULL_VERSION or bucket.versioning)
+    if held or is_other_version or key_heads.has_values(bucket.pk, key):
         # The key has arrived, or was deleted here.
         return held
     with _source_connection(job) as source:
@@ -159,17 +190,23 @@ def _find_exact_version(
     is_deleted_here = not all(map(version_comparison.is_imported, local))
     if is_deleted_here and (version_id or not bucket.versioning):
         return None
-    deletes = Deletes.KEEP if import_jobs.keeps_copies_of_deleted(job) else Deletes.APPLY
+    # A read hides a copy that the source no longer has, but only a person's decision deletes it.
+    shows_unlisted = import_jobs.keeps_copies_of_deleted(job)
+    deletes = Deletes(Options.from_json(job.options).deletes)
     with _source_connection(job) as source:
         versions = source.versions_of(key)
+        if not versions and not entries and _may_be_hidden(job, key):
+            raise SourceUnavailable(UNREADABLE)
         if is_stored:
             bucket_consistency.preflight(bucket)
             history = KeyHistory(source, bucket, key, Transfer(), deletes)
             history.sync(versions, with_attributes=bool(version_id))
-            return selectors.find_version(bucket, key, version_id)
+            if shows_unlisted or not history.kept:
+                return selectors.find_version(bucket, key, version_id)
+            entries = read_key_entries(bucket, key, version_id)
         wanted = [one for one in versions if version_id in (None, one.version_id)]
         merged = version_comparison.merged_versions(
-            wanted, entries, keeps_unlisted_copies=deletes is Deletes.KEEP
+            wanted, entries, keeps_unlisted_copies=shows_unlisted
         )
         newest = merged[-1] if merged else None
         if newest is None or isinstance(newest, Entry):
@@ -184,6 +221,11 @@ def _find_exact_version(
     is_hidden = current is not None and not version_comparison.is_imported(current)
     headers = replace(away.headers, lock=source_object.lock)
     return replace(away, headers=headers, is_latest=newest == versions[-1] and not is_hidden)
+
+
+def _may_be_hidden(job: CopyJob, key: str) -> bool:
+    options = Options.from_json(job.options)
+    return options.is_from_drives and import_jobs.open_drives(options).may_hide_key(key)
 
 
 def import_on_demand(bucket: Bucket, entry: Entry) -> Entry:
@@ -219,18 +261,18 @@ def open_at_source(bucket: Bucket, entry: Entry, start: int, length: int) -> Ite
 def _source_connection(job: CopyJob) -> Iterator[Source]:
     """Open the source of an import; turn its errors into `SourceUnavailable`."""
     options = Options.from_json(job.options)
+    if not options.is_from_drives:
+        with server_connection(job) as source:
+            yield source
+        return
     try:
-        if options.is_from_drives:
-            yield import_jobs.open_drives(options)
-        else:
-            with _server_connection(job) as source:
-                yield source
+        yield import_jobs.open_drives(options)
     except EventRefused:
         raise SourceUnavailable from None
 
 
 @contextmanager
-def _server_connection(job: CopyJob) -> Iterator[Source]:
+def server_connection(job: CopyJob) -> Iterator[S3Source]:
     """Connect to an import's S3 server, and report the outcome to the link's circuit breaker."""
     link = link_breakers.region_key(job.region)
     region = ReplicationRegion.objects.filter(name=job.region).first()
@@ -249,6 +291,8 @@ def _server_connection(job: CopyJob) -> Iterator[Source]:
         # One object that may not be read does not mean that the source is down.
         if failure is not None and failure is not Outcome.CONFIG_ERROR:
             outcome, reason = failure, error.message
+        raise SourceUnavailable from None
+    except EventRefused:
         raise SourceUnavailable from None
     finally:
         link_breakers.record_outcome(link, outcome, reason)

@@ -15,9 +15,9 @@ An import from an S3 server goes through these phases:
 An import from MinIO's drives waits in `READY` only if it could not copy some objects.
 
 An "exact" import keeps version ids and dates. In `LAST`, it also deletes the copies of objects that
-the source has deleted. If these deletes are suspiciously many, the "delete guard" holds them back,
-and the job returns to `READY`. The operator then calls `finish` again with a decision, which
-changes the option `deletes` from `GUARDED` to `APPLY` or `KEEP`.
+the source has deleted, if the operator has allowed that. Otherwise it holds these deletes back, and
+returns to `READY`. The operator then calls `finish` again with a decision, which changes the option
+`deletes` from `GUARDED` to `APPLY` or `KEEP`.
 
 A job is "open" until it has ended. `job.options` is its `Options` as a JSON dictionary.
 """
@@ -25,12 +25,15 @@ A job is "open" until it has ended. `job.options` is its `Options` as a JSON dic
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from django.conf import settings
+
 from replication.core.job_state import JobSpec
 from replication.jobs import controls
 from replication.log import job_owners, write_holds
 from replication.log.errors import (
     ControlError,
 )
+from replication.log.status.selectors import import_progress
 from replication.log.writes import bucket_writes
 from replication.models import (
     OPEN_STATES,
@@ -42,6 +45,7 @@ from replication.models import (
     ReplicationRegion,
     TakenBucket,
 )
+from rs3gw.common.prepared_query import prepared
 from rs3gw.importing.core.import_plan import (
     MISMATCH,
     Deletes,
@@ -56,8 +60,12 @@ from rs3gw.storage.models import Bucket
 if TYPE_CHECKING:
     from rs3gw.importing.drives.drive_source import DriveSource
 
-# A key of `CopyJob.tally`, the job's counters: the number of deletes that the delete guard holds.
+# A key of `CopyJob.tally`, the job's counters: the number of deletes that wait for a decision.
 HELD = "held_deletes"
+
+_imports = CopyJob.objects.filter(kind=CopyKind.IMPORT)
+_open_imports = prepared(_imports.filter(state__in=OPEN_STATES))
+_cancelled_takeovers = prepared(_imports.filter(state=JobState.CANCELLED, region=""))
 
 
 def start(
@@ -134,13 +142,29 @@ def find(bucket: str) -> CopyJob:
     return job
 
 
+def unfinished() -> list[CopyJob]:
+    """Return the open imports, and the cancelled ones that the node's next start will resume."""
+    jobs = list(_open_imports())
+    has_drives = settings.RS3GW_MINIO_DRIVES and not settings.RS3GW_CLUSTER_ENABLED
+    if has_drives and (cancelled := list(_cancelled_takeovers())):
+        from rs3gw.importing.drives import minio_catalog, takeover_status
+
+        if minio_catalog.state() is not None:
+            jobs += filter(takeover_status.bucket_of, cancelled)
+    return jobs
+
+
+def has_copied_all(job: CopyJob) -> bool:
+    """Return whether an import's last pass over its source has left nothing to copy."""
+    return import_progress(job).has_copied_all
+
+
 def is_exact_import_open(bucket: str) -> bool:
-    """Return whether the bucket has an open exact import.
+    """Return whether the bucket has an unfinished exact import.
 
     A job does not count if the bucket's name has passed to another account since the job began.
     """
-    jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=bucket, state__in=OPEN_STATES)
-    exact = (job for job in jobs if Options.from_json(job.options).is_exact)
+    exact = (job for job in unfinished() if job.bucket == bucket and job.options.get("is_exact"))
     return any(not job_owners.has_bucket_owner_changed(job) for job in exact)
 
 
@@ -152,7 +176,7 @@ def finish(job: CopyJob, *, author: str, deletes: Deletes | None = None) -> None
 
     Args:
         deletes: Whether to delete or to keep the copies that the source has deleted. With None,
-            the delete guard decides.
+            the import stops for a decision if there are any.
 
     Raises:
         ControlError: The job has ended already, is no import, or needs a decision on deletes. Or
@@ -169,7 +193,7 @@ def finish(job: CopyJob, *, author: str, deletes: Deletes | None = None) -> None
 
 
 def has_held_deletes(job: CopyJob) -> bool:
-    """Return whether the delete guard has stopped an import, and nobody has decided yet."""
+    """Return whether an import waits for a decision on what its source no longer has."""
     return HELD in job.tally and Options.from_json(job.options).deletes == Deletes.GUARDED
 
 
@@ -200,9 +224,9 @@ def operator_advice(job: CopyJob) -> str:
     # `job.left` is the number of objects that it could not copy.
     if has_held_deletes(job):
         return (
-            f"{job.tally[HELD]:,} copied versions are gone at the source, which is more than the "
-            f"delete guard allows. To keep them here, run `rs3gw imports finish {job.bucket} "
-            "--deletes keep`. If clients have deleted them, use `--deletes apply`."
+            f"Copied versions that are gone at the source: {job.tally[HELD]:,}. If clients have "
+            f"deleted them, run `rs3gw imports finish {job.bucket} --deletes apply`. If the source "
+            "may have lost them, use `--deletes keep`."
         )
     if job.options.get("is_from_drives"):
         advice = (
@@ -223,17 +247,22 @@ def operator_advice(job: CopyJob) -> str:
 
 
 def check_deletion(bucket: Bucket) -> None:
-    """Refuse to empty or delete a bucket while it is being imported from MinIO's drives.
-
-    Such a bucket lists objects that have not been copied yet.
+    """Refuse to empty or delete a bucket whose objects are still at the source of an import.
 
     Raises:
-        BucketNotEmpty: The bucket has an open import from MinIO's drives.
+        BucketNotEmpty: The bucket has an open import from MinIO's drives, or another one that has
+            not copied everything.
     """
     jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=bucket.name, state__in=OPEN_STATES)
-    if any(job.options.get("is_from_drives") for job in jobs):
+    for job in jobs:
+        if job.options.get("is_from_drives"):
+            source = "MinIO's drives"
+        elif has_copied_all(job) or job_owners.has_bucket_owner_changed(job):
+            continue
+        else:
+            source = "another server"
         raise BucketNotEmpty(
-            "Its objects are being copied from MinIO's drives. Wait for that, or cancel the import."
+            f"Its objects are being copied from {source}. Wait for that, or cancel the import."
         )
 
 

@@ -36,7 +36,6 @@ from replication.models import (
     ReplicationRegion,
     TakenState,
 )
-from replication.regions.delete_guard import delete_counts
 from replication.regions.s3_endpoints.core import SIDECAR_KEY
 from replication.regions.s3_endpoints.parallel_transfers import ParallelTransfers
 from replication.repair import read_repair
@@ -52,7 +51,6 @@ from rs3gw.importing.core.import_plan import (
     Options,
     Phase,
     Step,
-    are_too_many_deletes,
     key_problem,
     missing_versions,
     next_step,
@@ -93,9 +91,8 @@ NOT_VERIFIED = "copied, but not verified"
 UNVERIFIED_NAMED_MAX = 5
 CHANGED_ON_BOTH = "changed here, and later in MinIO"
 # Keys of `CopyJob.tally`. `KEPT` counts the copies that the source has deleted but that are still
-# here. `MAY_DELETE` is present if this pass may delete those copies. `MARK` is the position of the
-# wait for protection, as `goal_progress` returns it.
-KEPT, MAY_DELETE, MARK = "kept", "may_delete", "mark"
+# here. `MARK` is the position of the wait for protection, as `goal_progress` returns it.
+KEPT, MARK = "kept", "mark"
 
 
 @dataclass(frozen=True, slots=True)
@@ -229,17 +226,16 @@ class _ImportRun:
             self._job.worked_seconds = 0.0
             return True
         if self._is_last_pass:
-            return self._end_last_pass()
+            self._end_last_pass()
+            return False
         if self._options.is_finishing:
             self._begin(Phase.LAST)
             return True
         self._job.phase = Phase.READY.value
         return False
 
-    def _end_last_pass(self) -> bool:
-        """End the phase `LAST`, and return whether another pass follows."""
+    def _end_last_pass(self) -> None:
         _finish_when_protected(self._turn)
-        return False
 
     def _count(self, keys: Sequence[Sequence[ListedVersion]]) -> None:
         for versions in keys:
@@ -431,8 +427,8 @@ class _ImportRun:
 class _ExactImportRun(_ImportRun):
     """One turn of an exact import.
 
-    Its last pass only counts the copies that the source has deleted. If the delete guard allows so
-    many, one more pass deletes them.
+    Its last pass only counts the copies that the source no longer has, unless a person has decided
+    to delete them: a source that has lost an object answers as one that has deleted it.
     """
 
     def __init__(self, turn: Turn[CopyJob], source: Source, bucket: Bucket) -> None:
@@ -441,23 +437,16 @@ class _ExactImportRun(_ImportRun):
         # The versions that were fetched for the present chunk of keys.
         self._fetched: set[ListedVersion] = set()
 
-    def _end_last_pass(self) -> bool:
-        job, limits = self._job, delete_counts.bucket_limits(self._bucket)
-        kept, repaired = job.tally.get(KEPT, 0), job.repaired
-        if not kept or self._options.deletes != Deletes.GUARDED:
+    def _end_last_pass(self) -> None:
+        kept = self._job.tally.get(KEPT, 0)
+        if kept and self._options.deletes == Deletes.GUARDED:
+            self._job.phase, self._job.tally = Phase.READY.value, {import_jobs.HELD: kept}
+        else:
             _finish_when_protected(self._turn)
-            return False
-        if limits.count and are_too_many_deletes(kept, job.done_objects, limits.percent):
-            job.phase, job.tally = Phase.READY.value, {import_jobs.HELD: kept}
-            return False
-        self._begin(Phase.LAST)
-        job.tally, job.repaired = {MAY_DELETE: True}, repaired
-        return True
 
     def _sync(self, key: str, versions: Sequence[ListedVersion]) -> KeyHistory:
         """Make a key's versions here match `versions`, and count the deletes not applied."""
-        is_allowed = MAY_DELETE in self._job.tally or self._options.deletes == Deletes.APPLY
-        deletes = Deletes.APPLY if is_allowed else Deletes.KEEP
+        deletes = Deletes(self._options.deletes)
         history = KeyHistory(self._source, self._bucket, key, self._transfer, deletes)
         history.sync(versions, with_attributes=self._is_last_pass)
         self._fetched.update(history.fetched)
@@ -562,8 +551,8 @@ class _DriveImportRun(_ExactImportRun):
 
         return open_drives.volume().is_whole
 
-    def _end_last_pass(self) -> bool:
-        """Finish the job, or wait for the operator if keys could not be copied; return False."""
+    def _end_last_pass(self) -> None:
+        """Finish the job, or wait for the operator if keys could not be copied."""
         from rs3gw.importing.drives import taken_versions
 
         taken_versions.forget_unlisted(self._options.source)
@@ -571,7 +560,6 @@ class _DriveImportRun(_ExactImportRun):
             self._job.phase = Phase.READY.value
         else:
             _finish_when_protected(self._turn)
-        return False
 
 
 def room_for_objects() -> int:

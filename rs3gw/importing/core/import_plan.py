@@ -23,8 +23,6 @@ PART_BYTES_MIN = 5 * 2**20
 PARTS_MAX = 10_000
 # Larger objects are fetched in parts, so that they continue after an interruption.
 WHOLE_BYTES_MAX = 64 * 2**20
-# So many copies may follow their source's deletes, however small the bucket is.
-DELETES_ALWAYS_ALLOWED = 5
 # The cause that a job reports for keys whose bytes on MinIO's drives contradict MinIO's records.
 MISMATCH = "do not match their entity tags there"
 VERSION_ID = re.compile(r"[A-Za-z0-9._-]{1,64}")
@@ -42,7 +40,7 @@ class Phase(StrEnum):
 
 
 class Deletes(StrEnum):
-    """What an exact import does with copies that its source has deleted."""
+    """What an exact import does with copies that its source has deleted; `GUARDED` asks."""
 
     GUARDED = "guarded"
     APPLY = "apply"
@@ -126,6 +124,27 @@ class ListedVersion:
         return {name: text for name, text in found.items() if text}
 
 
+@dataclass(slots=True)
+class FolderCursor:
+    """How far a listing of some of a server's keys has come.
+
+    Attributes:
+        after: The client's marker, after which the listing begins.
+        markers: The arguments with which the server continues; empty before the first page.
+        last_name: The last key or common prefix so far.
+        held_back: The versions of the last key, of which the next page may have more.
+    """
+
+    prefix: str
+    delimiter: str
+    after: str
+    has_versions: bool
+    markers: dict[str, str] = field(default_factory=dict)
+    last_name: str = ""
+    held_back: list[ListedVersion] = field(default_factory=list)
+    is_at_end: bool = False
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LocalKeyState:
     """The state of a key in this region.
@@ -165,11 +184,6 @@ def missing_versions(
     if held is not None and not held.mark:
         return (Step.DELETED_HERE if held.is_deleted else Step.WRITTEN_HERE), ()
     return Step.FETCH, rest
-
-
-def are_too_many_deletes(deleted: int, remaining: int, percent_max: float) -> bool:
-    """Return whether a source has lost so much that somebody may have emptied it too early."""
-    return deleted > max(DELETES_ALWAYS_ALLOWED, (deleted + remaining) * percent_max / 100)
 
 
 def check_page(page: Sequence[ListedVersion], after: str) -> None:

@@ -153,6 +153,18 @@ class DriveSource:
         matching = [versions for versions in listed_keys if _key_of(versions) == key]
         return next(iter(self.without_deleted(matching)), [])
 
+    def may_hide_key(self, key: str) -> bool:
+        """Return whether a key would lie in a folder that the scan could not list."""
+        return key.startswith(minio_catalog.unlisted_prefixes(self._bucket))
+
+    def may_hide_keys(self, prefix: str) -> bool:
+        """Return whether the drives may have keys with a prefix that the scan could not see."""
+        scan = minio_catalog.state()
+        if scan is not None and scan.hiding_drives:
+            return True
+        unlisted = minio_catalog.unlisted_prefixes(self._bucket)
+        return prefix.startswith(unlisted) or any(one.startswith(prefix) for one in unlisted)
+
     def is_on_drives(self, key: str) -> bool:
         """Return whether the drives have a key, ignoring versions that clients may have deleted."""
         return bool(self.versions_of(key))

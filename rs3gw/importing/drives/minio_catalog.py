@@ -57,9 +57,10 @@ CREATE TABLE remarks (kind TEXT, bucket TEXT, key TEXT, PRIMARY KEY (kind, bucke
 CREATE TABLE unread_folders (drive_set INTEGER, bucket TEXT, folder BLOB);
 CREATE TABLE state (json BLOB);
 """  # noqa: E501
-# The three kinds of remarks. For a file, the columns `bucket` and `key` hold the top folder and the
+# The kinds of remarks. For a file, the columns `bucket` and `key` hold the top folder and the
 # rest of the path. For a whole drive, they hold the drive's path and "".
 LEFTOVER = "leftover"  # A key with a version that is on too few drives to be read.
+UNLISTED = "unlisted"  # A folder that too few drives can list, so that its keys are unknown.
 OTHER_FILE = "other file"  # A file that is no part of a MinIO object.
 NOT_REMOVED = "not removed"  # A path that the removal of MinIO's files has left on a drive.
 ADD_REMARK = "INSERT OR IGNORE INTO remarks VALUES (?, ?, ?)"
@@ -118,6 +119,7 @@ class State:
             scan, for example because the bucket was deleted in rs3gw.
         report: The report on the creation of the buckets and users in rs3gw, as JSON; "" until that
             step is complete.
+        has_unlisted_folders: Whether the catalog has a remark of the kind `UNLISTED`.
         parity: How many drives MinIO could lose without losing data.
         hiding_drives: The drives that were missing during the scan, if so many were missing that
             the scan may have overlooked objects. Otherwise the list is empty.
@@ -132,6 +134,7 @@ class State:
     buckets: list[str] = field(default_factory=list)
     outdated_buckets: list[str] = field(default_factory=list)
     report: str = ""
+    has_unlisted_folders: bool = False
     parity: int = 0
     hiding_drives: list[str] = field(default_factory=list)
     total_keys: int = 0
@@ -324,6 +327,13 @@ def with_obstacle(obstacle: Obstacle) -> Named:
 def with_remark(kind: str, names_max: int = NAMED_MAX) -> Named:
     """Return the keys or paths that have a remark of this kind, such as `LEFTOVER`."""
     return _count_and_name("SELECT bucket, key FROM remarks WHERE kind = ?", kind, names_max)
+
+
+def unlisted_prefixes(bucket: str) -> tuple[str, ...]:
+    """Return the prefixes of a bucket's keys that the scan could not list; "" stands for all."""
+    with _opened() as database:
+        query = "SELECT key FROM remarks WHERE kind = ? AND bucket = ?"
+        return tuple(prefix for (prefix,) in database.execute(query, (UNLISTED, bucket)))
 
 
 def add_remarks(remarks: Iterable[tuple[str, str, str]]) -> None:

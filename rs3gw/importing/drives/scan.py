@@ -28,6 +28,7 @@ import math
 import os
 import shutil
 import sqlite3
+import stat
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
@@ -36,7 +37,7 @@ from pathlib import Path
 
 import msgspec
 
-from rs3gw.common import clock
+from rs3gw.common import clock, path_checks
 from rs3gw.common.forked_work import map_in_forks
 from rs3gw.common.private_file import sync_directory
 from rs3gw.importing.core import xl_meta
@@ -101,12 +102,14 @@ class Folder:
         records: The key's versions according to this drive's `xl.meta`. Empty means that the drive
             has no such key. None means "unknown": the drive or the file cannot be read.
         obstacle: Why `records` is None. A missing or hanging drive has no obstacle.
+        is_listed: False if the folder itself cannot be read, so that subfolders may be missing.
         folders: The names of the subfolders.
         other_files: The names of the files that MinIO did not write.
     """
 
     records: Copy = ()
     obstacle: Obstacle | None = None
+    is_listed: bool = True
     folders: list[str] = field(default_factory=list)
     other_files: list[str] = field(default_factory=list)
 
@@ -127,11 +130,16 @@ def read_folder(path: str) -> Folder:
                     found.records, found.obstacle = None, Obstacle.OLDER_FORMAT
                 elif not entry.name.startswith(_MINIO_FILE_PREFIXES):
                     found.other_files.append(entry.name)
-    except FileNotFoundError, NotADirectoryError:
-        pass
     except OSError as error:
-        found.records, found.obstacle = None, _obstacle_of(error)
+        is_absent = isinstance(error, FileNotFoundError | NotADirectoryError)
+        # A link whose target is missing, as on a disk that is not mounted, is no empty folder.
+        if not is_absent or _is_broken_link(path):
+            found.records, found.obstacle, found.is_listed = None, _obstacle_of(error), False
     return found
+
+
+def _is_broken_link(path: str) -> bool:
+    return path_checks.may_exist(Path(path)) and not path_checks.seems_to_exist(Path(path))
 
 
 def read_folders(folders: Sequence[tuple[DriveSet, str]]) -> list[list[Folder]]:
@@ -140,7 +148,7 @@ def read_folders(folders: Sequence[tuple[DriveSet, str]]) -> list[list[Folder]]:
     Each folder is given as its set and its path relative to a drive. For a drive that is missing or
     hangs, `Folder.records` is None, because the records are not known.
     """
-    unknown = partial(Folder, records=None)
+    unknown = partial(Folder, records=None, is_listed=False)
     reads = [
         (drive, partial(read_folder, f"{drive}/{path}") if drive else unknown)
         for drives, path in folders
@@ -248,6 +256,8 @@ def _read_queued_folders(
     # If too many drives of a set are missing, the scan may have overlooked whole objects. In that
     # case, record the missing drives as `hiding_drives`: drives that may hide objects.
     state.hiding_drives = sorted(volume.absent) if volume.may_hide_objects else []
+    unlisted = database.execute("SELECT 1 FROM remarks WHERE kind = ?", [minio_catalog.UNLISTED])
+    state.has_unlisted_folders = bool(unlisted.fetchall())
     with database:
         minio_catalog.write_state(database, state)
     return int(count)
@@ -328,9 +338,17 @@ def _buckets_of(volume: Volume, drives: DriveSet) -> list[str]:
 
 
 def _folders_and_links(drive: str) -> list[str]:
-    """Return the names of the folders at the top of a drive, including links to folders."""
+    """Return the names at the top of a drive that are folders, links to folders, or may be."""
+
+    def may_be_folder(path: Path) -> bool:
+        try:
+            return stat.S_ISDIR(path.stat().st_mode)
+        except OSError:
+            # `read_folder` will meet the same error, and report it.
+            return True
+
     try:
-        return [path.name for path in Path(drive).iterdir() if path.is_dir()]
+        return [path.name for path in Path(drive).iterdir() if may_be_folder(path)]
     except OSError as error:
         raise VolumeUnusable(f"{drive} cannot be listed: {error.strerror}.") from None
 
@@ -384,6 +402,9 @@ def _scan_folders(volume: Volume, folders: Sequence[Unread]) -> _Rows:
         if obstacle:
             # The key's versions are unknown, so one row without a date stands for all of them.
             rows.versions.append(bucket_and_key + _unreadable_row(0, obstacle))
+        listings = [() if folder.is_listed else None for folder in folder_per_drive]
+        if obstacle and agreed_versions.is_unknown(listings, healing_indexes) and None in listings:
+            rows.remarks.append((minio_catalog.UNLISTED, bucket, _as_valid_utf8(prefix)))
         if subfolders := {name for folder in folder_per_drive for name in folder.folders}:
             # Queue the subfolders, except those that hold the shards of a version.
             subfolders -= _shard_folders(agreement)

@@ -231,6 +231,7 @@ def _while_drives_are_readable(
     # Each of these functions returns a warning or None. The first warning is reported.
     trouble = (
         _warn_of_wrong_bytes(has_files=True)
+        or _warn_of_unlisted_folders(scan)
         or _warn_of_missing_objects(skipped_buckets, all_jobs)
         or _warn_of_unexplained_versions()
         or _warn_of_missing_drives(scan)
@@ -333,6 +334,19 @@ def _warn_of_missing_objects(
     return Takeover(Stage.INCOMPLETE, f"Some of MinIO's objects are not copied: in {names}", advice)
 
 
+def _warn_of_unlisted_folders(scan: minio_catalog.State) -> Takeover | None:
+    """Return a warning about the folders that the scan could not list, or None."""
+    if not scan.has_unlisted_folders:
+        return None
+    return Takeover(
+        Stage.INCOMPLETE,
+        "Some of MinIO's objects are not copied, because their folders cannot be read",
+        f"Nothing is known of the objects in {minio_catalog.with_remark(minio_catalog.UNLISTED)}. "
+        "Repair or mount these folders, and restart the node. Keep MinIO's files, unless you can "
+        "do without those objects.",
+    )
+
+
 def _warn_of_unexplained_versions() -> Takeover | None:
     """Return a request to decide about versions that are absent for an unknown reason, or None."""
     absent = _versions_by_outcome()[TakenState.UNEXPLAINED]
@@ -384,7 +398,7 @@ def _while_copying(scan: minio_catalog.State, all_jobs: Sequence[CopyJob]) -> Ta
     return Takeover(
         Stage.COPYING,
         f"MinIO's objects are being copied: {percent} %",
-        "S3 clients can read, list and write everything. The admin, backups and replication have "
+        "S3 clients can read, list and write everything. Backups and replication have "
         "only what is copied, and lifecycle rules wait. Keep MinIO's files.",
     )
 

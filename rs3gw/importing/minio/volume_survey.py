@@ -139,10 +139,11 @@ def is_current(state: minio_catalog.State, now: traces.Traces) -> bool:
     """Return whether the catalog covers all present drives, and MinIO has not run since.
 
     A drive that has failed since the scan changes nothing. A drive that has returned may have more
-    objects, and makes the catalog outdated.
+    objects, and makes the catalog outdated. So does a folder that could not be listed, because it
+    may have been repaired.
     """
     # Traces map each drive to a time. Each present drive must have the same time as at the scan.
-    return now.items() <= state.traces.items()
+    return now.items() <= state.traces.items() and not state.has_unlisted_folders
 
 
 def _has_objects(bucket: str) -> bool:

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC
+from itertools import groupby
 from typing import Any
 
 from botocore.exceptions import ClientError
@@ -25,6 +26,7 @@ from rs3gw.importing.core.import_plan import (
     LISTED_MAX,
     TAGS_MAX,
     BadListing,
+    FolderCursor,
     ListedVersion,
     PartDigest,
     SourceObject,
@@ -38,6 +40,7 @@ from rs3gw.importing.core.import_plan import (
 from rs3gw.importing.objects.import_source import BytesMismatch, Pace
 from rs3gw.importing.s3_source import minio_admin_api
 from rs3gw.storage.core.checksums import md5_of
+from rs3gw.storage.core.key_order import common_prefix
 from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, NULL_VERSION, ObjectHeaders
 
 # Most keys have few versions.
@@ -74,6 +77,66 @@ class S3Source:
         page = [_parse_listed_version(one) for one in _listing_items(answer, "Contents")]
         page, is_last = self._checked(page, after, answer)
         return [[one] for one in page], is_last
+
+    def list_folder(
+        self, cursor: FolderCursor, count: int
+    ) -> tuple[list[list[ListedVersion]], list[str]]:
+        """Return the next keys and common prefixes, and advance the cursor. A page may be empty."""
+        if cursor.after > cursor.prefix and not cursor.after.startswith(cursor.prefix):
+            cursor.is_at_end = True
+            return [], []
+        answer = self._request_folder(cursor, count)
+        if cursor.has_versions:
+            page = _versions_oldest_first(answer)
+        else:
+            page = [_parse_listed_version(one) for one in _listing_items(answer, "Contents")]
+        groups = [str(row.get("Prefix", "")) for row in _listing_items(answer, "CommonPrefixes")]
+        self._check_folder_page(cursor, page, groups)
+        # A later page has older versions.
+        versions = sorted(page + cursor.held_back, key=lambda one: one.key)
+        keys = [list(some) for _, some in groupby(versions, key=lambda one: one.key)]
+        may_go_on = cursor.has_versions and not cursor.is_at_end
+        is_cut = may_go_on and keys and keys[-1][0].key == cursor.last_name
+        cursor.held_back = keys.pop() if is_cut else []
+        if len(cursor.held_back) > 10 * LISTED_MAX:
+            raise self._refused("it lists a key with more versions than can be imported")
+        return keys, groups
+
+    def _request_folder(self, cursor: FolderCursor, count: int) -> Mapping[str, Any]:
+        """Request a page, and note in the cursor how the listing goes on."""
+        if cursor.has_versions:
+            operation, start = "list_object_versions", "KeyMarker"
+            names = ["KeyMarker", "VersionIdMarker"]
+        else:
+            operation, start, names = "list_objects_v2", "StartAfter", ["ContinuationToken"]
+        # MinIO refuses a marker that lies outside the prefix.
+        first = {start: cursor.after if cursor.after.startswith(cursor.prefix) else ""}
+        given = {"Prefix": cursor.prefix, "Delimiter": cursor.delimiter} | (cursor.markers or first)
+        answer = self._request(operation, MaxKeys=count, **{n: v for n, v in given.items() if v})
+        markers = {name: str(answer.get(f"Next{name}", "")) for name in names}
+        cursor.is_at_end = not answer.get("IsTruncated")
+        if not cursor.is_at_end and (not markers[names[0]] or markers == cursor.markers):
+            raise self._refused("its listing is truncated, and cannot be continued")
+        cursor.markers = markers
+        return answer
+
+    def _check_folder_page(
+        self, cursor: FolderCursor, page: Sequence[ListedVersion], groups: Sequence[str]
+    ) -> None:
+        """Refuse a page that cannot be merged with the database, and note its last name."""
+        names = sorted([*(one.key for one in page), *groups])
+        try:
+            check_page(page, "")
+        except BadListing as error:
+            raise self._refused(str(error)) from None
+        if names and names[0] < cursor.last_name:
+            raise self._refused("its listing is not sorted by key")
+        has_wrong_group = any(
+            common_prefix(group, cursor.prefix, cursor.delimiter) != group for group in groups
+        )
+        if has_wrong_group or not all(name.startswith(cursor.prefix) for name in names):
+            raise self._refused("it lists other keys than were requested")
+        cursor.last_name = names[-1] if names else cursor.last_name
 
     def versions_of(self, key: str) -> list[ListedVersion]:
         keys, _ = self._list_versions("", prefix=key)

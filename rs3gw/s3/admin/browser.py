@@ -22,7 +22,7 @@ from replication.regions.sync_status.remote_copies import is_copied_in_part
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.people import members
-from rs3gw.s3 import bucket_settings, member_access, quota_checks
+from rs3gw.s3 import bucket_settings, imported_objects, member_access, quota_checks
 from rs3gw.s3.admin import policy_warnings
 from rs3gw.s3.admin.addresses import admin_url, requested_bucket, require_permission
 from rs3gw.s3.admin.bucket_head import head_of
@@ -34,7 +34,7 @@ from rs3gw.s3.objects import admin_actions
 from rs3gw.s3.objects.bulk_jobs import KINDS
 from rs3gw.s3.objects.presigned_links import can_sign
 from rs3gw.s3.setting_handlers.public_access_block_setting import is_bucket_public
-from rs3gw.storage import listing, selectors
+from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
@@ -167,7 +167,7 @@ def _read_page(
     is_visible = current_actor().listing_filter(bucket, prefix, DELIMITER, has_versions=has_deleted)
     if has_deleted:
         # Of a deleted object, only the newest version is shown here: its delete marker.
-        versions = listing.list_versions(
+        versions = imported_objects.lister(bucket).list_versions(
             bucket=bucket,
             prefix=prefix,
             delimiter=DELIMITER,
@@ -178,7 +178,7 @@ def _read_page(
         newest = [entry for entry in versions.entries if entry.is_latest]
         next_marker = versions.next_key_marker if versions.is_truncated else ""
         return newest, versions.common_prefixes, next_marker
-    keys = listing.list_keys(
+    keys = imported_objects.lister(bucket).list_keys(
         bucket=bucket,
         prefix=prefix,
         delimiter=DELIMITER,
@@ -192,7 +192,7 @@ def _read_page(
 def _deleted_folders(bucket: Bucket, prefix: str, after: str, groups: Sequence[str]) -> set[str]:
     """Return the codes of those folders on a page of versions that have no current object."""
     # A page of keys reaches at least as far as a page of versions.
-    current = listing.list_keys(
+    current = imported_objects.lister(bucket).list_keys(
         bucket=bucket,
         prefix=prefix,
         delimiter=DELIMITER,

@@ -16,7 +16,7 @@ from rs3gw.common.web import row_ids
 from rs3gw.common.web.form_fields import MomentField
 from rs3gw.common.web.pages import page, respond
 from rs3gw.people.core.roles import ADMIN_ONLY
-from rs3gw.s3 import member_access
+from rs3gw.s3 import imported_objects, member_access
 from rs3gw.s3.admin.addresses import admin_url, require_of_staff, require_permission
 from rs3gw.s3.admin.browser import ITEMS_PER_PAGE, requested_prefix
 from rs3gw.s3.admin.bucket_jobs import folder_context, redirect_to_job, requested_selection
@@ -84,6 +84,7 @@ def show_history(request: HttpRequest) -> Any:
 def _folder_as_of(
     request: HttpRequest, bucket: Bucket, prefix: str, moment: datetime
 ) -> dict[str, Any]:
+    imported_objects.require_arrived(bucket)
     # The link names a row, because a policy may hide its key.
     rows = ObjectVersion.objects.filter(bucket=bucket).order_by("key", "version_id")
     resumed = row_ids.find(rows, request.GET.get("row", ""), is_change=False)

@@ -27,7 +27,7 @@ from rs3gw.common.rest.api_operations import Data, operation
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.own_urls import public_url, requested_url
 from rs3gw.people.core.roles import TeamRole
-from rs3gw.s3 import member_access, quota_checks
+from rs3gw.s3 import imported_objects, member_access, quota_checks
 from rs3gw.s3.api import serializers
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.ranges import parse_range
@@ -45,7 +45,7 @@ from rs3gw.s3.objects import (
 )
 from rs3gw.s3.objects.presigned_links import Link, LinkRequest, make_link
 from rs3gw.s3.objects.selection import Selection, zip_response
-from rs3gw.storage import listing, selectors
+from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
@@ -135,7 +135,9 @@ class VersionsView(APIView):
             bucket, data.get("prefix", ""), data.get("delimiter", ""), has_versions=True
         )
         latest_changes.fetch_prefix(name, data.get("prefix", ""))
-        page = listing.list_versions(bucket=bucket, max_keys=data.pop("limit"), **data)
+        page = imported_objects.lister(bucket).list_versions(
+            bucket=bucket, max_keys=data.pop("limit"), **data
+        )
         return {
             "versions": [_version_fields(entry, bucket) for entry in page.entries],
             "common_prefixes": page.common_prefixes,

@@ -7,7 +7,7 @@ from itertools import compress, islice
 
 from replication.repair import read_repair
 from rs3gw.common import clock, database
-from rs3gw.s3 import member_access
+from rs3gw.s3 import imported_objects, member_access
 from rs3gw.s3.finding import index_batches
 from rs3gw.s3.finding.core.name_folding import fold
 from rs3gw.s3.finding.index_batches import CURRENT, Span, key_after
@@ -67,6 +67,7 @@ def search(
     # Even with a delimiter, a search tells about the keys inside folders.
     is_visible = member_access.current_actor().listing_filter(bucket, prefix)
     read_repair.prepare_listing(bucket, prefix)
+    imported_objects.require_arrived(bucket)
     page = SearchPage(keys_max=limit, next_start_after=start_after)
     _Search(bucket, criteria, prefix, delimiter, is_visible, page).run()
     return page

@@ -18,7 +18,7 @@ from replication.log.writes import bucket_consistency, new_bodies, object_writes
 from replication.models import BucketReplicationConfig
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
-from rs3gw.s3 import bucket_settings, quota_checks
+from rs3gw.s3 import bucket_settings, imported_objects, quota_checks
 from rs3gw.s3.core import name_checks, object_lock, xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.encryption import for_import, for_new_object
@@ -42,7 +42,24 @@ def get_version(
     entry = selectors.find_version(bucket, key, version_id)
     current_actor().require(bucket, operation, entry or key, version_id)
     if entry is None:
+        entry = _fetch_from_import(bucket, key, version_id)
+        if entry is not None:
+            current_actor().require(bucket, operation, entry, version_id)
+    if entry is None:
         raise NoSuchKey if version_id is None else S3Error("NoSuchVersion", "No such version.")
+    return entry
+
+
+def _fetch_from_import(bucket: Bucket, key: str, version_id: str | None) -> Entry | None:
+    """Return a version that an import's source has, if it can be copied at once."""
+    source = imported_objects.source_reads()
+    entry = source.find_at_source(bucket, key, is_stored=False, version_id=version_id)
+    if entry is not None and imported_objects.is_at_source(entry):
+        entry = source.import_on_demand(bucket, entry)
+    if entry is not None and imported_objects.is_at_source(entry):
+        raise imported_objects.NotArrived(
+            "The import has not copied this object yet. Until then, only S3 clients can read it."
+        )
     return entry
 
 
@@ -175,6 +192,11 @@ def remove_object(
             object_lock.check_delete(current.headers.lock, now, bypasses=False)
 
     bucket_consistency.preflight(bucket)
+    if version_id and bucket_settings.for_bucket(bucket).lock:
+        # The version, and its lock, may still be at the source of an import.
+        imported_objects.source_reads().find_at_source(
+            bucket, key, is_stored=True, version_id=version_id
+        )
     with _recorded(bucket, "DeleteObject", key, {"version_id": version_id or "the newest"}, None):
         return object_writes.delete_object(
             bucket=bucket, key=key, version_id=version_id, condition=check

@@ -133,14 +133,12 @@ def list_objects(request: S3Request) -> HttpResponse:
     page: Page[Any]
     has_metadata = query.get("metadata") == "true"
     if request.as_of is not None:
+        imported_objects.require_arrived(bucket)
         page = listing.list_keys(**where, as_of=request.as_of)
         lines = list(map(ListingRow.of, page.entries))
-    elif imported_objects.is_imported_from_drives(bucket):
-        page = imported_objects.merged_listings().list_keys(**where)
-        lines = list(map(ListingRow.of, page.entries))
-    elif has_metadata or has_transitions(bucket):
+    elif has_metadata or imported_objects.is_importing(bucket) or has_transitions(bucket):
         # Transitions depend on tags and sizes, so whole entries are read.
-        page = listing.list_keys(**where)
+        page = imported_objects.lister(bucket).list_keys(**where)
         lines = list(map(ListingRow.of, with_storage_classes(bucket, page.entries)))
     else:
         page = listing.list_key_rows(**where)
@@ -204,9 +202,7 @@ def list_versions(request: S3Request) -> HttpResponse:
             "InvalidArgument", "A version-id marker cannot be specified without a key marker."
         )
     read_repair.prepare_listing(bucket, query.get("prefix", ""))
-    is_merged = imported_objects.is_imported_from_drives(bucket)
-    lister = imported_objects.merged_listings() if is_merged else listing
-    page = lister.list_versions(
+    page = imported_objects.lister(bucket).list_versions(
         bucket=bucket,
         prefix=query.get("prefix", ""),
         delimiter=query.get("delimiter", ""),
@@ -341,7 +337,7 @@ def _with_metadata(request: S3Request, entry: Entry, element: str) -> str:
     version_id, suffix = (None, "") if entry.is_latest else (entry.version_id, "Version")
     target = authorization.Target(request.bucket, entry.key, version_id)
     if imported_objects.is_at_source(entry):
-        entry = request.find_version(request.bucket, entry.key, entry.version_id) or entry
+        entry = request.find_version(request.bucket, entry.key, version_id) or entry
     request.remember(entry, version_id)
     headers, added = entry.headers, ""
     with suppress(S3Error):

@@ -13,6 +13,7 @@ from django.http import StreamingHttpResponse
 from replication.log.visibility import latest_changes
 from rs3gw.bodies import body_reads
 from rs3gw.common.errors import SealError
+from rs3gw.s3 import imported_objects
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.encryption import CUSTOMER_KIND, require_usable_key
 from rs3gw.s3.member_access import Actor, current_actor
@@ -32,7 +33,7 @@ class Selection:
     """All objects whose keys start with `prefix`, or only those with these `names` behind it.
 
     A name that ends with a slash is a folder. With `as_of`, the objects are those of that time.
-    It has only what `actor` may list.
+    It has only what `actor` may list, and is refused while an import has not copied everything.
     """
 
     bucket: Bucket
@@ -47,7 +48,9 @@ class Selection:
 
     def _filter(self, prefix: str, *, all_versions: bool = False) -> listing.Visible | None:
         has_versions = all_versions or self.as_of is not None
-        return self.actor.listing_filter(self.bucket, prefix, has_versions=has_versions)
+        is_visible = self.actor.listing_filter(self.bucket, prefix, has_versions=has_versions)
+        imported_objects.require_arrived(self.bucket)
+        return is_visible
 
     def entries(self, after: str = "") -> Iterator[Entry]:
         """Yield the objects in key order."""

@@ -111,7 +111,7 @@ def test_migration_under_load_keeps_access_keys_and_data(two, minio):
             late[1].s3, late[0].s3 = new
             work(2)
             for bucket in BUCKETS:
-                two.api(first, "POST", f"/api/imports/{bucket}/finish/")
+                two.api(first, "POST", f"/api/imports/{bucket}/finish/", {"deletes": "apply"})
             wait_for("state", "done")
             work(10)
             minio.stop()

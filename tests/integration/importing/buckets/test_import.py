@@ -2,6 +2,7 @@
 
 import hashlib
 from io import StringIO
+from unittest.mock import patch
 
 import pytest
 from botocore.exceptions import ClientError
@@ -194,11 +195,17 @@ def test_imports_are_controlled_by_rest_and_command_line(origin, admin_client, t
     assert "another secret" not in said.getvalue()
 
 
+def delete_unaware_of_import():
+    """Delete the bucket as a node does that has not heard of the import yet."""
+    with patch.object(import_jobs, "check_deletion"):
+        bucket_writes.delete_bucket(bucket=selectors.get_bucket("here"))
+
+
 def test_import_ignores_bucket_recreated_by_another_account(origin):
     origin.put("private", b"of the first owner")
     job = start_import(origin)
     for owner, is_served in (("root", True), ("bob", False)):
-        bucket_writes.delete_bucket(bucket=selectors.get_bucket("here"))
+        delete_unaware_of_import()
         assert import_jobs.operator_advice(job).endswith("was deleted. Cancel the import.")
         bucket = bucket_writes.create_bucket(name="here", owner=owner)
         fetch_on_read.forget()
@@ -210,6 +217,6 @@ def test_import_ignores_bucket_recreated_by_another_account(origin):
 
 def test_import_into_deleted_bucket_removes_source_region(origin):
     start_import(origin)
-    bucket_writes.delete_bucket(bucket=selectors.get_bucket("here"))
+    delete_unaware_of_import()
     region_writes.delete_region(region=ReplicationRegion.objects.get(name="far"))
     assert not ReplicationRegion.objects.exists()

@@ -55,8 +55,8 @@ class Move:
     def copy(self):
         return run_import(import_jobs.find(self.bucket))
 
-    def finish(self):
-        import_jobs.finish(import_jobs.find(self.bucket), author="")
+    def finish(self, deletes=None):
+        import_jobs.finish(import_jobs.find(self.bucket), author="", deletes=deletes)
         job = self.copy()
         fetch_on_read.forget()
         assert job.state == "done"

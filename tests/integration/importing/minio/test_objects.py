@@ -21,6 +21,7 @@ from rs3gw.importing.core.import_plan import Deletes
 from rs3gw.importing.s3_source import minio_admin_api, source_bucket
 from rs3gw.s3.lifecycle.expiry_run import Checkpoint, LifecycleScan
 from rs3gw.s3.views import endpoint
+from rs3gw.storage.models import ObjectVersion
 from tests.helpers.command_lines import call_rs3gw
 from tests.helpers.minio_server import history
 
@@ -105,7 +106,7 @@ def test_imported_versions_are_ordered_below_local_writes(move):
     move.start()
     assert (move.read("put"), move.read("put", old["put"][0])) == (b"2", b"1")
     new = [move.new.put_object(**move.at("put"), Body=b"new")["VersionId"] for _ in range(3)]
-    written = history(move.new, move.bucket, "put")["Versions"]
+    written = history(move.new, move.bucket, "put")["Versions"][:3]
     move.new.delete_object(**move.at("gone"))
     move.new.delete_object(**move.at("undone", old["undone"][1]))
     assert move.read("undone") == b"1"
@@ -138,7 +139,7 @@ def test_minio_changes_appear_immediately_but_never_replace_local_changes(move):
     for key in ("deleted", "z deleted"):
         move.old.delete_object(**move.at(key))
 
-    for step in (lambda: None, move.start, move.finish, move.start):
+    for step in (lambda: None, move.start, lambda: move.finish(Deletes.APPLY), move.start):
         step()
         assert (move.read("changed"), move.read("ours")) == (b"there", b"here")
         for key in ("deleted", "ours deleted", "z deleted"):
@@ -228,8 +229,8 @@ def test_imported_objects_are_kept_if_deleted_in_minio_before_import_ends(move):
     assert move.read("only") == b"old"
 
 
-@pytest.mark.parametrize(("deletes", "left"), [(Deletes.KEEP, 10), (Deletes.APPLY, 3)])
-def test_many_deletes_in_minio_wait_for_a_decision(move, deletes, left):
+@pytest.mark.parametrize(("deletes", "left"), [(Deletes.KEEP, 10), (Deletes.APPLY, 9)])
+def test_even_one_object_that_minio_lacks_waits_for_a_decision(move, deletes, left):
     def keys():
         return move.new.list_objects_v2(Bucket=move.bucket)["KeyCount"]
 
@@ -237,15 +238,16 @@ def test_many_deletes_in_minio_wait_for_a_decision(move, deletes, left):
     for number in range(10):
         move.put(str(number))
     move.start(), move.copy()
-    for number in range(7):
-        move.old.delete_object(**move.at(str(number)))
+    move.old.delete_object(**move.at("0"))
+    with pytest.raises(ClientError, match="NoSuchKey"):
+        move.new.copy_object(**move.at("copy"), CopySource=move.at("0"))
 
     import_jobs.finish(import_jobs.find(move.bucket), author="")
     job = move.copy()
 
     fetch_on_read.forget()
     assert (job.state, keys(), move.read("0")) == ("running", 10, b"old")
-    with pytest.raises(ControlError, match=r"7 copied versions are gone.*--deletes keep"):
+    with pytest.raises(ControlError, match=r"gone at the source: 1\..*--deletes keep"):
         import_jobs.finish(job, author="")
     call_rs3gw("imports", "finish", move.bucket, "--deletes", deletes.value)
     assert (move.copy().state, keys()) == ("done", left)
@@ -279,7 +281,7 @@ def test_import_compares_sizes_and_leaves_room_to_clients(move, monkeypatch):
     room[0], job = 4000, import_jobs.find(move.bucket)
     turns.run_time_slice(job)
     assert "waits for room" in job.last_error
-    assert move.new.list_objects_v2(Bucket=move.bucket)["KeyCount"] == 1
+    assert ObjectVersion.objects.count() == 1
     assert move.finish().percent == 100
 
 
