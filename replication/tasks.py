@@ -36,6 +36,7 @@ from replication.repair.healing import (
     disk_jobs,
     disk_workers,
     healing_jobs,
+    lost_overwrites,
     majority_writes,
     outdated_files,
     scrub_jobs,
@@ -241,6 +242,15 @@ def heal(**_: object) -> NextRun:
     """Repair damaged rows of the index, and look for lost objects in paired regions."""
     healing_jobs.heal_round()
     return healing_jobs.next_healing()
+
+
+@background_task(
+    "replication.tasks.settle_overwrites",
+    Every(min(5.0, settings.RS3GW_HEAL_INTERVAL_SECONDS), "settle-overwrites"),
+)
+def settle_overwrites(**_: object) -> NextRun:
+    """Release overwritten objects whose successors have their copies, or bring them back."""
+    return lost_overwrites.settle()
 
 
 @background_task(

@@ -33,7 +33,7 @@ from replication.core.rules import Rule
 from replication.jobs import job_registers
 from replication.jobs.turns import JobHandler, Turn, kinds
 from replication.log import handed_keys, notification_hooks, region_hooks, registers, write_holds
-from replication.log.receiving import applier, body_possession, copy_on_join
+from replication.log.receiving import applier, body_possession, copy_on_join, replaced_objects
 from replication.log.sending import (
     drain,
     event_transport,
@@ -375,6 +375,7 @@ def _connect_log() -> None:
     lane_routes.region_route.connect(region_routes.region_route)
     event_transport.is_bucket_pushed.connect(bucket_consistency.is_pushed)
     applier.repair_damaged_rows.connect(index_repair.repair_rows)
+    replaced_objects.requires_acks.connect(bucket_consistency.requires_acks)
     member_progress.tombstone_retention_reason.connect(comparison_jobs.tombstone_cleanup_blocker)
     post_save.connect(rule_owners.on_bucket_saved, sender=Bucket)
 

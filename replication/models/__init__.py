@@ -25,6 +25,7 @@ from replication.models.healing import (
     HealingCount,
     HealingItem,
     ItemKind,
+    ReplacedObject,
 )
 from replication.models.held_deletes import DeleteHold, HeldDelete, HoldState
 from replication.models.index_sums import IndexChange, IndexSum, IndexSumState
@@ -147,6 +148,7 @@ __all__ = [
     "RegionKind",
     "RegionPairing",
     "RegionTest",
+    "ReplacedObject",
     "ReplicationEventRecord",
     "ReplicationGrant",
     "ReplicationRegion",

@@ -2,6 +2,8 @@
 
 from django.db import models
 
+from rs3gw.storage.fields import KeyField
+
 
 class ItemKind(models.TextChoices):
     FETCH = "fetch", "To be fetched or coded"
@@ -125,3 +127,26 @@ class HealingCount(models.Model):
 
     def __str__(self) -> str:
         return self.name
+
+
+class ReplacedObject(models.Model):
+    """An object whose successor may lack its copies; see `replaced_objects`.
+
+    Attributes:
+        entry: Its index entry, as an event.
+        tier: The storage class that has its bytes, or "".
+        is_in_index: Whether it stayed as an earlier version. If not, `KeptBody` holds its bytes.
+    """
+
+    key = KeyField(db_index=True)
+    bucket_incarnation = models.CharField(max_length=36)
+    entry = models.JSONField()
+    tier = models.TextField(blank=True)
+    is_in_index = models.BooleanField()
+    replaced_at = models.DateTimeField()
+
+    class Meta:
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return str(self.key)

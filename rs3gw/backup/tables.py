@@ -100,6 +100,7 @@ _WITH_INDEX = frozenset(
                 "nodesample",
                 "peerlink",
                 "quarantinedversion",
+                "replacedobject",
                 "replicationeventrecord",
                 "rulepause",
                 "skippedevent",

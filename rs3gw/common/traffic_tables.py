@@ -15,14 +15,14 @@ _MODELS = {
     "storage": """
         bodylocation bucketusage clockshard endedupload inlinebody multipartupload objectversion
         disktotal partreference uploadpart usagechange usagestate usagesum versionattribute
-        diskstamp rowchange journalnote
+        diskstamp rowchange journalnote keptbody
     """,
     "replication": """
         appliedactor delivery dropmark healingcount healingjob indexchange indexsum indexsumstate
         lane linkcanary linksample memberfrontier nodesample replicationeventrecord sitereport
         toldarrival upkeepcount accepteddifference comparisoncursor
         bodychange bodyreport bodysweep copygroup deletedbody membertable regionbody healingitem
-        checkedcode
+        checkedcode replacedobject
     """,
     "s3": "changedkey classcheck duekey lifecycleschedule notedbody",
     "usage": "peercursor usageday",

@@ -62,6 +62,7 @@ SHARED_COLUMNS = (
     "replication.registerrevision.value",
     "replication.replicationeventrecord.payload",
     "replication.quarantinedversion.entry",
+    "replication.replacedobject.entry",
     "replication.helddelete.event",
     INDEX,
     "storage.multipartupload.headers",

@@ -55,7 +55,13 @@ from replication.log.core.batch_encoding import Batch, ItemResult
 from replication.log.core.batch_results import DELIVERED_CODES
 from replication.log.errors import SenderEvicted
 from replication.log.notification_hooks import NOTIFY
-from replication.log.receiving import applied_events, body_possession, future_changes, stand_ins
+from replication.log.receiving import (
+    applied_events,
+    body_possession,
+    future_changes,
+    replaced_objects,
+    stand_ins,
+)
 from replication.log.receiving.attached_bodies import Arrivals
 from replication.log.region_hooks import Gate
 from replication.log.sending.worker_wakeup import notifier
@@ -630,6 +636,8 @@ def _apply_object(event: ReplicationEvent, state: _BatchState) -> str:
     entry = entry_conversion.entry_from_event(event, place.bucket)
     if entry.is_stand_in:
         place.purge_tombstones()
+    if state.is_member:
+        replaced_objects.before_merge(event, entry, place.bucket)
     merged = versions.merge_replica(entry, may_be_elsewhere=state.has_savepoints)
     if merged.outcome != "applied":
         # No row may refer to them.
@@ -785,6 +793,8 @@ def merge_in_bulk(
     for event in wanted:
         place = places.find(event)
         # In such a place, each object may change whether its bucket is served.
-        if place is not None and not place.depends_on_objects() and event.key not in mixed:
+        if place is None or place.depends_on_objects() or event.key in mixed:
+            continue
+        if not (may_replace and replaced_objects.may_be_undone(event, place.bucket)):
             entries.append(entry_conversion.entry_from_event(event, place.bucket))
     return versions.merge_in_bulk(entries, inline, may_replace=may_replace)

@@ -30,7 +30,7 @@ from replication.log.member_endpoints import (
     PageQuery,
     RegisterQuery,
 )
-from replication.log.receiving import applied_events, applier, future_changes
+from replication.log.receiving import applied_events, applier, future_changes, replaced_objects
 from replication.log.sending.event_transport import bucket_records, creation_record
 from replication.log.status import selectors
 from replication.models import AppliedActor
@@ -243,9 +243,9 @@ def merge_page(batch: Batch) -> None:
             inline = batch.inline_bodies.get(sha256)
             if inline is not None and rows.matches_hash(sha256, inline):
                 rows.upsert_inline(sha256, inline)
-        versions.merge_replica(
-            entry_conversion.entry_from_event(event, place.bucket), may_be_elsewhere=True
-        )
+        entry = entry_conversion.entry_from_event(event, place.bucket)
+        replaced_objects.before_merge(event, entry, place.bucket)
+        versions.merge_replica(entry, may_be_elsewhere=True)
         for attribute in entry_conversion.changed_attributes(event):
             version_attributes.write(VersionDot(event.actor, event.seq), attribute)
         places.recompute_if_needed(place)

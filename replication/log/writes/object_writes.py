@@ -140,9 +140,7 @@ def copy_object(
         NoSuchBucket: The bucket was deleted in the meantime.
         WriteIndeterminate: Stored here, but too few nodes confirmed it in time.
     """
-    body_reads.require_right_bytes(source)
-    if source.headers.tier:
-        arriving_bodies.restore_absent(list(source.bodies()), is_accepted=False)
+    _prepare_reuse(source)
     # The copy is a local write, even if its source was imported.
     entry = _with_content_of(source, _new_entry(bucket, key, replace(headers, imported={})))
     make = partial(_new_version, entry, condition)
@@ -155,6 +153,13 @@ def copy_object(
         is_placed=is_coded and _has_enough_pieces(bucket, source),
         shares_pieces=is_coded,
     )
+
+
+def _prepare_reuse(source: Entry) -> None:
+    """Make sure that a new version can refer to the bodies of `source` on the nodes."""
+    body_reads.require_right_bytes(source)
+    if source.headers.tier:
+        arriving_bodies.restore_absent(list(source.bodies()), is_accepted=False)
 
 
 def _has_enough_pieces(bucket: Bucket, source: Entry) -> bool:
@@ -196,6 +201,28 @@ def write_conflict_winner(*, bucket: Bucket, source: Entry, author: str, check: 
         return _new_version(_with_content_of(source, entry), None, current)
 
     return _write_and_replicate(bucket, source.key, make)
+
+
+def rewrite_object(
+    *, bucket: Bucket, source: Entry, cause: str, check: Callable[[Bucket, Entry], None]
+) -> Entry:
+    """Write an earlier value of a key again, under a claim of the key.
+
+    Args:
+        check: Called in the transaction with the bucket and the new entry; raises to refuse it.
+
+    Raises:
+        KeyClaimed, NoSuchBucket, WriteIndeterminate: As in `delete_object`.
+    """
+    _prepare_reuse(source)
+    headers = replace(source.headers, imported={}, cause=cause)
+
+    def make(current: Bucket) -> Entry:
+        entry = _new_entry(current, source.key, headers, version_id=_new_version_id(current))
+        check(current, entry)
+        return _with_content_of(source, entry)
+
+    return _write_and_replicate(bucket, source.key, make, is_exclusive=True)
 
 
 def commit_upload(

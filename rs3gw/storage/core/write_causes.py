@@ -15,11 +15,18 @@ CONDITION = "condition"
 EXPIRY = "expiry"
 # An undo of deletes has removed or rewritten this delete marker.
 UNDO = "undo"
+# It brings back an object whose successor has lost its bytes.
+RETURN = "return"
 
 
 def expiry_by_tags(changes: Iterable[Attribute]) -> str:
     """Return the cause of an expiry that depends on tags, with the time of those that it saw."""
     return f"{EXPIRY}:{last_tag_change_hlc(changes)}"
+
+
+def return_over(lost: Entry) -> str:
+    """Return the cause of a write that brings back the predecessor of a lost one."""
+    return f"{RETURN}:{lost.actor}.{lost.seq}"
 
 
 def is_expiry(entry: Entry) -> bool:
