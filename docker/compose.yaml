@@ -15,7 +15,8 @@ x-node: &node
   tmpfs: [/tmp]
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  stop_grace_period: 1m
+  # Running uploads and downloads may end first.
+  stop_grace_period: 600s
   pids_limit: 16384
   depends_on:
     postgres: { condition: service_healthy }

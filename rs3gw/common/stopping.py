@@ -9,6 +9,10 @@ from rs3gw.common import process_state
 # Python runs signal handlers only in the main thread, which does not wake up if the kernel delivers
 # the signal to another one.
 POLL_SECONDS = 1.0
+# The longest that a node takes to stop. The systemd units, compose and the chart wait as long.
+NODE_SECONDS_MAX = 600
+# Of that time, requests get the first part, and then the worker's tasks the second.
+REQUESTS_SECONDS_MAX, TASKS_SECONDS_MAX = 540, 30
 _stop_requested = process_state.resettable(threading.Event())
 
 

@@ -145,6 +145,14 @@ class Listener(ListenerState):
         """Keep serving, but close each connection after its next response."""
         self.is_closing = True
 
+    def wait_for_requests(self, seconds_max: float, abort: threading.Event) -> None:
+        """After `retire`, wait for the requests that run now, but not for later ones."""
+        deadline = clock.monotonic() + seconds_max
+        running = self._busy.copy()
+        while running and clock.monotonic() < deadline and not abort.wait(POLL_SECONDS):
+            with self._lock:
+                running &= self._busy
+
     def stop(self, drain_seconds: float, abort: threading.Event | None = None) -> None:
         """Stop accepting, wait for running requests until `drain_seconds` or `abort`, and close."""
         abort = abort or threading.Event()

@@ -15,12 +15,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from multiprocessing.connection import Connection, Pipe, wait
 
-from rs3gw.common import clock, shared_state
+from rs3gw.common import clock, shared_state, stopping
 from rs3gw.common.background_tasks import worker_exits
 from rs3gw.server import free_memory
 
 logger = logging.getLogger(__name__)
 RESTART_SECONDS_MIN = 2.0
+# How long a child that has ended its work may take to exit.
+EXIT_SECONDS_MAX = 10
 # Tells a web process not to wait for its requests. A second SIGTERM cannot say that: systemd
 # signals all processes of a service, and then the supervisor does it again.
 FORCE_STOP = signal.SIGUSR1
@@ -106,10 +108,11 @@ class Supervisor:
             starts = [child.start_at for child in self._children if not child.pid]
             self._wait(min(starts) - clock.monotonic() if starts else None)
 
-    def stop(self, seconds_max: float) -> None:
-        """Stop the web processes, then the worker; each may take `seconds_max`."""
+    def stop(self) -> None:
+        """Stop the web processes, then the worker; kill those that overrun their time."""
         for is_web in (True, False):
-            deadline = clock.monotonic() + seconds_max
+            work_seconds = stopping.REQUESTS_SECONDS_MAX if is_web else stopping.TASKS_SECONDS_MAX
+            deadline = clock.monotonic() + work_seconds + EXIT_SECONDS_MAX
             self._send(signal.SIGTERM, is_web=is_web)
             while self._running(is_web=is_web) and clock.monotonic() < deadline:
                 self._wait(deadline - clock.monotonic())

@@ -11,7 +11,7 @@ from django.conf import settings
 from django.db import DatabaseError, connections
 from django.urls import get_resolver
 
-from cluster import certificates, cluster_port
+from cluster import certificates, cluster_port, selectors
 from cluster.certificate_proofs import OWN_FINGERPRINT
 from cluster.core.listening import Address
 from cluster.core.tls_policy import TlsMode
@@ -35,6 +35,7 @@ from rs3gw.storage.disks import held_files
 from rs3gw.usage import request_rates
 
 logger = logging.getLogger(__name__)
+# How long requests may take to end while no process answers new ones in place of this one.
 FINISH_SECONDS_MAX = 10.0
 # For access keys that have no request running while others have all slots.
 RESERVED_SLOTS = 2
@@ -206,16 +207,27 @@ def drain_and_stop(
 ) -> None:
     """Fail the readiness check, serve on until balancers and peers have noticed, then stop.
 
-    A single node stops at once: no other node could serve its clients.
+    Running requests get `stopping.REQUESTS_SECONDS_MAX` to end. Meanwhile the S3 port is closed,
+    which sends nginx to other nodes. If there are none it stays open, or one slow download would
+    lock all clients out.
     """
+    ends_at = clock.monotonic() + stopping.REQUESTS_SECONDS_MAX
     stopping.begin()
     server.retire()
+    has_stand_in = False
     if settings.RS3GW_CLUSTER_ENABLED:
         quiet_at = clock.monotonic() + settings.RS3GW_DRAIN_SECONDS
         try:
             if notifies_peers:
                 joining.announce_stop()
+            has_stand_in = any(node.is_routable for node in selectors.peers())
         except DatabaseError, Rs3gwError:
             logger.exception("cannot notify the other nodes that this one is stopping")
         signals.forced.wait(max(0.0, quiet_at - clock.monotonic()))
-    server.stop(FINISH_SECONDS_MAX, signals.forced)
+    s3_port = server.listeners[0]
+    end_requests = s3_port.stop if has_stand_in else s3_port.wait_for_requests
+    # The cluster port closes last, because members may fetch what these requests have written.
+    end_requests(ends_at - clock.monotonic(), signals.forced)
+    left_seconds = max(0.0, ends_at - clock.monotonic())
+    last_seconds = left_seconds if has_stand_in else min(left_seconds, FINISH_SECONDS_MAX)
+    server.stop(last_seconds, signals.forced)

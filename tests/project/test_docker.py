@@ -7,7 +7,9 @@ import tomllib
 
 import yaml
 
+from rs3gw.common import stopping
 from rs3gw.common.environment import env_file
+from rs3gw.server import supervisor
 from tests.helpers.programs import program
 from tests.helpers.setting_names import read_settings
 from tests.helpers.source_files import ROOT
@@ -26,6 +28,24 @@ def test_docker_files_set_only_known_settings():
     known = read_settings()
     ours = {name.removesuffix("_FILE") for name in named if name.startswith("RS3GW_")}
     assert ours - known == set()
+
+
+def test_whatever_stops_a_node_waits_as_long_as_the_node_may_take():
+    work_seconds = stopping.REQUESTS_SECONDS_MAX + stopping.TASKS_SECONDS_MAX
+    assert work_seconds + 2 * supervisor.EXIT_SECONDS_MAX < stopping.NODE_SECONDS_MAX
+    patterns = {
+        "docker/systemd/rs3gw-web.service": r"TimeoutStopSec=(.*)",
+        "docker/systemd/rs3gw-worker.service": r"TimeoutStopSec=(.*)",
+        "docker/compose.yaml": r"stop_grace_period: (.*)s",
+        "docker/helm/rs3gw/templates/statefulset.yaml": r"terminationGracePeriodSeconds: (.*)",
+        "docs/guide/install.md": r"--stop-timeout (\S+)",
+        "docs/guide/upgrading.md": r"docker stop --time (\S+)",
+    }
+    found = {
+        path: set(re.findall(pattern, (ROOT / path).read_text(encoding="utf-8")))
+        for path, pattern in patterns.items()
+    }
+    assert found == {path: {str(stopping.NODE_SECONDS_MAX)} for path in patterns}
 
 
 def test_env_example_parses_when_uncommented():

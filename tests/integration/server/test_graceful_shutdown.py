@@ -1,7 +1,10 @@
 """Shutdown of the web process: unready, draining, stopped, without needless delay."""
 
+import socket
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
 
 import pytest
 from django.test import RequestFactory
@@ -10,8 +13,9 @@ from rs3gw.common import process_state
 from rs3gw.common.stopping import StopSignals
 from rs3gw.monitoring import health_checks
 from rs3gw.server import web_process
+from rs3gw.server.http import HttpServer, ListenerConfig
 from tests.integration.server.blocking_app import GET, Gate
-from tests.integration.server.raw import PATIENCE_SECONDS, Client, Recorder
+from tests.integration.server.raw import PATIENCE_SECONDS, Client, Recorder, wait_until
 
 LONG_SECONDS = 60
 
@@ -27,6 +31,10 @@ class RecordingServer:
 
     def __init__(self, words):
         self.words = words
+        self.listeners = [self]
+
+    def wait_for_requests(self, seconds, abort):
+        pass
 
     def retire(self):
         self.words.append("retire")
@@ -39,6 +47,7 @@ class RecordingServer:
 def words(monkeypatch):
     said = []
     monkeypatch.setattr(web_process.joining, "announce_stop", lambda: said.append("tell"))
+    monkeypatch.setattr(web_process.selectors, "peers", list)
     return said
 
 
@@ -81,6 +90,36 @@ def test_failure_to_notify_peers_does_not_block_shutdown(words, settings, monkey
     web_process.drain_and_stop(RecordingServer(words), StopSignals())
 
     assert words == ["retire", "stop"]
+
+
+def is_listening(listener):
+    with socket.socket() as client:
+        return client.connect_ex(("127.0.0.1", listener.port)) == 0
+
+
+@pytest.mark.parametrize("is_alone", [True, False])
+def test_upload_ends_before_the_node_stops(words, settings, monkeypatch, is_alone):
+    settings.RS3GW_CLUSTER_ENABLED, settings.RS3GW_DRAIN_SECONDS = True, 0
+    peer = SimpleNamespace(is_routable=not is_alone)
+    monkeypatch.setattr(web_process.selectors, "peers", lambda: [peer])
+    monkeypatch.setattr(web_process, "FINISH_SECONDS_MAX", 0)
+    app = Recorder()
+    config = ListenerConfig(host="127.0.0.1", port=0, app=app, threads=2, name="test")
+    server = HttpServer([config, config])
+    server.start()
+    s3_port, cluster_port = server.listeners
+    with ThreadPoolExecutor(1) as pool, Client(s3_port.port) as upload:
+        upload.send(b"PUT /a HTTP/1.1\r\nHost: a\r\nContent-Length: 6\r\n\r\nabc")
+        app.environ()
+        stopped = pool.submit(web_process.drain_and_stop, server, StopSignals())
+        wait_until(lambda: words and (is_alone or not is_listening(s3_port)), "it stops")
+
+        for port in server.listeners if is_alone else [cluster_port]:
+            with Client(port.port) as later:
+                assert later.ask(GET).status == 200
+        assert upload.ask(b"def").status == 200
+        stopped.result(PATIENCE_SECONDS)
+    assert not any(map(is_listening, server.listeners))
 
 
 def test_draining_server_responds_with_connection_close(servers):

@@ -65,6 +65,19 @@ def test_admin_takes_forms_through_the_ingress_without_sticky_sessions():
     assert "sessionAffinity" not in objects["Service", "store-rs3gw"]["spec"]
 
 
+def test_ingress_takes_large_uploads_and_buckets_in_host_names():
+    own = {"nginx.ingress.kubernetes.io/proxy-read-timeout": "7"}
+    values = {
+        "ingress": {"enabled": True, "host": "s3.example.com", "annotations": own},
+        "settings": {"RS3GW_S3_DOMAIN": "s3.example.com"},
+    }
+    ingress = render(values)["Ingress", "store-rs3gw"]
+    expected = own | {"nginx.ingress.kubernetes.io/proxy-body-size": "0"}
+    assert ingress["metadata"]["annotations"].items() >= expected.items()
+    hosts = [rule["host"] for rule in ingress["spec"]["rules"]]
+    assert hosts == ["s3.example.com", "*.s3.example.com"]
+
+
 @pytest.mark.parametrize("values", EXAMPLES.values(), ids=EXAMPLES)
 def test_chart_is_valid_and_sets_only_known_settings(values):
     checked = helm("lint", values, "--strict")

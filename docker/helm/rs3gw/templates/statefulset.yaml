@@ -27,8 +27,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # RS3GW_DRAIN_SECONDS, then ten seconds for requests and thirty for the worker.
-      terminationGracePeriodSeconds: 90
+      # Running uploads and downloads may end first.
+      terminationGracePeriodSeconds: 600
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001

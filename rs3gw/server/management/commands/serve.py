@@ -54,8 +54,6 @@ from rs3gw.start.core.verdict import Action
 from rs3gw.storage.disks import disk_totals
 
 logger = logging.getLogger(__name__)
-# How long the children get to end at a shutdown, in addition to RS3GW_DRAIN_SECONDS.
-STOP_SECONDS_MAX = 40.0
 
 
 class Command(NodeCommand):
@@ -131,7 +129,7 @@ class Command(NodeCommand):
             # This replaces the process, and does not return.
             installation.restart_process(*failed)
         server.close()
-        node_supervisor.stop(settings.RS3GW_DRAIN_SECONDS + STOP_SECONDS_MAX)
+        node_supervisor.stop()
 
     def _begin(self, way: StartCommand) -> None:
         """Log problems with the settings, and start the node's work once its ports are open."""

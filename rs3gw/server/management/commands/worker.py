@@ -26,7 +26,6 @@ from rs3gw.server.beat import Beat
 
 logger = logging.getLogger(__name__)
 RESTART_SECONDS = 1.0
-FINISH_SECONDS_MAX = 30.0
 POLL_SECONDS = 0.05
 _starting = threading.Lock()
 
@@ -85,12 +84,12 @@ def _stop(
             thread.start()
         for thread in threads:
             thread.join()
-        message_threads.wait_for_runs_aside(FINISH_SECONDS_MAX)
+        message_threads.wait_for_runs_aside(stopping.TASKS_SECONDS_MAX)
         live_columns.write_all()
         ended.set()
 
     threading.Thread(target=run, daemon=True).start()
-    deadline = clock.monotonic() + FINISH_SECONDS_MAX
+    deadline = clock.monotonic() + stopping.TASKS_SECONDS_MAX
     while not ended.wait(POLL_SECONDS):
         if forced.is_set() or clock.monotonic() > deadline:
             logger.warning(
