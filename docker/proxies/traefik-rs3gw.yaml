@@ -10,20 +10,40 @@ http:
     rs3gw:
       entryPoints: [https]
       rule: HostRegexp(`^(.+\.)?s3\.example\.com$`) || HostRegexp(`^.+\.web\.example\.net$`)
+      tls: {}
+    rs3gw-with-encoding:
+      parentRefs: [rs3gw]
+      rule: HeaderRegexp(`Accept-Encoding`, `.`)
       middlewares: [another-node]
       service: rs3gw
-      tls: {}
+    # For a client that names no encoding, Traefik would unpack objects that were stored with gzip.
+    rs3gw-without-encoding:
+      parentRefs: [rs3gw]
+      rule: "!HeaderRegexp(`Accept-Encoding`, `.`)"
+      middlewares: [as-stored, another-node]
+      service: rs3gw
 
   middlewares:
+    as-stored:
+      headers:
+        customRequestHeaders:
+          Accept-Encoding: identity
     # Where a node refuses a connection, wait until the health check has left it out.
     another-node:
       retry:
         attempts: 5
         initialInterval: 500ms
 
+  serversTransports:
+    rs3gw:
+      forwardingTimeouts:
+        # A node closes an idle connection after 75 seconds.
+        idleConnTimeout: 60s
+
   services:
     rs3gw:
       loadBalancer:
+        serversTransport: rs3gw
         # Any node answers any request, so they take turns.
         healthCheck:
           path: /healthz/ready

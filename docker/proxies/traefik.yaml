@@ -10,7 +10,8 @@ entryPoints:
   https:
     address: ":443"
     http:
-      # Keys arrive as they were signed.
+      # Keys and queries arrive as they were signed.
+      encodeQuerySemicolons: true
       sanitizePath: false
       encodedCharacters:
         allowEncodedSlash: true

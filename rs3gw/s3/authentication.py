@@ -98,7 +98,7 @@ def authenticate(request: S3Request, service: str = signature_v4.SERVICE) -> Ide
     signature_v4.check_time(claim, clock.now())
     is_presigned = claim.expires_seconds is not None
     signing_key = _signing_key(key.sealed_secret, claim.scope, service, is_presigned=is_presigned)
-    signature_v4.check_headers(claim, headers)
+    headers = signature_v4.check_headers(claim, headers)
     if service == signature_v4.SERVICE and (query or not declared):
         declared = _payload_hash(request, claim)
     canonical = signature_v4.canonical_request(

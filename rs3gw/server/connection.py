@@ -204,7 +204,7 @@ class Connection:
                 transfer.begin_upload()
             exchange = Exchange(self, request, transfer, keeps_alive=keeps_alive)
             keeps_alive = exchange.run(app, base, listener)
-            if not keeps_alive or not (request.is_complete or self._drain(request)):
+            if not keeps_alive or not (request.is_complete or self.drain(request)):
                 is_fully_read = request.is_complete and self._parser.failure is None
                 return NextStep.CLOSE if is_fully_read else NextStep.LINGERING_CLOSE
         finally:
@@ -242,15 +242,16 @@ class Connection:
         transfer.wait(channel.socket, select.POLLIN, timeout_seconds, _gather_seconds(request))
         return channel.receive(0, _piece_bytes(request), nonblocking=True)
 
-    def _drain(self, request: Request) -> bool:
+    def drain(self, request: Request, bytes_max: int = 0) -> bool:
         """Discard the unread rest of a small body; return False for a large or slow one."""
+        bytes_max = bytes_max or self.limits.drain_bytes_max
         deadline = clock.monotonic() + self.limits.drain_timeout_seconds
         start_bytes = request.body_bytes
         while not request.is_complete:
             request.body.clear()
             left_seconds = deadline - clock.monotonic()
             drained_bytes = request.body_bytes - start_bytes
-            if left_seconds <= 0 or drained_bytes > self.limits.drain_bytes_max:
+            if left_seconds <= 0 or drained_bytes > bytes_max:
                 return False
             if self._parser.failure is not None:
                 return False

@@ -9,6 +9,7 @@ import logging
 import re
 import sys
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from email.utils import formatdate
 from functools import lru_cache
 from typing import Any, Protocol
@@ -26,6 +27,9 @@ LARGE_PIECE_BYTES = 64 * 1024
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 FAILURE = b"500 Internal Server Error\n"
 KNOWN_NAMES_MAX = 1000
+# The largest refused body that is taken from a proxy: one that is on its way, and one that waits
+# for `100 Continue`.
+REFUSED_BYTES_MAX, INVITED_BYTES_MAX = 32 * 2**20, 256 * 1024
 # Headers with an underscore in their name; they get no `HTTP_*` variable.
 UNDERSCORED = "rs3gw.underscored_headers"
 # All other headers by lower-case name, so that the S3 endpoint need not collect them again.
@@ -50,6 +54,9 @@ class Client(Protocol):
     def receive_body(self, request: Request) -> None:
         """Wait for more of a request's body."""
 
+    def drain(self, request: Request, bytes_max: int) -> bool:
+        """Discard the rest of a request's body; return False if it is too large or slow."""
+
     def before_piece(self) -> None:
         """Let other transfers have their turn."""
 
@@ -63,7 +70,7 @@ class Client(Protocol):
 class Exchange:
     """One request and its response. It is also `wsgi.input`: the request's body, as it arrives."""
 
-    _awaits_continue = _is_head_sent = _is_chunked = False
+    _awaits_continue = _is_head_sent = _is_chunked = _ends_by_closing = False
     _status = ""
     _headers: Iterable[tuple[str, str]] = ()
     _left_bytes: int | None = None
@@ -145,12 +152,15 @@ class Exchange:
         """Wait until a piece of the body arrives; return False at its end."""
         request = self._request
         while not request.body and not request.is_complete:
-            if self._awaits_continue:
-                self._awaits_continue = False
-                self._client.send(CONTINUE)
+            self._send_continue()
             self._transfer.held_bytes = self.kept_bytes + collected_bytes
             self._client.receive_body(request)
         return bool(request.body)
+
+    def _send_continue(self) -> None:
+        if self._awaits_continue:
+            self._awaits_continue = False
+            self._client.send(CONTINUE)
 
     def _take_connection(self, handler: ConnectionHandler) -> None:
         self.connection_handler = handler
@@ -189,6 +199,8 @@ class Exchange:
         response: Iterable[bytes] = ()
         try:
             response = app(self._environ(base), self._start)
+            if not self._request.is_complete and "x-forwarded-for" in self._request.headers:
+                self._end_body_of_proxy()
             self._keeps_alive = self._keeps_alive and not server.is_closing
             self._send_response(response)
         except Exception as error:
@@ -205,6 +217,23 @@ class Exchange:
             except Exception:
                 logger.exception("closing an answer failed")
         return self._keeps_alive
+
+    def _end_body_of_proxy(self) -> None:
+        """Prepare to answer a proxy's request whose body the application has not read.
+
+        Proxies pass early answers on badly. HAProxy drops `Connection: close` and closes all the
+        same, which fails the client's next request, and Traefik holds the answer back until a
+        small or chunked body has come. So the body is discarded first. If it is too large or slow
+        for that, the answer goes without a length, which makes HAProxy announce the close.
+        """
+        request = self._request
+        bytes_max = INVITED_BYTES_MAX if self._awaits_continue else REFUSED_BYTES_MAX
+        if self._keeps_alive and (request.content_length or 0) <= bytes_max:
+            self._send_continue()
+            with suppress(OSError):
+                self._client.drain(request, REFUSED_BYTES_MAX)
+        if not request.is_complete:
+            self._keeps_alive, self._ends_by_closing = False, True
 
     def _start(
         self, status: str, headers: list[tuple[str, str]], exc_info: Any = None
@@ -304,6 +333,8 @@ class Exchange:
             self._left_bytes = 0
             return
         has_body = self._request.method != b"HEAD" and code != 304
+        if self._ends_by_closing and has_body and code >= 300:
+            return
         if declared is None and length is not None and has_body:
             declared = length
         if declared is not None:

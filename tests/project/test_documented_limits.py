@@ -26,6 +26,7 @@ CONSTANTS = {
     "segment of an upload": "rs3gw.storage.core.file_segments.SEGMENT_BYTES",
     "length of a key": "rs3gw.s3.core.name_checks.KEY_BYTES_MAX",
     "metadata of an object": "rs3gw.s3.objects.headers.METADATA_BYTES_MAX",
+    "standard headers of an object": "rs3gw.s3.objects.headers.SYSTEM_HEADERS_BYTES_MAX",
     "tags of an object": "rs3gw.s3.core.xml.OBJECT_TAGS_MAX",
     "tags of a bucket": "rs3gw.s3.core.xml.BUCKET_TAGS_MAX",
     "parts of an upload": "rs3gw.s3.core.xml.PARTS_MAX",

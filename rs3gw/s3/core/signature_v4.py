@@ -27,6 +27,8 @@ REGION_HEADER = "x-amz-bucket-region"
 _NEED_NO_SIGNATURE = frozenset({"x-amz-cf-id", "x-amz-content-sha256", "x-amz-date"})
 # Servers drop these when they are empty, but they may have been signed.
 _MAY_BE_EMPTY = frozenset({"content-length", "content-type"})
+# Proxies drop these because they concern one connection, but some clients sign them.
+_HOP_BY_HOP = {"connection": "keep-alive", "expect": "100-continue", "transfer-encoding": "chunked"}
 _AMZ_DATE = re.compile(r"[0-9]{8}T[0-9]{6}Z")
 # It may be empty; the error then names the right region.
 _REGION = re.compile(r"[A-Za-z0-9._-]{0,64}")
@@ -156,8 +158,13 @@ def parse_form_signature(fields: Mapping[str, str]) -> SignatureParams:
     return SignatureParams(*_parse_credential(credential, "host"), signature, amz_date)
 
 
-def check_headers(claim: SignatureParams, headers: Mapping[str, str]) -> None:
-    """Refuse a request with unsigned `x-amz-` headers, or without headers that were signed."""
+def check_headers(claim: SignatureParams, headers: Mapping[str, str]) -> Mapping[str, str]:
+    """Refuse a request with unsigned `x-amz-` headers, or without headers that were signed.
+
+    Returns:
+        The headers as they were signed, with those that a proxy may drop because they say nothing
+        about the operation.
+    """
     signed, needed = _allowed_and_required_headers(claim.signed_headers)
     loose = []
     for name in headers:
@@ -170,12 +177,17 @@ def check_headers(claim: SignatureParams, headers: Mapping[str, str]) -> None:
             f"There were headers present in the request which were not signed: {names}",
             details={"HeadersNotSigned": names},
         )
+    if "x-forwarded-for" in headers and not headers.keys() >= {*claim.signed_headers}:
+        no_body = {} if "transfer-encoding" in headers else {"content-length": "0"}
+        headers = {**_HOP_BY_HOP, **no_body, **headers}
     missing = needed - headers.keys()
     if missing:
         raise S3Error(
             "SignatureDoesNotMatch",
-            f"Headers were signed that are not in the request: {', '.join(sorted(missing))}",
+            f"Headers were signed that are not in the request: {', '.join(sorted(missing))}. "
+            "If a proxy drops them, see docs/guide/proxy.md.",
         )
+    return headers
 
 
 # A small cache, because anonymous clients can send long lists.

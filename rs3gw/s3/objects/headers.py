@@ -1,5 +1,7 @@
 """Headers of objects: read from the request that stores them, and written on responses."""
 
+import re
+from base64 import b64encode
 from collections.abc import Mapping
 from email.header import decode_header, make_header
 from typing import Any
@@ -21,6 +23,12 @@ META_PREFIX = "x-amz-meta-"
 # Asks to unpack an archive and store its files.
 EXTRACT = f"{META_PREFIX}snowball-auto-extract"
 METADATA_BYTES_MAX = 2048
+# Of `Content-Type`, `Cache-Control` and the like together. With this limit, the headers of every
+# answer fit into the buffers that the files in docker/proxies set.
+SYSTEM_HEADERS_BYTES_MAX = 16 * 1024
+QUOTED_CHARS_MAX = 256
+# Proxies refuse an answer with one of these in a header.
+_CONTROLS = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
 SYSTEM_HEADERS = {
     "content_type": "content-type",
     "cache_control": "cache-control",
@@ -62,13 +70,7 @@ def new_object_headers(request: S3Request, sealing: EncryptionParams) -> ObjectH
         found["owner"], found["acl"] = new_object_acl(headers, bucket, request.caller.owner)
     elif request.caller.owner and config.ownership != "BucketOwnerEnforced":
         found["owner"] = request.caller.owner
-    for name, header in SYSTEM_HEADERS.items():
-        if headers.get(header):
-            found[name] = _decode_header_value(headers[header])
-    if "content-encoding" in headers:
-        encodings = headers["content-encoding"].split(",")
-        kept = [item for item in encodings if item.strip().lower() not in ("", "aws-chunked")]
-        found["content_encoding"] = ",".join(kept).strip()
+    found |= _system_headers(headers)
     if "x-amz-tagging" in headers:
         found["tags"] = request_tags(request)
     if config.lock is not None or not _LOCK_HEADERS.isdisjoint(headers):
@@ -79,6 +81,24 @@ def new_object_headers(request: S3Request, sealing: EncryptionParams) -> ObjectH
         encryption=sealing.description,
         **found,
     )
+
+
+def _system_headers(headers: Mapping[str, str]) -> dict[str, str]:
+    found = {}
+    for name, header in SYSTEM_HEADERS.items():
+        if headers.get(header):
+            found[name] = _decode_header_value(headers[header])
+    if "content-encoding" in headers:
+        encodings = headers["content-encoding"].split(",")
+        kept = [item for item in encodings if item.strip().lower() not in ("", "aws-chunked")]
+        found["content_encoding"] = ",".join(kept).strip()
+    if len("".join(found.values()).encode(errors="replace")) > SYSTEM_HEADERS_BYTES_MAX:
+        raise S3Error(
+            "MetadataTooLarge",
+            "Content-Type, Content-Disposition, Cache-Control and the object's other standard "
+            f"headers exceed {SYSTEM_HEADERS_BYTES_MAX} bytes together. Shorten them.",
+        )
+    return found
 
 
 def _new_lock(
@@ -140,11 +160,23 @@ def request_tags(request: S3Request) -> dict[str, str]:
 
 
 def _encode_header_value(value: str) -> str:
-    """Encode a header value as S3 does: ASCII as it is, other text by RFC 2047."""
-    clean = value.replace("\r", " ").replace("\n", " ")
+    """Encode a header value as S3 does: ASCII as it is, other text by RFC 2047.
+
+    A long value gets the shorter of the two encodings: by default, nginx takes 4 KiB of headers.
+    """
+    clean = value if value.isprintable() else _CONTROLS.sub(" ", value)
     if clean.isascii():
         return clean
-    return f"=?UTF-8?Q?{quote(clean, safe='', errors='replace').replace('%', '=')}?="
+    raw = clean.encode(errors="replace")
+    quoted = f"=?UTF-8?Q?{quote(raw, safe='').replace('%', '=')}?="
+    if len(quoted) <= QUOTED_CHARS_MAX:
+        return quoted
+    return min(quoted, f"=?UTF-8?B?{b64encode(raw).decode()}?=", key=len)
+
+
+def _encode_disposition(value: str) -> str:
+    """Return raw UTF-8: browsers read that in a file name, but no value that is encoded whole."""
+    return _CONTROLS.sub(" ", value).encode(errors="replace").decode("latin-1")
 
 
 def add_object_headers(response: HeaderTarget, entry: Entry) -> None:
@@ -164,10 +196,7 @@ def add_object_headers(response: HeaderTarget, entry: Entry) -> None:
         if value:
             response[name] = _encode_header_value(value)
     if headers.content_disposition:
-        # Send raw UTF-8: browsers read that in a file name, but not a value that is encoded as a
-        # whole.
-        text = headers.content_disposition.replace("\r", " ").replace("\n", " ")
-        response["Content-Disposition"] = text.encode(errors="replace").decode("latin-1")
+        response["Content-Disposition"] = _encode_disposition(headers.content_disposition)
     if (shown := headers.tier or headers.storage_class) != "STANDARD":
         if restored := restore_header(shown):
             response["x-amz-restore"] = restored
@@ -196,7 +225,10 @@ def apply_overrides(response: HeaderTarget, request: S3Request) -> None:
     """Replace headers by `response-*` parameters, as presigned links do."""
     for parameter, header in OVERRIDES.items():
         if parameter in request.query:
-            response[header] = _encode_header_value(request.query[parameter])
+            encode = (
+                _encode_disposition if header == "Content-Disposition" else _encode_header_value
+            )
+            response[header] = encode(request.query[parameter])
 
 
 def add_new_version_header(response: HeaderTarget, bucket: Bucket, version_id: str) -> None:

@@ -245,3 +245,10 @@ def test_host_mismatch_error_suggests_proxy_fix(node, bucket, told, expires):
     assert (answer.status, answer.code) == (403, "SignatureDoesNotMatch")
     assert "proxy_set_header Host $http_host;" in message
     assert ("for the host s3.example.com" in message) == bool(told)
+
+
+def test_signed_length_of_zero_admits_no_chunked_body_through_a_proxy(node, bucket):
+    request = Signed(f"/{bucket}/empty", headers={"content-length": "0"}).sign()
+    del request.headers["content-length"]
+    request.headers["x-forwarded-for"] = "127.0.0.9"
+    assert send(node, request, b"x", framing="chunked").code == "SignatureDoesNotMatch"

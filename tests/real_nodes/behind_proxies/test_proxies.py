@@ -6,15 +6,20 @@ import json
 import os
 import re
 import signal
+import socket
 import threading
 import zlib
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from urllib.parse import urlsplit
 
 import boto3
 import pytest
 import requests
 from botocore.config import Config
+from botocore.exceptions import ClientError
 
+from tests.helpers.nodes.awkward_requests import STORIES, Visitor
 from tests.helpers.nodes.cluster import WITH_BALANCER, wait_until
 from tests.helpers.nodes.objects import body_of, list_all, put_many
 from tests.helpers.nodes.proxies import DOMAIN, Proxy
@@ -29,10 +34,6 @@ SETTINGS = {
     "RS3GW_S3_DOMAIN": DOMAIN,
     "RS3GW_TRUSTED_PROXIES": "127.0.0.1",
 }
-ODD_KEYS = [
-    "a//b", "/a", "a%2Fb", "a+b c", "é/漢字", "a/../b", "../a", "..", "a/./b", "a.", "a/", "%",
-    "a?b#c&d=e;f", "a\\b", "~!*'()\"", "admin/a",
-]  # fmt: skip
 
 
 @pytest.fixture(scope="module")
@@ -97,16 +98,33 @@ def sign(region, proxy, method, path, **options):
     return Signed(path, method, headers, **keys, **options).sign()
 
 
-def test_keys_and_metadata_arrive_as_they_were_signed(s3, bucket, proxy):
-    metadata = {"my_name": "a", "b.c": "d"}
-    for key in ODD_KEYS:
-        named = {"Bucket": bucket, "Key": f"{proxy.name}/{key}"}
-        s3.put_object(**named, Body=key.encode(), Metadata=metadata)
-        found = s3.get_object(**named)
-        assert found["Body"].read() == key.encode()
-        # Caddy and Traefik write such names with capitals.
-        assert {name.lower(): text for name, text in found["Metadata"].items()} == metadata
-    assert set(list_all(s3, bucket, f"{proxy.name}/")) == {f"{proxy.name}/{k}" for k in ODD_KEYS}
+@pytest.mark.parametrize("story", STORIES, ids=lambda story: story.__name__)
+def test_proxy_answers_as_a_node_does(region, proxy, story):
+    def answers(through):
+        with Visitor(region, through) as visitor:
+            story(visitor)
+        return visitor.answers
+
+    assert answers(proxy) == answers(None)
+
+
+@pytest.mark.parametrize("size_bytes", [10, 100_000, 8 * MIB])
+def test_upload_works_after_a_refused_one(s3, bucket, proxy, size_bytes):
+    key = f"refused/{proxy.name}"
+    body = bytes(size_bytes)
+    s3.put_object(Bucket=bucket, Key=key, Body=b"first")
+    refusals = {
+        "NoSuchBucket": {"Bucket": "no-such-bucket"},
+        "PreconditionFailed": {"Bucket": bucket, "IfNoneMatch": "*"},
+    }
+    for code, named in refusals.items():
+        with pytest.raises(ClientError, match=code):
+            s3.put_object(**named, Key=key, Body=body)
+        s3.put_object(Bucket=bucket, Key=key, Body=code.encode())
+        assert s3.get_object(Bucket=bucket, Key=key)["Body"].read() == code.encode()
+
+
+def test_long_listings_pass_through(s3, bucket):
     assert len(list_all(s3, bucket, "long/")) == 100
 
 
@@ -227,6 +245,27 @@ def test_policies_see_real_client_address(region, s3, bucket, proxy):
     assert send(proxy, "GET", path, headers=forged, address="127.0.0.8")[0] == 403
 
 
+def is_listening(node):
+    with socket.socket() as client:
+        return client.connect_ex(("127.0.0.1", urlsplit(node["s3_url"]).port)) == 0
+
+
+def begin_upload(region, proxy, path):
+    """Return a connection with the first half of an upload of 2 MiB."""
+    request = sign(region, proxy, "PUT", path, headers={"content-length": str(2 * MIB)})
+    connection = connect(proxy)
+    connection.request("PUT", path, bytes(MIB), request.headers)
+    return connection
+
+
+def end_upload(connection):
+    """Send the second half; return the status, and the node that has answered."""
+    with closing(connection):
+        connection.send(bytes(MIB))
+        answer = connection.getresponse()
+        return answer.status, answer.getheader("x-amz-id-2")
+
+
 def test_no_request_fails_while_a_node_stops(region, proxies, bucket):
     """Clients at several addresses, so that each proxy sends some to either node."""
     is_over = threading.Event()
@@ -244,16 +283,23 @@ def test_no_request_fails_while_a_node_stops(region, proxies, bucket):
         counts = {user: len(found) + 4 for user, found in answers.items()}
         wait_until(lambda: all(len(answers[user]) > counts[user] for user in counts), 30, what)
 
+    uploads = {
+        name: [begin_upload(region, proxies[name], f"{path}-{name}") for _ in range(4)]
+        for name in NAMES
+    }
     with ThreadPoolExecutor(len(answers)) as pool:
         users = [pool.submit(use, *user) for user in answers]
         try:
             wait_for_all("all get answers")
             pid = region.status()["nodes"][1]["pids"]["web"]
             os.kill(pid, signal.SIGTERM)
+            wait_until(lambda: not is_listening(region.nodes[1]), 30, "the node takes no more")
+            ended = {name: set(map(end_upload, begun)) for name, begun in uploads.items()}
             wait_until(lambda: not is_running(pid), 30, "the node has stopped")
             wait_for_all("all get answers of the other node")
         finally:
             is_over.set()
     for user in users:
         user.result()
+    assert ended == {name: {(200, node["node_id"]) for node in region.nodes} for name in NAMES}
     assert {user: set(found) for user, found in answers.items()} == dict.fromkeys(answers, {"good"})

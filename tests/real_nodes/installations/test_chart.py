@@ -65,6 +65,21 @@ def test_admin_takes_forms_through_the_ingress_without_sticky_sessions():
     assert "sessionAffinity" not in objects["Service", "store-rs3gw"]["spec"]
 
 
+def test_ingress_nginx_gets_the_limits_of_the_file_for_nginx():
+    proxies = CHART.parents[1] / "proxies"
+    found = render(EXAMPLES["all"])["Ingress", "store-rs3gw"]["metadata"]["annotations"]
+    found = {name.rpartition("/")[2]: value for name, value in found.items()}
+    found |= yaml.safe_load((proxies / "ingress-nginx.yaml").read_text())["controller"]["config"]
+    lines = {line.strip() for line in (proxies / "nginx.conf").read_text().splitlines()}
+    assert found["ignore-invalid-headers"] == "false"
+    assert lines >= {
+        f"large_client_header_buffers {found['large-client-header-buffers']};",
+        f"proxy_buffer_size {found['proxy-buffer-size']};",
+        f"proxy_request_buffering {found['proxy-request-buffering']};",
+        f"proxy_read_timeout {int(found['proxy-read-timeout']) // 60}m;",
+    }
+
+
 def test_ingress_takes_large_uploads_and_buckets_in_host_names():
     own = {"nginx.ingress.kubernetes.io/proxy-read-timeout": "7"}
     values = {
