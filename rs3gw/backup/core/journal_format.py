@@ -15,7 +15,7 @@ of all that. The CRC lets a reader find the intact records without the encryptio
 
 import struct
 import zlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -30,6 +30,8 @@ MAGIC = b"\xa7rj1"
 NONCE_BYTES = 12
 # The size of a disk block. Each append is padded with zeros to whole blocks.
 BLOCK_BYTES = 4096
+# The most that a disk writes as a whole when the power fails.
+_SECTOR_BYTES = 512
 # The header: the magic, the four fields of `Span`, and the size of the payload (nonce and rows).
 _HEADER = struct.Struct("<4sqqq?I")
 _CHECKSUM = struct.Struct("<I")
@@ -134,7 +136,7 @@ def scan(file: str, data: bytes) -> tuple[list[Record], bool]:
     `file` only labels the records; nothing is read from it.
 
     Bytes after the last intact record do not count as damage, because a crash may have torn an
-    append there.
+    append there. `has_garbled_end` examines them.
     """
     records: list[Record] = []
     is_damaged = False
@@ -152,6 +154,32 @@ def scan(file: str, data: bytes) -> tuple[list[Record], bool]:
         # Continue after an intact record, or one byte after the start of a damaged record.
         offset = data.find(MAGIC, max(intact_end, offset + 1))
     return records, is_damaged
+
+
+def has_garbled_end(data: bytes, records: Sequence[Record]) -> bool:
+    """Return whether a file has bytes after its intact `records` that no crash explains.
+
+    A crash cuts an append off, or leaves whole sectors of it as zeros. Such an append was never
+    acknowledged. Anything else is a record that was whole once, and may have been acknowledged.
+    """
+    start = records[-1].offset + records[-1].size_bytes if records else 0
+    next_block = start + -start % BLOCK_BYTES
+    if not any(data[start:next_block]):
+        start = next_block
+    end = len(data.rstrip(b"\0"))
+    if end <= start or len(data) % BLOCK_BYTES:
+        return False
+    sectors = range(start + -start % _SECTOR_BYTES, end, _SECTOR_BYTES)
+    if any(not any(data[at : at + _SECTOR_BYTES]) for at in sectors):
+        return False
+    # What is left is a crash only if a record breaks off where a sector ends. Its last bytes there
+    # may be zeros by chance.
+    cut = end + -end % _SECTOR_BYTES
+    if cut - start < _HEADER.size:
+        return False
+    magic, *_, payload_bytes = _HEADER.unpack_from(data, start)
+    is_longer = start + _HEADER.size + payload_bytes + _CHECKSUM.size > cut
+    return not (magic == MAGIC and is_longer and cut - end < _CHECKSUM.size)
 
 
 def _record_at(file: str, data: memoryview, offset: int) -> Record | None:

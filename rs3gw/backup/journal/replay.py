@@ -67,6 +67,9 @@ class FoundJournal:
             Records that none of them opens count as missing.
         backed_up: For the path of each disk with a backup, the last position in that backup.
             `continuation` needs at least one entry.
+
+    Attributes:
+        damaged_bodies: The size of each small body, by its hash, that `replay` found damaged.
     """
 
     def __init__(
@@ -82,6 +85,7 @@ class FoundJournal:
             record for on_disk in self._on_disks.values() for record in on_disk.records
         ]
         self._backed_up = backed_up
+        self.damaged_bodies: dict[str, int] = {}
 
     def last_position(self) -> int:
         """Return the highest position in any backup or record, even beyond a gap; 0 without any."""
@@ -135,13 +139,15 @@ class FoundJournal:
         node then tries to leave a marker file on the disk that it has passed over.
 
         So the proof is a disk whose backup or records get as far as `end`, and which has neither
-        such a marker nor a journal file that is wholly unreadable.
+        such a marker nor a journal file whose end is unreadable.
         """
         for disk, on_disk in self._on_disks.items():
             has_end = self._backed_up.get(disk) == end or on_disk.last_position() >= end
-            # `may_lack_end` is True if the disk has the marker or the unreadable file.
+            # `may_lack_end` is True if the disk has the marker or such a file.
             if has_end and not on_disk.may_lack_end:
                 return ""
+        if any(on_disk.damaged for on_disk in self._on_disks.values()):
+            return self._gap_warning(end)
         return "The node may have gone on while these disks were full or did not answer."
 
     def _gap_warning(self, end: int) -> str:
@@ -211,8 +217,9 @@ class FoundJournal:
             pending_keys, converter = pending[table], converters[table]
             # Skip the content of a small object if it does not match its hash. An earlier record
             # may have it intact, or the backup, whose small objects are loaded after the replay.
-            # If neither does, the object lacks its bytes, and the replay gives no warning.
-            damaged_keys = _damaged_hashes(changes.rows) if table == SMALL_BODIES else set()
+            damaged = _damaged_bodies(changes.rows) if table == SMALL_BODIES else {}
+            self.damaged_bodies |= damaged
+            damaged_keys = set(damaged)
             for row in changes.rows:
                 primary_key = row[converter.key_at]
                 if primary_key in pending_keys and primary_key not in damaged_keys:
@@ -238,16 +245,17 @@ class FoundJournal:
             yield from journal_format.unseal(record, stored, key).items()
 
 
-def _damaged_hashes(body_rows: Sequence[Sequence[Any]]) -> set[str]:
-    """Return the hashes, which are the primary keys, of the small objects with wrong content.
+def _damaged_bodies(body_rows: Sequence[Sequence[Any]]) -> dict[str, int]:
+    """Return the size of each small object with wrong content, by its hash (the primary key).
 
     Each row is from the table `SMALL_BODIES`, and begins with the SHA-256 and the content.
     """
-    damaged = set()
+    damaged = {}
     for sha256, data, *_ in body_rows:
-        is_intact = isinstance(data, bytes) and matches_hash(sha256, data)
-        if not is_intact:
-            damaged.add(sha256)
+        if not isinstance(data, bytes):
+            damaged[sha256] = 0
+        elif not matches_hash(sha256, data):
+            damaged[sha256] = len(data)
     return damaged
 
 

@@ -129,12 +129,11 @@ class OnDisk:
 
     Attributes:
         records: The intact records of all segments, in no particular order.
-        damaged: The paths of the segments that cannot be read, or that have bad bytes before an
-            intact record. Bad bytes after a segment's last intact record do not count, because
-            they look like an append that a crash has interrupted.
+        damaged: The paths of the segments that cannot be read, or that have bad bytes other than
+            those of an append that a crash has interrupted.
         may_lack_end: Whether the newest records may be missing here: the disk has a "passed over"
-            marker, or a segment cannot be read. A recovery then does not accept this disk as proof
-            of where the journal ends.
+            marker, or a segment cannot be read or has a garbled end. A recovery then does not
+            accept this disk as proof of where the journal ends.
     """
 
     records: list[Record] = field(default_factory=list)
@@ -166,27 +165,28 @@ def read_disk(path: str, key_ids: Iterable[str] = ("*",)) -> OnDisk:
             if file.suffix == PASSED_OVER_SUFFIX:
                 on_disk.may_lack_end = True
             elif file.suffix == SUFFIX:
-                records, is_damaged = run_on_disk(
+                records, is_damaged, lacks_end = run_on_disk(
                     partial(_scan_segment, file), size_bytes=SEGMENT_BYTES
                 )
                 on_disk.records += records
                 if is_damaged:
                     on_disk.damaged.append(str(file))
-                # This is an unreadable segment, which may have held the newest records.
-                if is_damaged and not records:
-                    on_disk.may_lack_end = True
+                on_disk.may_lack_end |= lacks_end
     return on_disk
 
 
-def _scan_segment(file: Path) -> tuple[list[Record], bool]:
-    """Return a segment's intact records, and whether the file is damaged or unreadable."""
+def _scan_segment(file: Path) -> tuple[list[Record], bool, bool]:
+    """Return a segment's intact records, whether it is damaged, and whether its end is lost."""
     try:
-        return journal_format.scan(str(file), file.read_bytes())
+        data = file.read_bytes()
     except FileNotFoundError:
         # A new backup may have deleted the segment meanwhile, which is no damage.
-        return [], False
+        return [], False, False
     except OSError:
-        return [], True
+        return [], True, True
+    records, has_gap = journal_format.scan(str(file), data)
+    is_garbled = journal_format.has_garbled_end(data, records)
+    return records, has_gap or is_garbled, is_garbled
 
 
 def read_record(record: Record) -> bytes:

@@ -42,10 +42,12 @@ from rs3gw.backup.region import first_node
 from rs3gw.backup.region.stored_backup import RegionBackup
 from rs3gw.backup_status import index_copies
 from rs3gw.backup_status.index_copies import Copy, State
+from rs3gw.bodies import body_queue
 from rs3gw.common import node_confirmation
 from rs3gw.common.environment import silent_drives
+from rs3gw.storage import rows
 from rs3gw.storage.core.disk_states import WORKING_STATES, DiskState
-from rs3gw.storage.disks import disk_probes, disk_stamps
+from rs3gw.storage.disks import body_references, disk_probes, disk_stamps
 
 logger = logging.getLogger(__name__)
 READABLE_STATES = frozenset({*WORKING_STATES, DiskState.READ_ONLY})
@@ -195,6 +197,7 @@ class Recovery:
         summary, _ = services.replace_database(
             read, is_replacing=is_replacing, reason=reason, saves_room=True
         )
+        summary.totals.damaged += self._report_lost_small_bodies()
         # The lost node may have been importing objects from MinIO's drives.
         recovered_takeover.adopt(source.backup.head.manifest)
         # Continue from the newest serial, because this machine's clock may be behind that of the
@@ -208,6 +211,21 @@ class Recovery:
             state.copies = self._backups_to_continue()
             recovered_node.resume_service(state, source.link)
         return summary
+
+    def _report_lost_small_bodies(self) -> int:
+        """Report the small bodies that neither journal nor backup has intact; return how many.
+
+        They were damaged before the loss, so they are no reason for a doubt. The node looks for
+        other copies as it does for any damaged body, and shows them as lost if there are none.
+        """
+        lost = {
+            sha256: size_bytes
+            for sha256, size_bytes in self._journal.damaged_bodies.items()
+            if rows.read_inline(sha256) is None and body_references.is_referenced(sha256)
+        }
+        for sha256, size_bytes in lost.items():
+            body_queue.report_damage(sha256, size_bytes, "the journal has no intact copy of it")
+        return len(lost)
 
     def _require_configured_disks(self) -> None:
         """Raise `BackupError` unless all the disks are among those that this node is set to use."""

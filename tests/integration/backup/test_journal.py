@@ -19,6 +19,7 @@ from rs3gw.backup.journal import notes, opening, segments
 from rs3gw.backup.on_disks import due_copies, own_recovery
 from rs3gw.backup.on_disks.disk_recovery import Recovery
 from rs3gw.backup_status import index_copies
+from rs3gw.bodies import body_queue
 from rs3gw.bodies.core.schemes import Goal
 from rs3gw.common import clock, database, node_confirmation
 from rs3gw.s3.accounts import access_keys, users
@@ -27,7 +28,7 @@ from rs3gw.start.starting import StartRefused
 from rs3gw.storage import selectors
 from rs3gw.storage.core.disk_states import Marker
 from rs3gw.storage.disks import disk_probes, unknown_files
-from rs3gw.storage.models import JournalNote, ObjectVersion
+from rs3gw.storage.models import InlineBody, JournalNote, ObjectVersion
 from tests.helpers import starts
 from tests.helpers.large_data import add_small_objects
 from tests.integration.backup import schedules
@@ -170,6 +171,27 @@ def test_damage_is_read_from_another_disk_or_named(disks, damaged_disks):
     else:
         assert "lack a part of the journal" in said and ".segment" in said
         assert not node_confirmation.is_confirmed() and unknown_files.waiting().exists()
+
+
+def test_garbled_end_is_read_from_another_disk_or_named(disks, settings):
+    intact, *others = back_up()
+    answer(early=SMALL), answer(last=SMALL)
+    for file in journal_on(*others):
+        flip(file, records_in(file)[-1].offset + 60)
+    assert not doubt_of([intact, *others], settings)
+    assert ".segment" in doubt_of(others, settings)
+
+
+def test_small_object_that_is_damaged_in_every_record_is_reported(disks):
+    back_up()
+    objects = put_some(damaged=SMALL, intact=SMALL)
+    sha256 = entry("damaged").sha256
+    InlineBody.objects.filter(sha256=sha256).update(data=bytes(SMALL))
+    database.wait_for_sync()
+
+    assert "1 bodies were damaged" in recover(disks)
+    assert [item.sha256 for item in body_queue.suspects()] == [sha256]
+    assert read_all(["intact"]) == {"intact": objects["intact"]}
 
 
 @pytest.mark.parametrize("failure", ["full", "hung"])

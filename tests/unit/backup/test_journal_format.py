@@ -44,6 +44,34 @@ def test_any_flipped_bit_costs_one_record_and_is_noticed():
         assert ends_in(damaged + second) == ([3], True)
 
 
+def is_garbled(data):
+    return journal_format.has_garbled_end(data, journal_format.scan("file", data)[0])
+
+
+def two_appends():
+    """Return a short append and one of several blocks, and the size of the latter's record."""
+    changes = {"table": journal_format.TableChanges([1], [bytes(9000)])}
+    long = journal_format.seal(Span(2, 3, 0, True), changes, KEY, bytes(12))
+    return journal_format.padded(sealed(1, 2)), journal_format.padded(long), len(long)
+
+
+def test_sectors_that_a_crash_has_not_written_are_no_garbled_end():
+    first, second, _ = two_appends()
+    assert not is_garbled(first + second)
+    for at in range(0, len(second), 512):
+        assert not is_garbled(first + second[:at])
+        assert not is_garbled(first + second[:at].ljust(len(second), b"\0"))
+        assert not is_garbled(first + second[:at] + bytes(512) + second[at + 512 :])
+
+
+def test_changed_byte_in_the_last_record_is_a_garbled_end():
+    first, second, size = two_appends()
+    for at in (*range(50), 5000, size - 1):
+        damaged = second[:at] + bytes([second[at] ^ 1]) + second[at + 1 :]
+        assert is_garbled(first + damaged) and is_garbled(damaged)
+    assert is_garbled(first + b"x" * 4096)
+
+
 def test_chain_ends_at_a_gap_and_only_at_a_state_that_the_database_had():
     records = [record(5, 9), record(1, 3), record(3, 4, is_consistent=False), record(1, 3)]
     assert Chains(1, records).end() == 3
