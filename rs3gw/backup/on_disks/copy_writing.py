@@ -160,6 +160,7 @@ def _manifest() -> dict[str, object]:
         "nodes": [manifest["node_id"]],
         "absent_nodes": [],
         "disk_paths": paths,
+        "secrets": manifest["secrets"] | recovered_takeover.secrets(),
         **recovered_takeover.for_manifest(),
         "packed_body_max_bytes": settings.RS3GW_INLINE_BODY_MAX_BYTES,
     }

@@ -12,7 +12,8 @@ the takeover, it also needs the takeover's settings, above all the paths of the 
    node uses these *restored settings* as defaults at each start.
 3. After the recovery, the `backup` command prints `notes`: what the operator has left to do.
 
-MinIO's own environment variables are not backed up, because they contain MinIO's secret keys.
+Of MinIO's own variables, only its key for encryption is kept, among the manifest's secrets. Without
+it, neither its users nor its encrypted objects could be read.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -52,6 +53,13 @@ def for_manifest() -> dict[str, dict[str, str]]:
     return {FIELD: values if settings.RS3GW_MINIO_DRIVES else {}}
 
 
+def secrets() -> dict[str, str]:
+    """Return the secrets that the takeover adds to those of a manifest."""
+    name = minio_drives.MASTER_KEY_VARIABLE
+    key = minio_drives.variable(name) if settings.RS3GW_MINIO_DRIVES else ""
+    return {name: key} if key else {}
+
+
 def adopt(manifest: Mapping[str, Any]) -> None:
     """Save the takeover's settings from a manifest as the defaults of the next start.
 
@@ -68,6 +76,9 @@ def adopt(manifest: Mapping[str, Any]) -> None:
         return
     drives = values[minio_drives.SETTING].split(",")
     values[minio_drives.SETTING] = ",".join(_present_drive_paths(drives, manifest["disk_paths"]))
+    key_name = minio_drives.MASTER_KEY_VARIABLE
+    if key_name in manifest["secrets"] and not env.is_set(key_name):
+        values[key_name] = manifest["secrets"][key_name]
     if any(job.is_open for job in takeover_status.jobs()):
         # Keep clustering off, because other nodes could not read the objects that are still only in
         # MinIO's files.
@@ -146,10 +157,7 @@ def notes() -> Iterator[str]:
         folders = (Path(drive, minio_drives.SYSTEM_FOLDER) for drive in drives.split(",") if drive)
         is_any_drive_mounted = any(map(path_checks.seems_to_exist, folders))
         if is_any_drive_mounted:
-            yield (
-                f"It goes on when the node runs, from {drives}. If MinIO had a key for encryption, "
-                f"the node needs {minio_drives.MASTER_KEY_VARIABLE} again."
-            )
+            yield f"It goes on when the node runs, from {drives}."
         else:
             yield (
                 "Its other objects cannot be read until you mount MinIO's drives, and name all of "

@@ -17,6 +17,7 @@ from itertools import chain, islice
 from pathlib import Path
 
 from rs3gw.common import path_checks
+from rs3gw.common.environment import env
 from rs3gw.common.errors import SettingError
 from rs3gw.common.text_files import decode_text
 
@@ -129,7 +130,8 @@ def variable(name: str) -> str:
     """
     value, file_name = os.environ.get(name, ""), os.environ.get(f"{name}_FILE")
     if not file_name:
-        return value
+        # A recovery leaves MinIO's key for encryption among the restored settings.
+        return env.raw_value(name) or ""
     # As in MinIO, a secret of the container comes before a file in the working directory.
     file = (
         SECRETS / file_name if path_checks.seems_to_exist(SECRETS / file_name) else Path(file_name)

@@ -101,7 +101,8 @@ def _record_restricted_keys(survey: Survey, root_user: str) -> None:
     # A restriction is a setting of MinIO that may have locked keys out.
     restrictions = access_rules.find_restrictions(survey.config, survey.contents)
     # Add the root key to the keys to check. The check does not need its secret.
-    keys = {**iam.keys, root_user: Key(user=root_user, secret="")}
+    # A recovered node may not know MinIO's root user any more.
+    keys = {**iam.keys, root_user: Key(user=root_user, secret="")} if root_user else iam.keys
     restriction_by_key = access_rules.restricted_keys(restrictions, keys, iam, root_user)
 
     is_first_import = not key_review.has_taken_over()

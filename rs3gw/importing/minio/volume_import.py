@@ -14,7 +14,8 @@ each version's outcome, such as verified, wrong or missing, in a `TakenVersion` 
 the *check* (`recheck`), verifies and repairs doubtful copies.
 
 A later start resumes unfinished work, and imports what MinIO has written if it has run again.
-Missing objects do not stop such a start, because clients may already have written to the node.
+Missing objects do not stop such a start, because clients may already have written to the node. That
+also holds for a recovered node, which has its import jobs but no catalog.
 To notice that MinIO has run, the node compares the drives' *traces*, the times at which MinIO last
 used each drive, with the traces that the catalog's `State` has from the scan.
 
@@ -23,15 +24,18 @@ In all functions, the parameter `say` writes a line to the log.
 """
 
 import sqlite3
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection
 from dataclasses import replace
+from pathlib import Path
 
 import msgspec
 from django.conf import settings
 
-from replication.models import CopyJob, JobState, TakenState, TakenVersion
+from replication.models import JobState, TakenState, TakenVersion
+from rs3gw.common import path_checks
 from rs3gw.common.environment import silent_drives
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.private_file import sync_directory, write_durably
 from rs3gw.importing.buckets import import_jobs
 from rs3gw.importing.core.import_plan import Options, Phase
 from rs3gw.importing.drives import (
@@ -43,12 +47,15 @@ from rs3gw.importing.drives import (
     traces,
 )
 from rs3gw.importing.drives.volume import VolumeUnusable, open_volume
-from rs3gw.importing.minio import volume_contents, volume_survey
+from rs3gw.importing.minio import key_review, volume_contents, volume_survey
 from rs3gw.importing.minio.import_report import Report, Result
 from rs3gw.importing.minio.volume_contents import AUTHOR
 from rs3gw.importing.minio.volume_survey import MinioRuns, Refused, Say, Survey
 from rs3gw.importing.takeover import recheck
 from rs3gw.storage import selectors
+
+# A file in the data directory, from the first imported bucket until that start has succeeded.
+UNSERVED_MARK = "takeover-has-not-served"
 
 
 def survey_for_first_takeover(say: Say) -> Survey:
@@ -77,7 +84,8 @@ def take_over(say: Say, protect: Callable[[int], None]) -> None:
             set already. It is called only if the node has no buckets yet.
 
     Raises:
-        Refused: A first takeover is impossible, or a node of a cluster has an unfinished import.
+        Refused: A first takeover is impossible.
+        Rs3gwError: A node of a cluster has an unfinished import.
         MinioRuns: MinIO has not stopped.
     """
     _skip_silent_drives()
@@ -87,7 +95,7 @@ def take_over(say: Say, protect: Callable[[int], None]) -> None:
     # A job is *open* until it has ended, even while it is paused.
     has_unfinished_import = any(job.is_open for job in jobs)
     if has_unfinished_import and settings.RS3GW_CLUSTER_ENABLED:
-        raise Refused(volume_survey.NOT_ALONE)
+        raise Rs3gwError(f"MinIO's drives are not copied yet. {volume_survey.NOT_ALONE}")
 
     # Log the access keys that rs3gw 0.5.0 imported although MinIO had restricted them.
     volume_contents.review_earlier_takeover(say)
@@ -96,7 +104,7 @@ def take_over(say: Say, protect: Callable[[int], None]) -> None:
 
     if present_traces:
         _upgrade_catalog_format(say, has_import_jobs=bool(jobs))
-        _import_if_needed(say, protect, jobs, present_traces)
+        _import_if_needed(say, protect, present_traces)
         _restart_stopped_or_unrecorded_imports({job.bucket for job in jobs_without_records})
     elif not has_unfinished_import:
         # No drive shows MinIO's files, and no unfinished import needs the catalog any more.
@@ -108,6 +116,13 @@ def take_over(say: Say, protect: Callable[[int], None]) -> None:
         _recheck_wrong_and_missing()
     if recheck.start_if_needed():
         say("The objects from MinIO are being checked. Buckets > Move from MinIO shows the result")
+    if path_checks.exists(_unserved_mark()):
+        _unserved_mark().unlink()
+        sync_directory(settings.RS3GW_DATA_DIR)
+
+
+def _unserved_mark() -> Path:
+    return Path(settings.RS3GW_DATA_DIR, UNSERVED_MARK)
 
 
 def _skip_silent_drives() -> None:
@@ -118,7 +133,6 @@ def _skip_silent_drives() -> None:
 def _import_if_needed(
     say: Say,
     set_parity: Callable[[int], None],
-    jobs: Sequence[CopyJob],
     present_traces: traces.Traces,
 ) -> None:
     """Run the first import, import MinIO's later changes, or only renew the catalog, as needed.
@@ -133,12 +147,11 @@ def _import_if_needed(
 
     Args:
         set_parity: The callback `protect` of `take_over`.
-        jobs: The import jobs that previous starts have created.
     """
     state = minio_catalog.state()
-    were_buckets_created = bool(jobs and state and state.report)
-    has_begun_copying = any(job.worked_at for job in jobs)
-    may_have_served_clients = were_buckets_created or has_begun_copying
+    may_have_served_clients = key_review.has_taken_over() and not path_checks.exists(
+        _unserved_mark()
+    )
     has_minio_run = bool(state and traces.have_changed(state.traces, present_traces))
     if state and _has_nothing_to_import(state, present_traces):
         return
@@ -150,6 +163,7 @@ def _import_if_needed(
             parity = volume_survey.parity_that_fits(survey)
             set_parity(parity)
             survey.notes.extend(volume_survey.parity_notes(survey, parity))
+        write_durably(_unserved_mark(), "")
         _create_buckets_and_start_imports(survey, say, is_first=True)
     elif not settings.RS3GW_CLUSTER_ENABLED:
         _import_changes(say, has_minio_run=has_minio_run)

@@ -127,25 +127,22 @@ def test_takeover_goes_on_after_the_system_disk_is_lost(tmp_path, command):
             seconds=90,
             what="other buckets are copied",
         )
-        (tmp_path / "key").write_text(node.run("backup", "disk-key").stdout)
-        (tmp_path / "key").chmod(0o600)
         node.process.kill_all(), shutil.rmtree(old)
         node.folder = new
-        node.env = {name: text for name, text in node.env.items() if "MINIO_ROOT" not in name}
+        node.env = {name: text for name, text in node.env.items() if "MINIO" not in name}
         # One drive is lost too.
         subprocess.run(["mount", "-t", "tmpfs", "none", minio.drives[0]], check=True)
         node.callback(subprocess.run, ["umount", "--lazy", minio.drives[0]], check=True)
-        left, key = ",".join(map(str, minio.drives[1:])), f"--key-file={tmp_path}/key"
+        left = ",".join(map(str, minio.drives[1:]))
 
         if command == "setup":
-            done = node.run("setup", "--recover", "--address", node.address, "--disks", left, key)
-            node.env = {name: text for name, text in node.env.items() if "MINIO" not in name}
+            done = node.run("setup", "--recover", "--address", node.address, "--disks", left)
         else:
             node.env |= {"RS3GW_BIND_ADDR": node.address, "RS3GW_DATA_DIR": str(new / "data")}
             node.env["RS3GW_BODY_DIRS"] = ",".join(f"{one}/.rs3gw" for one in minio.drives[1:])
-            secrets = node.run("backup", "secrets", left, "--from-disks", key, f"--output={new}")
+            secrets = node.run("backup", "secrets", left, "--from-disks", f"--output={new}")
             node.env |= dict(line.split("=") for line in secrets.stdout.splitlines())
-            done = node.run("backup", "restore", left, "--from-disks", key)
+            done = node.run("backup", "restore", left, "--from-disks")
 
         assert done.returncode == 0, done.stderr
         assert "is not finished" in done.stdout and "every change" not in done.stdout

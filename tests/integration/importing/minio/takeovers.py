@@ -115,4 +115,5 @@ class Takeover:
 @pytest.fixture
 def takeover(node, settings, monkeypatch, tmp_path):
     minio_catalog.delete()
+    (settings.RS3GW_DATA_DIR / volume_import.UNSERVED_MARK).unlink(missing_ok=True)
     return Takeover(settings, monkeypatch, tmp_path / "drives")

@@ -5,9 +5,10 @@ import shutil
 import pytest
 
 from replication.jobs import controls
+from rs3gw.common.errors import Rs3gwError
 from rs3gw.conditions.findings.minio_findings import minio_findings
 from rs3gw.importing.buckets import import_jobs
-from rs3gw.importing.drives import takeover_status, traces
+from rs3gw.importing.drives import minio_catalog, takeover_status, traces
 from rs3gw.importing.drives.takeover_status import Stage
 from rs3gw.importing.minio.volume_survey import MinioRuns, Refused
 from tests.helpers.minio_server import MinioServer
@@ -142,6 +143,26 @@ def test_outdated_drive_brings_nothing_back(takeover, tmp_path):
     takeover.remove_files()
     left = {str(file.relative_to(one)) for one in takeover.drives for file in one.glob("files/*")}
     assert left == {"files/deleted", "files/notes.txt"}
+
+
+def test_recovered_node_goes_on_without_minios_variables(takeover, settings, monkeypatch):
+    with MinioServer() as minio:
+        minio.s3.create_bucket(Bucket="files")
+        put(minio.s3, "old"), put(minio.s3, "deleted")
+        minio.shut_down()
+        takeover.use(minio, is_copy=False).start()
+        put(takeover.s3, "new", b"new"), takeover.s3.delete_object(Bucket="files", Key="deleted")
+        # A recovery brings back the database, in which no job has worked yet.
+        minio_catalog.delete()
+        monkeypatch.delenv("MINIO_ROOT_USER"), monkeypatch.delenv("MINIO_ROOT_PASSWORD")
+
+        settings.RS3GW_CLUSTER_ENABLED = True
+        with pytest.raises(Rs3gwError, match="RS3GW_CLUSTER_ENABLED") as refusal:
+            takeover.start()
+        assert "start again" not in refusal.value.message
+        settings.RS3GW_CLUSTER_ENABLED = False
+        takeover.start(), takeover.copy()
+        assert takeover.keys("files") == ["new", "old"] and takeover.read("files", "old") == b"old"
 
 
 def test_what_cannot_be_read_is_refused_by_name_until_it_is_gone(takeover):
