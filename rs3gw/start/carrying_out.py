@@ -39,13 +39,14 @@ from rs3gw.backup.journal import opening
 from rs3gw.backup_status import index_copies
 from rs3gw.common import data_location, identity, node_confirmation
 from rs3gw.common.environment import generated_key, minio_variables, rehearsal_mark
-from rs3gw.common.node_confirmation import Cause
-from rs3gw.start import first_key, first_login, folders, migrating, serving_steps
+from rs3gw.start import first_key, first_login, folders, migrating, serving_steps, unconfirming
 from rs3gw.start.core import report
+from rs3gw.start.core.doubts import Doubt
 from rs3gw.start.core.evidence import Contents, Evidence, StartCommand, Tables
-from rs3gw.start.core.verdict import Action, Doubt, Verdict, why_unmappable
+from rs3gw.start.core.start_reasons import why_unmappable
+from rs3gw.start.core.verdict import Action, Verdict
 from rs3gw.start.first_key import FirstKey
-from rs3gw.storage import clock_shards, unseen_writes
+from rs3gw.storage import clock_shards
 from rs3gw.storage.disks import disk_probes
 from rs3gw.storage.errors import DiskError
 
@@ -209,13 +210,7 @@ def _mark_unconfirmed(doubt: Doubt) -> None:
 
     A later start compares the recorded location with the actual one to detect a copied directory.
     """
-    if doubt.is_copy:
-        # The *writer ID* (`actor`) labels the changes that a node replicates, so two running nodes
-        # must not share one. Record that the copy still has its original's ID.
-        writer_id = identity.load().actor
-        node_confirmation.mark_unconfirmed(Cause.COPIED, doubt.reason, shared_actor=writer_id)
-    else:
-        node_confirmation.mark_unconfirmed(Cause.RESTORED, doubt.reason)
+    unconfirming.mark(doubt)
     data_location.record()
 
 
@@ -259,7 +254,6 @@ def _open_node(evidence: Evidence, verdict: Verdict) -> None:
 
     # Monday's database, put back on Wednesday, lacks Tuesday's writes. So record the time since
     # the database's newest write, and schedule a search of the disks for unknown files.
-    unseen_writes.record_gap()
     unknown_report.plan_search()
 
     # Step 4: get ready to serve.

@@ -53,6 +53,7 @@ from rs3gw.start.core.evidence import (
     Tables,
 )
 from rs3gw.storage.core.disk_states import DiskUse, Marker
+from rs3gw.storage.core.generations import Stamp
 from rs3gw.storage.disks import disk_list, disk_probes, disk_stamps
 from rs3gw.storage.errors import DiskError
 
@@ -365,13 +366,12 @@ def _add_folder_ages(evidence: Evidence) -> Evidence:
         # A running node has locked the folders, and keeps rewriting the stamps.
         return evidence
     data_dir = replace(evidence.data_dir, age=disk_stamps.age_of_data_directory())
-    # For each drive's path: its age, and whether the node that wrote its stamp had no peers.
     stamps = disk_stamps.ages(
         leave_out=silent_drives.among(drive.path for drive in evidence.drives)
     )
 
     def with_age(drive: Folder) -> Folder:
-        age, was_alone = stamps.get(drive.path, (None, False))
-        return replace(drive, age=age, was_alone=was_alone)
+        age, stamp = stamps.get(drive.path, (None, Stamp()))
+        return replace(drive, age=age, generation=stamp.generation, was_alone=stamp.is_alone)
 
     return replace(evidence, data_dir=data_dir, drives=tuple(map(with_age, evidence.drives)))

@@ -10,7 +10,7 @@ from tests.helpers.source_files import ROOT, name_of, sources
 # These compare the tables with whichever release has made them.
 SPEAK_OF_ANY_RELEASE = {
     "rs3gw/start/migrating.py",
-    *(f"rs3gw/start/core/{name}.py" for name in ("evidence", "verdict")),
+    "rs3gw/start/core/evidence.py",
 }
 UNNAMED_RELEASE = re.compile(r"(?i)\b(earlier|older|old|former|previous)[\s#]+releases?\b")
 

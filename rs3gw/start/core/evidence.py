@@ -119,6 +119,7 @@ class Folder:
         is_expected: Whether the node has set up a drive at this path before. An empty folder then
             suggests that the drive is not mounted.
         age: Whether the stamp is older or newer than the database expects; None if not known.
+        generation: The number in the stamp.
         was_alone: Whether the node had no peers when it wrote the stamp. If the database is then
             out of date, no peer can supply the missing changes.
     """
@@ -145,6 +146,7 @@ class Folder:
     device: int = 0
     is_expected: bool = False
     age: Age | None = None
+    generation: int = 0
     was_alone: bool = False
 
     @property
@@ -236,6 +238,8 @@ class History:
         was_restored: Whether the node was restored without being marked as unconfirmed, and has not
             run since. Only builds before commit 1901a5e7 (a build of 0.2.0) left out the mark.
         was_interrupted: Whether a recovery of the index from the drives began but did not finish.
+        is_journal_ahead: Whether the running node has found changes in the journal on its drives
+            that its database lacks. A start sees that as `Database.newer_index`.
     """
 
     has_run: bool = True
@@ -245,6 +249,7 @@ class History:
     stays_unconfirmed: bool = False
     was_restored: bool = False
     was_interrupted: bool = False
+    is_journal_ahead: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -76,7 +76,10 @@ def why_unknown(folder: Folder) -> str:
     found = f"{folder.path} {folder.reach}" + (f" ({folder.problem})" if folder.problem else "")
     path = shlex.quote(folder.path)
     advice = {
-        Reach.UNMOUNTED: "Mount it, and start again:\n  sudo mount -a",
+        Reach.UNMOUNTED: (
+            "If its line in /etc/fstab is no longer used, remove that. Otherwise mount it, and "
+            "start again:\n  sudo mount -a"
+        ),
         Reach.SILENT: f"Bring its drive back, and start again. This shows the drive:\n  df {path}",
         Reach.UNREADABLE: (
             "Correct its owner or bring its drive back, or leave it out of the command and the "

@@ -11,21 +11,27 @@ A *place* is a disk, the S3 body store, or a storage class. Each place keeps its
 A file is dated before its commit, so files from the minute before a period may be unseen too. A
 start does not search for those files; the scrub finds them later.
 
-The periods are stored in a file, so that they outlast a database that is replaced again.
+The same time is recorded for each writer, as a `Gap`, by which `unseen_writes` recognises the
+writes that the index has forgotten.
+
+All this is stored in one file, so that it outlasts a database that is replaced again.
 """
 
 import json
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
+from copy import deepcopy
 from dataclasses import asdict, dataclass, field
+from functools import lru_cache
 from itertools import product
 from pathlib import Path
+from typing import NamedTuple
 
 from django.conf import settings
 from django.db.models import Max
 
-from rs3gw.common import clock, hlc, node_confirmation, path_checks
+from rs3gw.common import clock, hlc, node_confirmation, path_checks, process_state, unchanged_files
 from rs3gw.common.node_confirmation import Cause
 from rs3gw.common.private_file import locked_directory, write_durably
 from rs3gw.storage.disks import disk_list, disk_totals
@@ -45,6 +51,10 @@ FILE_NAME = "blind-periods.json"
 BODY_STORE = "s3"
 CLASS_PREFIX = "class:"
 BEGINNINGS_KEPT = 100
+# The longest gaps stay.
+GAPS_KEPT = 1000
+# Up to release 0.6.0, the gaps had this file of their own.
+FORMER_GAPS_FILE_NAME = "clock-gaps.json"
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +72,14 @@ class Period:
         )
 
 
+class Gap(NamedTuple):
+    """A time between two timestamps, in which the database has seen no write of `actor`."""
+
+    actor: int
+    after_hlc: int
+    before_hlc: int
+
+
 @dataclass(slots=True)
 class _State:
     """What the file holds.
@@ -76,6 +94,13 @@ class _State:
     restore: str = ""
     beginnings: list[float] = field(default_factory=list)
     known_until: float = 0.0
+    gaps: list[Gap] = field(default_factory=list)
+
+    def add_gaps(self, gaps: Iterable[Gap]) -> None:
+        """A gap in which nothing was written since the last start is extended."""
+        ends = {(gap.actor, gap.after_hlc): gap for gap in sorted([*self.gaps, *gaps])}
+        by_length = sorted(ends.values(), key=lambda gap: gap.after_hlc - gap.before_hlc)
+        self.gaps = by_length[:GAPS_KEPT]
 
     def add(self, place: str, period: Period) -> None:
         known = self.periods.get(place, period)
@@ -105,15 +130,20 @@ def open_period(class_uids: Iterable[str] = ()) -> dict[str, Sequence[str]]:
     if settings.RS3GW_BODY_ENDPOINT is not None or not period.since:
         places[BODY_STORE] = PREFIXES
 
+    now_hlc = hlc.pack(clock.now_ms())
+    newest_writes = ClockShard.objects.filter(hlc__lt=now_hlc).values_list("actor", "hlc")
+    new_gaps = [Gap(actor, after_hlc, now_hlc) for actor, after_hlc in newest_writes]
+
     def add(state: _State) -> None:
+        state.add_gaps(new_gaps)
         state.restore = token or state.restore
         state.known_until = min(state.known_until, period.since)
         state.beginnings = list(dict.fromkeys([*state.beginnings, period.since]))[-BEGINNINGS_KEPT:]
         for place in places:
             state.add(place, period)
 
-    if places or period.since not in beginnings():
-        _update(add, is_required=not period.since)
+    is_new = bool(places) or period.since not in beginnings()
+    _update(add, is_required=is_new and not period.since)
     return places
 
 
@@ -144,10 +174,15 @@ def known_until() -> float:
 
 def open_periods() -> dict[str, Period]:
     """Return the period of each place that has yet to be searched."""
-    return _read().periods
+    return dict(_read().periods)
 
 
-def beginnings() -> list[float]:
+def gaps() -> Sequence[Gap]:
+    """Return the times in which the database may have missed a writer's writes."""
+    return _read().gaps
+
+
+def beginnings() -> Sequence[float]:
     """Return when the latest blind periods began, including periods that are closed."""
     return _read().beginnings
 
@@ -193,27 +228,50 @@ def _path() -> Path:
 
 
 def _read() -> _State:
+    """Return what the file holds, which the caller must not change."""
+    former_gaps = _bytes_of(_path().with_name(FORMER_GAPS_FILE_NAME))
     try:
-        stored = json.loads(_path().read_bytes())
-    except FileNotFoundError:
-        return _State()
+        return _parse(_bytes_of(_path()), former_gaps)
     except ValueError:
         # The file is damaged, so any place may have had a period.
         places = (BODY_STORE, data_folder().id, *(disk.id for disk in disk_list.all_disks()))
         return _State(dict.fromkeys(places, Period(0.0, _path().stat().st_mtime)))
-    periods = {name: Period(**one) for name, one in stored["periods"].items()}
-    # Stored up to 6287348a: only periods and the token.
-    return _State(
-        periods, stored["restore"], stored.get("beginnings", []), stored.get("known_until", 0.0)
-    )
+
+
+def _bytes_of(path: Path) -> bytes | None:
+    try:
+        return unchanged_files.read_bytes(path)
+    except FileNotFoundError:
+        return None
+
+
+@process_state.resettable
+@lru_cache(maxsize=1)
+def _parse(data: bytes | None, former_gaps: bytes | None) -> _State:
+    state = _State()
+    if data is not None:
+        stored = json.loads(data)
+        periods = {name: Period(**one) for name, one in stored["periods"].items()}
+        # Stored up to 6287348a: only periods and the token.
+        state = _State(
+            periods,
+            stored["restore"],
+            stored.get("beginnings", []),
+            stored.get("known_until", 0.0),
+            [Gap(*row) for row in stored.get("gaps", ())],
+        )
+    with suppress(ValueError, TypeError):
+        state.add_gaps(Gap(*row) for row in json.loads(former_gaps or b"[]"))
+    return state
 
 
 def _update(change: Callable[[_State], None], *, is_required: bool = False) -> None:
     with locked_directory(_path().parent):
-        state = _read()
+        state = deepcopy(_read())
         change(state)
         try:
             write_durably(_path(), json.dumps(asdict(state)), mode=0o644)
+            _path().with_name(FORMER_GAPS_FILE_NAME).unlink(missing_ok=True)
         except OSError as error:
             if is_required:
                 raise

@@ -147,21 +147,20 @@ def compare(wait: Wait = Wait.BRIEFLY) -> list[Disk]:
     return list(stamps)
 
 
-def ages(*, leave_out: Collection[str]) -> dict[str, tuple[Age, bool]]:
+def ages(*, leave_out: Collection[str]) -> dict[str, tuple[Age, Stamp]]:
     """Return whether each disk is older than the index, newer, or a match; change nothing.
 
     Args:
         leave_out: The paths of disks that must not be read.
 
     Returns:
-        A pair for each disk's path: the result of the comparison, and the stamp's `is_alone`.
-        `is_alone` is True if the node had no peer in its region when it wrote the stamp.
+        The result of the comparison and the stamp, by each disk's path.
     """
     disks = (disk for disk in _listable_disks() if disk.path not in leave_out)
     stamps = _read_stamps(disks, Wait.BRIEFLY)
     expected = expectations()
     return {
-        disk.path: (expected[disk.id].age_of(stamp.generation), stamp.is_alone)
+        disk.path: (expected[disk.id].age_of(stamp.generation), stamp)
         for disk, stamp in stamps.items()
     }
 

@@ -1,10 +1,11 @@
 """Every combination of stores and states gets a verdict that keeps the laws of a start."""
 
 from dataclasses import replace
-from itertools import combinations_with_replacement, product
+from itertools import combinations_with_replacement, islice, product
 
 import pytest
 
+from rs3gw.start.core.classification import State, states_of
 from rs3gw.start.core.evidence import (
     Contents,
     Database,
@@ -18,7 +19,8 @@ from rs3gw.start.core.evidence import (
     Tables,
     Trace,
 )
-from rs3gw.start.core.verdict import Action, decide
+from rs3gw.start.core.verdict import ACTIONS, Action, decide
+from rs3gw.storage.core.generations import Age
 from tests.unit.start.store_states import DATABASES, HOLDER, PEERS, STATES, evidence_of
 
 HARMLESS = {Action.WAIT, Action.REFUSE}
@@ -168,3 +170,20 @@ def test_plain_serve_on_a_copy_does_not_migrate_a_database_that_may_be_shared():
         history=History(copy_reason="It is a copy."),
     )
     assert decide(evidence).action is Action.REFUSE
+
+
+def test_states_do_not_depend_on_the_command_and_each_has_its_actions():
+    assert ACTIONS.keys() == set(State)
+    for stores in islice(all_stores(), 0, None, 37):
+        evidence = evidence_of(StartCommand.SERVE, **stores)
+        assert list(states_of(replace(evidence, way=None))) == list(states_of(evidence))
+
+
+@pytest.mark.parametrize(("was_alone", "action"), [(True, "start unconfirmed"), (False, "go on")])
+def test_newest_stamp_says_whether_members_have_what_the_database_lacks(was_alone, action):
+    older = Folder(path="/a", disk_of="a", age=Age.NEWER, generation=1, was_alone=not was_alone)
+    drives = (older, replace(older, path="/b", generation=2, was_alone=was_alone))
+    data_dir = Folder(path="/index", node="a")
+    assert (
+        decide(Evidence(way=StartCommand.SERVE, data_dir=data_dir, drives=drives)).action == action
+    )

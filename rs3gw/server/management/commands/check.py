@@ -21,7 +21,8 @@ from rs3gw.server.tls import Certificate
 from rs3gw.start import gathering
 from rs3gw.start.core import report
 from rs3gw.start.core.evidence import Contents, Evidence, StartCommand
-from rs3gw.start.core.verdict import CLUSTER_INCOMPLETE, NO_KEY, Action, Verdict, decide
+from rs3gw.start.core.start_reasons import CLUSTER_INCOMPLETE, NO_KEY
+from rs3gw.start.core.verdict import Action, Verdict, decide
 
 
 class Command(ReportCommand, DjangosCheck):

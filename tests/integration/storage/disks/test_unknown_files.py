@@ -17,7 +17,7 @@ from rs3gw.backup import services as backup
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.common import clock
 from rs3gw.start.core.evidence import StartCommand
-from rs3gw.storage import selectors
+from rs3gw.storage import selectors, unseen_writes
 from rs3gw.storage.disks import (
     blobs,
     disk_changes,
@@ -165,3 +165,11 @@ def test_admin_sees_and_deletes_unknown_files(node, admin_client):
     assert "Look at it again" in stale.text
     admin_client.post(page, {"files": "2"})
     assert admin_client.get("/api/unknown-files").json()["files"] == 0
+
+
+def test_gaps_that_release_0_6_0_has_recorded_outlast_a_start(node, settings):
+    (former := settings.RS3GW_DATA_DIR / "clock-gaps.json").write_text("[[256, 10, 20]]")
+    assert unseen_writes.includes(256, 15)
+    starts.start(StartCommand.WORK)
+    assert unseen_writes.includes(256, 15) and not unseen_writes.includes(256, 25)
+    assert not former.exists()
