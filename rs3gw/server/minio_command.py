@@ -14,6 +14,7 @@ import os
 import re
 import sys
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import NoReturn
 
@@ -253,13 +254,16 @@ def _set_first_buckets(folder: Path) -> None:
     if _is_new(folder):
         # MinIO takes folders for buckets, so many compose files begin with `mkdir /data/photos`.
         # The pattern skips hidden and system folders, such as `@eaDir` or `$RECYCLE.BIN`.
-        subfolders = sorted({path.name for path in folder.glob("[!.@#$]*")} - {"lost+found"})
+        subfolders = sorted(
+            {path.name for path in path_checks.matching(folder, "[!.@#$]*")} - {"lost+found"}
+        )
         names += subfolders
         for name in subfolders:
-            if any((folder / name).glob("*")):
-                operator_lines.note(
-                    f"The files in {folder / name} are not objects. Upload them with a client."
-                )
+            with suppress(OSError):
+                if path_checks.matching(folder / name):
+                    operator_lines.note(
+                        f"The files in {folder / name} are not objects. Upload them with a client."
+                    )
     valid_names = []
     for name in dict.fromkeys(names):
         if problem := check_new_bucket_name(name):

@@ -11,6 +11,7 @@ from typing import Any
 
 import click
 
+from rs3gw.common import path_checks
 from rs3gw.common.environment import folder_node, rehearsal_mark, systemd_node
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.installation import IS_INSTALLED, with_manual_paths
@@ -231,7 +232,11 @@ def _files(folder: str | None, *, is_service: bool) -> NodeFiles:
     if is_service:
         return NodeFiles.of_service()
     has_node = folder_node.find(Path(folder or "."))
-    if not (folder or has_node) and IS_INSTALLED and systemd_node.SETTINGS.parent.exists():
+    if (
+        not (folder or has_node)
+        and IS_INSTALLED
+        and path_checks.seems_to_exist(systemd_node.SETTINGS.parent)
+    ):
         return NodeFiles.of_service()
     return NodeFiles.in_folder(Path(folder or "."))
 

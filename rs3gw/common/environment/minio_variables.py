@@ -100,7 +100,7 @@ def _unset_absent_default_secret_files() -> None:
         if os.environ.get(name) != default_file:
             continue
         # The file may be in the working directory, or in the container's folder of secrets.
-        paths = (default_file, minio_drives.SECRETS / default_file)
+        paths = (Path(default_file), minio_drives.SECRETS / default_file)
         if not any(map(path_checks.seems_to_exist, paths)):
             del os.environ[name]
 

@@ -10,7 +10,7 @@ with the same code as clients' objects. This module reads and decrypts the files
 `stored_settings` parses their content.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 
@@ -82,7 +82,7 @@ class StoredSettings:
         with _reading(format_path):
             stored_settings.check_iam_format(self._read_json(format_path))
         iam_files, unknown_files = {}, []
-        for name in self._names_below("config"):
+        for name in self._names_below("config", is_required=True):
             name_in_iam_folder = name.removeprefix("iam/")
             # The treatment is `UNKNOWN` for a name that is not in the table of known files.
             treatment = known_settings.look_up(known_settings.CONFIG_FILES, name)
@@ -102,7 +102,7 @@ class StoredSettings:
         # Each upload is a folder two levels below `multipart`, so its path has one slash.
         return sum(name.count("/") == 1 for name in self._names_below("multipart"))
 
-    def _names_below(self, folder: str) -> set[str]:
+    def _names_below(self, folder: str, *, is_required: bool = False) -> set[str]:
         """Return the paths of all folders below `.minio.sys/FOLDER`, relative to that folder.
 
         A folder counts if any drive has it. Since each file is stored as a folder, the result has
@@ -115,15 +115,26 @@ class StoredSettings:
         while prefixes:
             # For each of these places, `read_folders` returns one listing per drive.
             places = [(drives, f"{SYSTEM_FOLDER}/{folder}/{prefix}") for prefix in prefixes]
+            found = dict(zip(prefixes, scan.read_folders(places), strict=True))
+            if is_required:
+                for prefix, listings in found.items():
+                    self._require_listed(f"{folder}/{prefix}", listings)
             subfolders = {
                 prefix + name
-                for prefix, listings in zip(prefixes, scan.read_folders(places), strict=True)
+                for prefix, listings in found.items()
                 for listing_of_one_drive in listings
                 for name in listing_of_one_drive.folders
             }
             names |= subfolders
             prefixes = [f"{name}/" for name in subfolders]
         return names
+
+    def _require_listed(self, folder: str, listings: Sequence[scan.Folder]) -> None:
+        """Refuse a folder that most drives of a set cannot list: it may hide users or policies."""
+        by_drive = zip(self.volume.drives, listings, strict=True)
+        failed = {drive for drive, listing in by_drive if not listing.is_listed}
+        if any(2 * len(failed.intersection(drives)) > len(drives) for drives in self.volume.sets):
+            raise VolumeUnusable(f"{SYSTEM_FOLDER}/{folder} cannot be listed.")
 
     def _is_file(self, name: str) -> bool:
         """Return whether a path in the system folder is a file (an object), not a plain folder.

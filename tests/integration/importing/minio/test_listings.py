@@ -1,6 +1,8 @@
 """Listings of a bucket that is on its way from MinIO, over S3 or from its drives."""
 
+import errno
 import json
+import os
 
 import pytest
 from botocore.exceptions import ClientError
@@ -105,6 +107,20 @@ def test_drive_with_an_unknown_format_is_refused(takeover, stopped, outer, inner
     file.write_text(json.dumps(values | outer | {"xl": values["xl"] | inner}))
 
     with pytest.raises(Refused, match=f"does not know.*: {named}"):
+        takeover.start()
+
+
+def test_folder_of_users_that_cannot_be_listed_is_refused(takeover, stopped, monkeypatch):
+    takeover.use(stopped)
+    scandir = os.scandir
+
+    def fail_for_users(path):
+        if str(path).endswith("config/iam/"):
+            raise OSError(errno.EIO, "Input/output error")
+        return scandir(path)
+
+    monkeypatch.setattr(os, "scandir", fail_for_users)
+    with pytest.raises(Refused, match="config/iam/ cannot be listed"):
         takeover.start()
 
 
