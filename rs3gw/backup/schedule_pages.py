@@ -4,10 +4,9 @@ from dataclasses import asdict, replace
 from typing import Any
 
 from django import forms
-from django.contrib import admin, messages
+from django.contrib import messages
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import redirect
-from django.urls import reverse
 from django.views.decorators.http import require_POST
 
 from rs3gw.backup import kept_pages, scheduling
@@ -26,7 +25,7 @@ from rs3gw.backup_status.node_backups import NodeBackup
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_exact_duration, format_exact_rate
-from rs3gw.common.web.admin import secret_page
+from rs3gw.common.web.admin import secret_before_saving
 from rs3gw.common.web.buttons import Button
 from rs3gw.common.web.form_fields import (
     CountField,
@@ -191,13 +190,17 @@ def schedule_page(request: HttpRequest, name: str = "") -> HttpResponse:
     require_permission(request, MAY_CHANGE)
     form = ScheduleForm(request.POST if request.method == "POST" else None, name=name)
     if form.is_valid():
-        fields = form.cleaned_data
+        fields, author = form.cleaned_data, request.user.get_username()
         try:
-            key = scheduling.save(fields["name"], fields, author=request.user.get_username())
+            key = scheduling.save(fields["name"], fields, author=author, uses_new_key=False)
         except Rs3gwError as error:
             form.add_error(error.field if isinstance(error, BadPlan) else None, error.message)
         else:
-            return _saved(request, key)
+            if key:
+                return _show_key(request, key)
+            begins = "" if name else " The first backup begins now."
+            messages.success(request, f"Saved the schedule.{begins}")
+            return redirect("admin:backups")
     context = {
         "title": f"Change the schedule {name}" if name else "Schedule backups",
         "form": form,
@@ -207,18 +210,15 @@ def schedule_page(request: HttpRequest, name: str = "") -> HttpResponse:
     return respond(request, "backup/schedule.html", context)
 
 
-def _saved(request: HttpRequest, generated_key: str) -> HttpResponse:
-    if not generated_key:
-        messages.success(request, "Saved the schedule.")
-        return redirect("admin:backups")
+def _show_key(request: HttpRequest, key: str) -> HttpResponse:
     context = {
         "title": "Keep the backup key",
-        "intro": "The first backups begin now. Nobody can restore them without this key, so keep "
-        "it away from the nodes and the backups, such as in a password manager.",
-        "values": [("Backup key", generated_key)],
-        "continue_url": reverse("admin:backups"),
+        "intro": "Nobody can restore the backups without this key, so keep it away from the nodes "
+        "and the backups, such as in a password manager.",
+        "values": [("Backup key", key)],
+        "then": "start the backups",
     }
-    return secret_page(request, admin.site, context)
+    return secret_before_saving(request, {"key": key}, context)
 
 
 @page("backups/schedule/<str:name>/remove/", "backup-remove")

@@ -76,13 +76,15 @@ def new_plan() -> Plan:
     return Plan(scope=Scope.REGION)
 
 
-def save(name: str, fields: Mapping[str, Any], *, author: str) -> str:
+def save(name: str, fields: Mapping[str, Any], *, author: str, uses_new_key: bool = True) -> str:
     """Create or change a schedule; return its key if one was generated, which is never shown again.
 
     Args:
         fields: Those of `Plan` and `Secrets`. Omitted ones and empty secrets stay as they are.
             `keep` applies to the existing backups only if a command on a node gives it, and
             the schedule keeps no more than before.
+        uses_new_key: If False, a schedule that needs a generated key is only tested. The caller
+            shows the key, and saves again with it.
     """
     _require_allowed(name)
     old = SCHEDULES.read(name)
@@ -102,6 +104,8 @@ def save(name: str, fields: Mapping[str, Any], *, author: str) -> str:
     has_new_target = old is None or own != former or old.plan.target != plan.target
     if has_new_target:
         _test_target(plan, own)
+    if generated and not uses_new_key:
+        return generated
     line, is_same_place = other_instances.own_line(), old and old.address == plan.address
     schedule = Schedule(
         **asdict(plan),

@@ -4,7 +4,7 @@ from dataclasses import replace
 from typing import Any
 
 from django import forms
-from django.contrib import admin, messages
+from django.contrib import messages
 from django.contrib.auth.decorators import permission_required
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import redirect
@@ -20,7 +20,7 @@ from cluster.region_pages import (
 )
 from rs3gw.common import pasted_text
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.web.admin import secret_page
+from rs3gw.common.web.admin import webhook_secret_page
 from rs3gw.common.web.form_fields import CountField, DaysField
 from rs3gw.common.web.pages import page, respond
 from rs3gw.common.web.results import show_result
@@ -136,12 +136,15 @@ def edit_target(request: HttpRequest) -> HttpResponse:
     form = TargetForm(request.POST or None, target)
     if form.is_valid():
         name = target.name if target else form.cleaned_data["name"]
+        author = request.user.get_username()
         try:
-            secret = targets.save(name, form.cleaned_data, author=request.user.get_username())
+            secret = targets.save(name, form.cleaned_data, author=author, uses_new_secret=False)
         except Rs3gwError as error:
             form.add_error(getattr(error, "field", None), error.message)
         else:
-            return _response_after_save(request, targets.get(name), secret)
+            if secret:
+                return webhook_secret_page(request, name, secret)
+            return _response_after_save(request, targets.get(name))
     title = f"Target {target}" if target else "New notification target"
     context = {"title": title, "form": form, **(_queue_context(request, target) if target else {})}
     return respond(request, "notifications/target.html", context)
@@ -155,25 +158,14 @@ def _queue_context(request: HttpRequest, target: NotificationTarget) -> dict[str
     return {"nodes": nodes, "target": shown.status, "failing_node": shown.failing_node}
 
 
-def _response_after_save(
-    request: HttpRequest, target: NotificationTarget, secret: str
-) -> HttpResponse:
-    """Test the target, and show its secret if one was generated."""
+def _response_after_save(request: HttpRequest, target: NotificationTarget) -> HttpResponse:
+    """Test the target, and say why it may get no events."""
     problem = _try_out(target)
     warnings = [problem] if problem else []
     if not target.accounts:
         warnings.append("No bucket can use it until you enter teams, or * for all.")
     show_result(request, f"Saved {target}.{'' if problem else ' It accepted a test.'}", warnings)
-    if not secret:
-        return redirect("admin:notifications")
-    context = {
-        "title": f"Secret of {target}",
-        "intro": "The receiver uses this secret to check the signature of messages. If it does, "
-        "give it the secret, and then send a test.",
-        "values": [("Secret", secret)],
-        "continue_url": reverse("admin:notifications"),
-    }
-    return secret_page(request, admin.site, context)
+    return redirect("admin:notifications")
 
 
 def _try_out(target: NotificationTarget) -> str:

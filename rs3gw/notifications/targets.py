@@ -53,8 +53,15 @@ def allowed_targets(account: str) -> dict[str, NotificationTarget]:
     return {one.name: one for one in NotificationTarget.objects.all() if one.allows(account)}
 
 
-def save(name: str, changes: Mapping[str, Any], *, author: str) -> str:
-    """Create a target, or change the given fields; return its secret if one was generated."""
+def save(
+    name: str, changes: Mapping[str, Any], *, author: str, uses_new_secret: bool = True
+) -> str:
+    """Create a target, or change the given fields; return its secret if one was generated.
+
+    Args:
+        uses_new_secret: If False, a target that needs a generated secret is only validated. The
+            caller shows the secret, and saves again with it.
+    """
     known = {one.name: one for one in NotificationTarget.objects.all()}
     former = known.get(name)
     if former is None and len(known) >= TARGETS_MAX:
@@ -77,6 +84,8 @@ def save(name: str, changes: Mapping[str, Any], *, author: str) -> str:
     fields["target_secret"] = secretbox.seal_for_cluster(secret.encode(), purpose=SECRET_PURPOSE)
     if token := _resolve_token(changes, former, kind):
         fields[_TOKEN] = secretbox.seal_for_cluster(token.encode(), purpose=SECRET_PURPOSE)
+    if generated and not uses_new_secret:
+        return generated
     if home := shared_targets.owning_region(name):
         fields["home"] = home
     value = json_codec.decode(TargetValue, fields)

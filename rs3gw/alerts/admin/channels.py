@@ -3,7 +3,7 @@
 from typing import Any, cast
 
 from django import forms
-from django.contrib import admin, messages
+from django.contrib import messages
 from django.contrib.auth.decorators import permission_required
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import redirect
@@ -24,7 +24,7 @@ from rs3gw.alerts.errors import AlertError, ChannelError, NoSuchAlert
 from rs3gw.alerts.models import AlertChannel, ChannelKind
 from rs3gw.alerts.webhook import WEB_PAGE
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.web.admin import secret_page
+from rs3gw.common.web.admin import webhook_secret_page
 from rs3gw.common.web.pages import page, redirect_back, respond
 from rs3gw.common.web.results import show_result
 
@@ -57,6 +57,8 @@ def edit_channel(request: HttpRequest) -> HttpResponse:
 
 def _save(request: HttpRequest, draft: Channel, generated_secret: str) -> HttpResponse:
     name, author = draft.name, request.user.get_username()
+    if generated_secret and draft.format == JSON:
+        return webhook_secret_page(request, name, generated_secret)
     if not draft.secrets and not mail.is_configured():
         services.store_channel(draft, author=author)
         messages.info(request, f"Saved {name}. Now enter the server that sends the mail.")
@@ -67,8 +69,6 @@ def _save(request: HttpRequest, draft: Channel, generated_secret: str) -> HttpRe
     else:
         services.store_channel(draft, author=author)
         messages.info(request, f"Saved {name}. It gets no alerts until you enable it.")
-    if generated_secret and draft.format == JSON:
-        return _show_secret(request, name, generated_secret)
     return redirect("admin:alerts")
 
 
@@ -103,16 +103,6 @@ def _channel_form(data: Any, kind: str, channel: AlertChannel | None) -> forms.F
         url.help_text = f"Leave it empty to keep the stored address at {channel.place}."
         secret.help_text = "Signs every message. Leave it empty to keep the stored secret."
     return form
-
-
-def _show_secret(request: HttpRequest, name: str, secret: str) -> HttpResponse:
-    context = {
-        "title": f"Secret of {name}",
-        "intro": "The receiver uses this secret to check the signature of messages.",
-        "values": [("Secret", secret)],
-        "continue_url": reverse("admin:alerts"),
-    }
-    return secret_page(request, admin.site, context)
 
 
 @page("alerts/channel/<str:action>/", "alert-channel-action")

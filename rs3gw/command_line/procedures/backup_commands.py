@@ -1,6 +1,11 @@
 """Commands that schedule, start, stop and show the backups of a region."""
 
+import secrets
+import signal
+import threading
 from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from http import HTTPStatus
 from typing import Any, BinaryIO
 
 import click
@@ -62,13 +67,52 @@ def schedule(
             fields[name] = invocation.read_file(file).strip()
             if not fields[name]:
                 raise RemoteError(f"{file.name} is empty.")
-    saved = invocation.api().send("POST", f"{PATH}/schedule", body=fields)
-    if saved["generated_key"] and not invocation.is_json():
-        click.echo(
-            f"Backup key: {saved['generated_key']}\n"
-            "It is shown only now. Keep it off these machines: nobody can restore without it.\n"
+    with _sigterm_as_interrupt():
+        saved = _save(fields)
+        if saved["generated_key"] and not invocation.is_json():
+            click.echo(_key_lines(saved["generated_key"]))
+        _show_outcome(saved, no_wait=no_wait)
+
+
+def _save(fields: dict[str, str]) -> dict[str, Any]:
+    """Save a schedule. A new one's key is made here, so that a lost answer does not lose it."""
+    api = invocation.api()
+    names = {one["name"] for one in api.send("GET", PATH)["schedules"]}
+    if "key" in fields or fields.get("name", "default") in names:
+        return dict(api.send("POST", f"{PATH}/schedule", body=fields))
+    key = secrets.token_hex(32)
+    try:
+        saved = api.send("POST", f"{PATH}/schedule", body=fields | {"key": key})
+    except BaseException as error:
+        is_refused = (
+            isinstance(error, RemoteError)
+            and HTTPStatus.BAD_REQUEST <= error.status < HTTPStatus.INTERNAL_SERVER_ERROR
         )
-    _show_outcome(saved, no_wait=no_wait)
+        if not is_refused:
+            doubt = "The schedule may have been saved; `rs3gw backup status` shows it. If so:"
+            click.echo(f"{doubt}\n{_key_lines(key)}", err=True)
+        raise
+    return {**saved, "generated_key": key}
+
+
+def _key_lines(key: str) -> str:
+    return (
+        f"Backup key: {key}\n"
+        "It is shown only now. Keep it off these machines: nobody can restore without it.\n"
+    )
+
+
+@contextmanager
+def _sigterm_as_interrupt() -> Iterator[None]:
+    """Treat SIGTERM like Ctrl-C, after which a key that was not printed yet still is."""
+    if threading.current_thread() is not threading.main_thread():
+        yield
+        return
+    former = signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGTERM, former)
 
 
 @procedure("backup status")

@@ -98,6 +98,34 @@ def secret_page(
     return TemplateResponse(request, "admin/secret_once.html", context, headers=headers)
 
 
+def secret_before_saving(
+    request: HttpRequest, secrets: Mapping[str, str], context: Mapping[str, object]
+) -> HttpResponse:
+    """Show a secret that the node itself is to use, instead of saving the form that needs it.
+
+    The page's button sends the form again with the secret. So nothing is ever encrypted or signed
+    with a secret whose page has not reached the browser.
+
+    Args:
+        secrets: By the names of their fields in the form.
+        context: `title`, `intro`, `values`, and `then`, which ends the button's label.
+    """
+    fields = dict(request.POST.lists()) | {name: [text] for name, text in secrets.items()}
+    fields.pop("csrfmiddlewaretoken", None)
+    return secret_page(request, admin.site, {**context, "fields": list(fields.items())})
+
+
+def webhook_secret_page(request: HttpRequest, name: str, secret: str) -> HttpResponse:
+    """Show the generated secret of a webhook whose form has the field `secret`."""
+    context = {
+        "title": f"Secret of {name}",
+        "intro": "If the receiver checks the signature of messages, give it this secret now.",
+        "values": [("Secret", secret)],
+        "then": "save the webhook",
+    }
+    return secret_before_saving(request, {"secret": secret}, context)
+
+
 def trace_url(bucket: str, key: str, version_id: str = "") -> str:
     """Return the URL of the page that shows which nodes and regions have a key."""
     query = {"bucket": bucket, "key": key, "version_id": version_id}

@@ -7,11 +7,12 @@ import pytest
 from rs3gw.alerts import channel_list, selectors, services
 from rs3gw.alerts.models import AlertMessage
 from rs3gw.console.checklist import readiness
-from tests.integration.admin_messages import said_after
+from tests.integration.admin_messages import said_after, with_shown_secret
 from tests.integration.alerts.receivers import MailServer, Receiver, serving
 from tests.integration.rest_requests import send
 
 FORM = "/admin/alerts/channel/"
+SECRET = "only the receiver knows"
 
 
 @pytest.fixture
@@ -23,9 +24,8 @@ def hook(node, settings):
 
 
 def save(console, url, query=""):
-    return console.post(
-        FORM + query, {"name": "ops", "url": url, "is_enabled": "on"}, follow=True
-    ).text
+    form = {"name": "ops", "url": url, "is_enabled": "on"} | ({} if query else {"secret": SECRET})
+    return console.post(FORM + query, form, follow=True).text
 
 
 def is_ticked():
@@ -110,6 +110,9 @@ def test_rule_that_cannot_fire_is_saved_with_a_warning(console, hook, measure, t
 
 def test_address_of_a_web_page_gets_a_warning(console, hook):
     hook.answer = b"<!DOCTYPE html><title>Log in</title>"
-    saved = said_after(console, FORM, {"name": "ops", "url": hook.url, "is_enabled": "on"})
+    shown = console.post(FORM, {"name": "ops", "url": hook.url, "is_enabled": "on"})
+    assert channel_list.all_channels() == [] == hook.taken
+    saved = said_after(console, FORM, with_shown_secret(shown))
+    assert channel_list.find("ops").secrets["secret"] in shown.text
     for said in (saved, said_after(console, f"{FORM}test/", {"channel": "ops"})):
         assert said.startswith("warning:") and "may not be a webhook" in said

@@ -4,6 +4,7 @@ import errno
 import fcntl
 import json
 import os
+import signal
 import subprocess
 import sys
 from dataclasses import replace
@@ -29,6 +30,7 @@ from rs3gw.backup.destinations import FolderDestination
 from rs3gw.backup_status import backup_metrics, node_backups
 from rs3gw.backup_status.backup_registers import REPORTS, SCHEDULES
 from rs3gw.backup_status.core.backup_states import BackupState
+from rs3gw.command_line.client import RemoteError
 from rs3gw.common import clock, identity
 from rs3gw.common.environment import generated_key, join_grant
 from rs3gw.common.errors import Rs3gwError
@@ -37,10 +39,12 @@ from rs3gw.console.checklist import readiness
 from rs3gw.people import current_login
 from rs3gw.s3.accounts import access_keys
 from rs3gw.server import secret_key_change
+from rs3gw.server.local_api import LocalApi
 from rs3gw.storage.disks import blobs, collector_lock, disk_list, disk_reserve
 from tests.faults.crash.client import ACCESS_KEY, SECRET_KEY
 from tests.helpers.command_lines import run
 from tests.helpers.servers import python_path
+from tests.integration.admin_messages import with_shown_secret
 from tests.integration.backup import schedules
 from tests.integration.backup.schedules import (
     KEY,
@@ -411,15 +415,39 @@ def test_generated_key_is_shown_once_and_opens_the_backup(folder, client):
         assert str(folder) in text and key not in text
 
 
+def test_command_prints_the_key_although_the_answer_is_lost(folder, monkeypatch):
+    send = LocalApi.send
+
+    def lose_the_answer(self, method, path, **more):
+        answer = send(self, method, path, **more)
+        if method == "POST":
+            raise RemoteError("The node did not answer.")
+        return answer
+
+    assert "Backup key" not in run(f"backup schedule {folder} --every 1s")[1]
+    monkeypatch.setattr(LocalApi, "send", lose_the_answer)
+    code, said = run(f"backup schedule {folder} --scope node")
+    assert code and f"Backup key: {scheduling.secrets_of(SCHEDULES.read('default')).key}" in said
+
+
+def test_command_that_is_ended_while_it_waits_prints_the_key(folder, monkeypatch):
+    monkeypatch.setattr(clock, "sleep", lambda _: signal.raise_signal(signal.SIGTERM))
+    _, said = run(f"backup schedule {folder} --json")
+    assert scheduling.secrets_of(SCHEDULES.read("default")).key in said
+
+
 def test_admin_creates_starts_and_removes_a_schedule(folder, client):
     client.force_login(get_user_model().objects.create_superuser("ann"))
     url = reverse("admin:backup-schedule")
     form = client.get(url).context["form"]
     fields = {name: form[name].value() for name in form.initial if name in form.fields}
     fields["destination"] = str(folder)
-    assert "Keep the backup key" in client.post(url, fields).text
+    lost, shown = client.post(url, fields), client.post(url, fields)
+    assert "Keep the backup key" in lost.text and not SCHEDULES.read_all()
+    client.post(url, with_shown_secret(shown))
     assert "has this name already" in client.post(url, fields).text
-    work()
+    (folder.parent / "key").write_text(shown.context["values"][0][1])
+    assert "is intact" in command(folder, "verify", work().last_file)
     client.post(reverse("admin:backup-now"), {"backup": "default/"})
     assert status().state == "waiting"
     client.post(reverse("admin:backup-remove", args=["default"]))

@@ -13,7 +13,7 @@ from rs3gw.notifications.delivery import deliver_to_target
 from rs3gw.notifications.webhook_and_broker_clients import TargetFailed
 from rs3gw.people import services as people
 from tests.helpers.webhooks import rule, subscribe
-from tests.integration.admin_messages import said_after
+from tests.integration.admin_messages import said_after, with_shown_secret
 
 API = "/api/notification-targets/"
 JSON = "application/json"
@@ -120,7 +120,9 @@ def test_admin_tests_a_target_when_it_is_saved(hook, admin_client):
     pasted = form | {"endpoint": f'"{hook.url}"', "retention_days": "1 week", "accounts": ""}
     assert "No bucket can use it" in said_after(admin_client, f"{url}?name=hook", pasted)
     hook.status = 404
-    said = said_after(admin_client, url, form | {"name": "wrong"})
+    shown = admin_client.post(url, form | {"name": "wrong"})
+    assert admin_client.get(f"{API}wrong/").status_code == 404
+    said = said_after(admin_client, url, with_shown_secret(shown))
     assert said.startswith("warning: Saved wrong") and "404" in said
     assert "Up to date" not in admin_client.get("/admin/notifications/").text
 

@@ -52,7 +52,7 @@ window.addEventListener("load", () => {
   document.addEventListener("submit", (event) => (edited = event.target));
   window.addEventListener("pagehide", () => {
     const form = forms().indexOf(edited);
-    if (form < 0 || edited.id === "changelist-form") return;
+    if (form < 0 || ["changelist-form", "secret-form"].includes(edited.id)) return;
     const values = fields(edited).map((field) => [field.name, field.value, field.checked]);
     sessionStorage.setItem(KEY, JSON.stringify({ person, page: here, form, values }));
   });
