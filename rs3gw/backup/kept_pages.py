@@ -54,7 +54,10 @@ def card_part(name: str, schedule: Schedule, *, shows_all: bool) -> dict[str, An
 
 
 def _may_be_accepted(one: KeptBackup) -> bool:
-    return one.needs_attention or one.health in (BackupHealth.MISSING, BackupHealth.UNREACHABLE)
+    if one.health is BackupHealth.UNREACHABLE:
+        sources = (source for source in node_backups.sources() if one.name in source.backups)
+        return all(map(backup_sources.may_be_given_up, sources))
+    return one.needs_attention or one.health is BackupHealth.MISSING
 
 
 def _unusable_keys() -> dict[str, str]:

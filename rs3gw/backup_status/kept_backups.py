@@ -94,7 +94,9 @@ def _describe(source: Source, found: Verdict, *, is_up: bool) -> KeptBackup:
     # People clear a former destination themselves.
     is_in_use = bool(schedule) and source.is_at(node_backups.schedules()[schedule])
     is_loss = is_in_use if found.health is BackupHealth.MISSING else not found.health.is_as_written
-    obstacle = source.problem if is_up else f"Only {source.node_id} reads it, which is down."
+    obstacle = (
+        source.problem if is_up else f"{source.node_id} is down, and no other node has found it."
+    )
     is_unreachable = obstacle and found.health.is_as_written
     return KeptBackup(
         name=found.name,

@@ -109,16 +109,21 @@ def accept_losses() -> None:
     """Forget the backups that are gone, and end the condition about the damaged ones."""
     current_login.require_own_person("change backups")
     for source in SOURCES.read_all().values():
-        is_cleared = source.problem and source not in node_backups.unreachable_sources()
-        is_deserted = source.node_id not in node_backups.node_ids()
         left = [
             one if one.health.is_as_written else replace(one, is_accepted=True)
             for one in source.all_verdicts
             if one.health is not BackupHealth.MISSING
         ]
-        # A restored region may still have to fetch objects from there.
-        is_needed = source.serves_restore and not node_backups.is_region_backed_up()
-        offer(source, [] if (is_cleared or is_deserted) and not is_needed else left)
+        offer(source, [] if may_be_given_up(source) else left)
+
+
+def may_be_given_up(source: Source) -> bool:
+    """Return whether its destination was cleared, or its node has left the region."""
+    is_cleared = bool(source.problem) and source not in node_backups.unreachable_sources()
+    is_deserted = source.node_id not in node_backups.node_ids()
+    # A restored region may still have to fetch objects from there.
+    is_needed = source.serves_restore and not node_backups.is_region_backed_up()
+    return (is_cleared or is_deserted) and not is_needed
 
 
 def _of_schedule(schedule_id: str) -> list[Source]:

@@ -156,6 +156,7 @@ class Source:
         key_arns: The encryption keys that any of them needs.
         checked_through: Where the reading of all packs in turn goes on.
         problem: Why the last check could not look at the destination.
+        is_stand_in: The node reads them only for as long as the one that has made them cannot.
     """
 
     id: str
@@ -170,6 +171,7 @@ class Source:
     checked_at: float = 0.0
     checked_through: str = ""
     problem: str = ""
+    is_stand_in: bool = False
 
     @property
     def all_verdicts(self) -> tuple[Verdict, ...]:

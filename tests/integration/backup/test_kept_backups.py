@@ -1,18 +1,25 @@
 """Every kept backup is checked, and is mended or named."""
 
+import hashlib
 import os
 import shutil
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 from django.urls import reverse
 
+from cluster import selectors as cluster
+from replication.log.writes.register_writes import write_register
 from rs3gw.backup import tasks
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.core.region_format import HeadName
 from rs3gw.backup.destinations import FolderDestination
-from rs3gw.backup.region import backup_sources
+from rs3gw.backup.region import backup_sources, source_reads, source_upkeep
+from rs3gw.backup.region.contents import backed_up_index
 from rs3gw.backup_status import kept_backups, node_backups
+from rs3gw.backup_status.backup_registers import SOURCES
+from rs3gw.bodies.core.body_spans import Span
 from rs3gw.common import clock, process_state
 from rs3gw.conditions.findings.machine_findings import machine_findings
 from rs3gw.storage.disks import blobs
@@ -188,6 +195,44 @@ def test_destination_that_is_gone_is_a_condition_until_it_is_back(folder):
     assert conditions() == {"backup_unreachable"} and not node_backups.is_region_backed_up()
     aside.rename(folder), process_state.reset(), tasks.back_up()
     assert not conditions() and healths() == ["whole"]
+
+
+def hand_to_node_2(monkeypatch):
+    """Let the backups be those of another member; return a function that sets whether it is up."""
+    own, other = cluster.self_info(), replace(cluster.self_info(), node_id="node-2", is_self=False)
+    for name, source in SOURCES.read_all().items():
+        write_register(SOURCES, name, None)
+        moved = replace(source, node_id="node-2")
+        write_register(SOURCES, moved.register_name, moved)
+        shutil.rmtree(backup_sources.catalog_path(source).parent)
+    monkeypatch.setattr(node_backups, "node_ids", lambda: [own.node_id, "node-2"])
+
+    def set_up(*, is_up):
+        monkeypatch.setattr(cluster, "routable", lambda: [own, other] if is_up else [own])
+        source_upkeep.look_at_sources()
+
+    return set_up
+
+
+def test_node_reads_a_shared_folder_while_the_maker_is_down(folder, admin_client, monkeypatch):
+    first, _ = first_backup(folder)
+    set_node_2, cat = hand_to_node_2(monkeypatch), entry("cat")
+    for _ in range(2):
+        set_node_2(is_up=False)
+        assert healths() == ["whole"] and backed_up_index.open_index(first.name).buckets()
+        found = source_reads.read(Span(cat.sha256, cat.size_bytes, 0, cat.size_bytes))
+        assert hashlib.sha256(b"".join(found)).hexdigest() == cat.sha256
+        assert "Accept the losses" not in admin_client.get(reverse("admin:backups")).text
+        set_node_2(is_up=True)
+        assert [one.node_id for one in node_backups.sources()] == ["node-2"]
+
+
+def test_backup_that_only_a_down_node_has_is_no_loss(folder, admin_client, monkeypatch):
+    first_backup(folder)
+    Path(back_up().last_file).unlink()
+    hand_to_node_2(monkeypatch)(is_up=False)
+    assert healths() == ["whole", "unreachable"]
+    assert "Accept the losses" not in admin_client.get(reverse("admin:backups")).text
 
 
 def test_packs_wait_for_a_missing_backup_to_be_put_back(folder):
