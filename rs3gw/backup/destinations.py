@@ -83,6 +83,8 @@ class Destination(Protocol):
 
     def shares_disk_with_index(self) -> bool: ...
 
+    def shares_disk_with_node(self) -> bool: ...
+
 
 class FolderDestination:
     """A folder of this machine."""
@@ -180,13 +182,13 @@ class FolderDestination:
     def using_reserve(self) -> Iterator[None]:
         """Let writes take the end of the disk, which backups otherwise leave free."""
         usual = self._reserves
-        self._reserves = SHARED_DISK_RESERVES if self._shares_disk_with_node() else 0
+        self._reserves = SHARED_DISK_RESERVES if self.shares_disk_with_node() else 0
         try:
             yield
         finally:
             self._reserves = usual
 
-    def _shares_disk_with_node(self) -> bool:
+    def shares_disk_with_node(self) -> bool:
         """Return whether the node keeps objects or its database on this folder's file system."""
         with self._explained():
             device = shared_space.space_at(self._path).device

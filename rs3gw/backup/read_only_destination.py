@@ -8,7 +8,17 @@ from rs3gw.common import node_confirmation
 from rs3gw.common.environment import rehearsal_mark
 
 # Any other method is refused, also one that is added later.
-READS = frozenset({"sizes", "walk", "deleted_sizes", "read", "lock_of", "shares_disk_with_index"})
+READS = frozenset(
+    {
+        "sizes",
+        "walk",
+        "deleted_sizes",
+        "read",
+        "lock_of",
+        "shares_disk_with_index",
+        "shares_disk_with_node",
+    }
+)
 
 
 class _ReadOnly:

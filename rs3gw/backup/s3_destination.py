@@ -168,6 +168,9 @@ class S3Destination:
     def shares_disk_with_index(self) -> bool:
         return False
 
+    def shares_disk_with_node(self) -> bool:
+        return False
+
     def _get(self, name: str, start: int, end: int | None, **version: str) -> Any:
         wanted = {"Range": f"bytes={start}-{end - 1 if end else ''}"} if start or end else {}
         try:

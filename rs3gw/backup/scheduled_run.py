@@ -155,7 +155,7 @@ class Run(threading.Thread, ABC):
             size_bytes=size_bytes,
             sent_bytes=sent_bytes,
             importing_buckets=tuple(importing[:IMPORTING_NAMED_MAX]),
-            notes=[SAME_DISK, *notes] if place.shares_disk_with_index() else notes,
+            notes=[SAME_DISK, *notes] if place.shares_disk_with_node() else notes,
         )
         logger.info("the backup %s is written and checked", last.file)
         self._update(last=last)

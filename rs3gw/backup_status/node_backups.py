@@ -11,9 +11,9 @@ from rs3gw.backup_status.core.backup_states import SAME_DISK, BackupState, Order
 from rs3gw.common import clock, identity, node_confirmation
 from rs3gw.common.commit_detection import cached_while_quiet
 
-REGION_ON_SAME_DISK = (
-    "It is on the same disk as the data directory. Copy the whole folder to another machine."
-)
+_ON_DATA_DISK = "It is on the same disk as the node's data."
+FILE_ON_SAME_DISK = f"{_ON_DATA_DISK} Copy it to another machine."
+REGION_ON_SAME_DISK = f"{_ON_DATA_DISK} Copy the whole folder to another machine."
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -135,7 +135,9 @@ def is_region_backed_up(*, on_another_disk: bool = False) -> bool:
         if one.last_file.rpartition("/")[0] == schedule.destination
         if schedule.id not in unreachable
         if not one.is_overdue and not one.problem and not _is_damaged(one.last_file)
-        if not (on_another_disk and {SAME_DISK, REGION_ON_SAME_DISK}.intersection(one.notes))
+        if not (
+            on_another_disk and {FILE_ON_SAME_DISK, REGION_ON_SAME_DISK}.intersection(one.notes)
+        )
     ]
     has_all = any(one.scope == Scope.REGION for one in recent)
     return has_all or {one.node_id for one in recent} == set(node_ids())
@@ -169,7 +171,7 @@ def _status(
     last, due_at = report.last, backup_states.due_at(schedule, known, order, now)
     is_up = node_confirmation.is_confirmed() and node_id in {n.node_id for n in cluster.routable()}
     is_waiting = not is_up if report.is_running else backup_states.is_ordered(report, order)
-    reworded = {SAME_DISK: REGION_ON_SAME_DISK} if schedule.is_regional else {}
+    reworded = {SAME_DISK: REGION_ON_SAME_DISK if schedule.is_regional else FILE_ON_SAME_DISK}
     reads = read_budget.estimate(schedule, last.size_bytes if last and schedule.is_regional else 0)
     importing, problem = _imports_and_problem(report)
     return NodeBackup(

@@ -51,9 +51,8 @@ def checklist(response: Mapping[str, Any]) -> Iterator[str]:
     for item in response["items"]:
         state = "done" if item["is_done"] else "dismissed" if item["is_dismissed"] else "to do"
         yield format_cell(f"{state:<11}{item['id']}: {item['title']}")
-        if state == "to do" or item.get("note"):
-            text = item["advice"] or item["note"]
-            advice = textwrap.wrap(format_cell(text), 85, break_on_hyphens=False)
+        if state == "to do":
+            advice = textwrap.wrap(format_cell(item["advice"]), 85, break_on_hyphens=False)
             yield from (" " * 13 + line for line in advice)
             yield from (" " * 15 + format_cell(line) for line in item["command"].splitlines())
 

@@ -26,7 +26,6 @@ class _Goal:
     applies: Callable[[], bool] = lambda: True
     # While one of these holds, the goal is set up but not met.
     undone_by: Sequence[Condition] = ()
-    note: Callable[[], str] = lambda: ""
     # The page or section of the manual that says how to meet the goal.
     manual: str = field(kw_only=True)
 
@@ -85,7 +84,6 @@ _GOALS = {
         "Schedule backups",
         lambda _: readiness.backup(),
         Button("Open backups", "admin:backups"),
-        note=readiness.backup_note,
         undone_by=[declared.NODE_UNCONFIRMED],
         manual="docs/guide/backups.md#schedule-them",
     ),
@@ -141,7 +139,8 @@ class ChecklistItem:
     dismissed_by: str
     advice: str
     command: str
-    note: str
+    # A released field of the REST API. No item has a note.
+    note: str = ""
 
     @property
     def is_open(self) -> bool:
@@ -185,7 +184,6 @@ def current(copies: RemoteCopies, findings: Sequence[Finding] = ()) -> Checklist
                 dismissed_by=dismissal["dismissed_by"] if dismissal else "",
                 advice=remedy.advice if remedy else "",
                 command=remedy.command if remedy else "",
-                note="" if remedy else goal.note(),
             )
         )
     summary = f"{sum(item.is_done for item in items)} of {len(items)} done"

@@ -158,8 +158,15 @@ def backup() -> Remedy | None:
             "and sends only what is new. Switch, unless a program copies those files by name."
         )
         return Remedy(advice, f"rs3gw backup schedule --name {name} --scope region")
-    if node_backups.is_region_backed_up():
+    if node_backups.is_region_backed_up(on_another_disk=True):
         return None
+    if node_backups.is_region_backed_up():
+        advice = (
+            "The backups are on the same disk as a node's data, and would be lost with it. Mount "
+            "another disk or a share at their folder, or send them to an S3 bucket."
+        )
+        name = node_backups.with_objects()[0][1].schedule
+        return Remedy(advice, f"rs3gw backup schedule DESTINATION --name {name}")
     statuses = node_backups.statuses()
     if failed := next((one for one in statuses if one.problem), None):
         advice = f"The last backup of {failed.node_id} has failed or is incomplete."
@@ -173,15 +180,6 @@ def backup() -> Remedy | None:
         )
     advice = "There is no schedule. A backup also undoes mistakes that replication has spread."
     return Remedy(advice, "rs3gw backup schedule /var/backups/rs3gw")
-
-
-def backup_note() -> str:
-    if node_backups.is_region_backed_up(on_another_disk=True):
-        return ""
-    return (
-        "The backups are on the same disk as a node's data, and would be lost with it. Copy them "
-        "to another machine, or choose another destination."
-    )
 
 
 def alerts() -> Remedy | None:

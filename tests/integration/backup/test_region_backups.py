@@ -290,7 +290,7 @@ def test_schedule_of_an_earlier_release_writes_files_until_it_is_switched(folder
     assert not run(readiness.backup().command.removeprefix("rs3gw ") + " --no-wait")[0]
 
     assert work().last_file.endswith(".rs3gw-region") and Path(file).exists()
-    assert readiness.backup() is None
+    assert "on the same disk" in readiness.backup().advice
 
 
 def test_backup_at_a_provider_passes_its_trial_and_restores(

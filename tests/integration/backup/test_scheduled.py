@@ -31,6 +31,7 @@ from rs3gw.backup_status import backup_metrics, node_backups
 from rs3gw.backup_status.backup_registers import REPORTS, SCHEDULES
 from rs3gw.backup_status.core.backup_states import BackupState
 from rs3gw.command_line.client import RemoteError
+from rs3gw.command_line.procedures import backup_commands
 from rs3gw.common import clock, identity
 from rs3gw.common.environment import generated_key, join_grant
 from rs3gw.common.errors import Rs3gwError
@@ -431,8 +432,12 @@ def test_command_prints_the_key_although_the_answer_is_lost(folder, monkeypatch)
 
 
 def test_command_that_is_ended_while_it_waits_prints_the_key(folder, monkeypatch):
-    monkeypatch.setattr(clock, "sleep", lambda _: signal.raise_signal(signal.SIGTERM))
+    ending = SimpleNamespace(
+        monotonic=clock.monotonic, sleep=lambda _: signal.raise_signal(signal.SIGTERM)
+    )
+    monkeypatch.setattr(backup_commands, "clock", ending)
     _, said = run(f"backup schedule {folder} --json")
+    assert SCHEDULES.read("default"), said
     assert scheduling.secrets_of(SCHEDULES.read("default")).key in said
 
 
@@ -479,7 +484,8 @@ def test_backup_works_with_the_locks_of_nfs(folder, monkeypatch):
     assert "Created" in command(folder, "create", folder, "--with-bodies")
 
 
-def test_checklist_wants_the_objects_at_the_present_destination(folder):
+def test_checklist_wants_the_objects_at_the_present_destination(folder, monkeypatch):
+    monkeypatch.setattr(FolderDestination, "shares_disk_with_node", lambda _: False)
     schedule(folder, contents="settings")
     work()
     assert not run(
@@ -493,15 +499,18 @@ def test_checklist_wants_the_objects_at_the_present_destination(folder):
     assert "at its destination" in readiness.backup().advice
 
 
-@pytest.mark.parametrize("is_shared", [True, False])
-def test_checklist_warns_of_backups_on_the_disk_of_the_data(
-    folder, admin_client, monkeypatch, is_shared
+@pytest.mark.parametrize("shared_with", ["data directory", "object disk", None])
+def test_backup_on_a_disk_of_the_data_does_not_count(
+    folder, admin_client, monkeypatch, shared_with
 ):
-    monkeypatch.setattr(FolderDestination, "shares_disk_with_index", lambda _: is_shared)
+    is_with_index = shared_with == "data directory"
+    monkeypatch.setattr(FolderDestination, "shares_disk_with_index", lambda _: is_with_index)
+    if not shared_with:
+        monkeypatch.setattr(FolderDestination, "shares_disk_with_node", lambda _: False)
     schedule(folder, scope="region")
     work()
     items = admin_client.get("/api/checklist").json()["items"]
     [item] = (one for one in items if one["id"] == "backup")
-    assert item["is_done"] and not item["advice"]
-    for text in (item["note"], admin_client.get("/admin/").text, run("checklist")[1]):
-        assert ("on the same disk" in text) is is_shared
+    assert item["is_done"] == (not shared_with)
+    for text in (item["advice"], admin_client.get("/admin/").text, run("checklist")[1]):
+        assert ("on the same disk" in text) == bool(shared_with)
