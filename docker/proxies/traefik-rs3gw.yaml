@@ -41,15 +41,21 @@ http:
         idleConnTimeout: 60s
 
   services:
+    # Nodes that reach a majority come first. If there are none, reads go on at the others.
     rs3gw:
+      failover:
+        service: rs3gw-with-majority
+        fallback: rs3gw-ready
+    rs3gw-with-majority:
       loadBalancer:
         serversTransport: rs3gw
+        healthCheck: { path: /healthz/quorum, hostname: s3.example.com, interval: 1s, timeout: 5s }
         # Any node answers any request, so they take turns.
-        healthCheck:
-          path: /healthz/ready
-          hostname: s3.example.com
-          interval: 1s
-          timeout: 5s
-        servers:
+        servers: &nodes
           - url: http://10.0.0.1:9000
           - url: http://10.0.0.2:9000
+    rs3gw-ready:
+      loadBalancer:
+        serversTransport: rs3gw
+        healthCheck: { path: /healthz/ready, hostname: s3.example.com, interval: 1s, timeout: 5s }
+        servers: *nodes

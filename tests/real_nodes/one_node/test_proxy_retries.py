@@ -8,6 +8,7 @@ import pytest
 
 from tests.helpers.nodes.proxies import Proxy
 from tests.helpers.nodes.proxy_requests import NAMES, send
+from tests.helpers.servers import wait_until
 
 MIB = 2**20
 
@@ -16,7 +17,8 @@ class _Node(BaseHTTPRequestHandler):
     """As much of a node as a proxy sees; one that `is_dying` is gone before it answers."""
 
     def do_GET(self):
-        self.send_response(200)
+        is_refused = self.path == "/healthz/quorum" and not self.server.has_majority
+        self.send_response(503 if is_refused else 200)
         self.send_header("Content-Length", "0")
         self.end_headers()
 
@@ -40,6 +42,7 @@ def pretended(name, *, are_dying):
     for _ in range(2):
         server = ThreadingHTTPServer(("127.0.0.1", 0), _Node)
         server.taken, server.is_dying, server.is_used = taken, are_dying, False
+        server.has_majority = True
         threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
         servers.append(server)
     nodes = [{"s3_url": f"http://127.0.0.1:{server.server_port}"} for server in servers]
@@ -80,3 +83,20 @@ def test_proxy_retries_unaccepted_request_on_another_node(name):
             address = f"127.0.0.{number}"
             assert send(proxy, "PUT", "/bucket/key", bytes(MIB), address=address)[0] == 200
     assert len(taken) == 6
+
+
+@pytest.mark.parametrize("name", ["caddy", "traefik"])
+def test_proxy_avoids_a_node_without_a_majority_unless_none_has_one(name):
+    with pretended(name, are_dying=False) as (proxy, servers, _):
+
+        def used():
+            for server in servers:
+                server.is_used = False
+            for _ in range(6):
+                assert send(proxy, "PUT", "/bucket/key", bytes(MIB))[0] == 200
+            return [server.is_used for server in servers]
+
+        servers[0].has_majority = False
+        wait_until(lambda: used() == [False, True], seconds=30, what="the first is avoided")
+        servers[1].has_majority = False
+        wait_until(lambda: used() == [True, True], seconds=30, what="both serve")
