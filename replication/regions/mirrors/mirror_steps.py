@@ -22,6 +22,7 @@ from replication.regions.mirrors import (
     region_catch_up,
     returning_regions,
     state_exchange,
+    stray_writes,
 )
 from replication.regions.mirrors.core import State
 from replication.regions.mirrors.progress import NoSuchMirror
@@ -180,6 +181,8 @@ def accept(region: str, *, offer_id: str = "", author: str) -> str:
         _release_former_rules(region)
     report = _call_region(region, lambda _: progress.fetch_report(region, for_offer=True))
     accepted = _build_accepted_state(region, state, report)
+    if accepted.mirror and "returned" not in report:
+        stray_writes.require_none(accepted.mirror)
     was_refilled = state.mirror is not None and mirror_terms.roles(state.mirror).was_refilled
     if accepted.mirror and "returned" in report and not was_refilled:
         region_catch_up.request_refill(accepted.mirror)

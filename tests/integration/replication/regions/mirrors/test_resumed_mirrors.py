@@ -78,6 +78,27 @@ def test_deletes_in_copies_that_were_left_out_do_not_reach_the_originals(regions
     assert us.api("GET", "held-changes/")["results"] == []
 
 
+@pytest.mark.parametrize("is_ended", [True, False])
+def test_copy_with_own_bytes_returns_to_a_mirror_only_without_them(regions, is_ended):
+    us, eu = regions
+    assert us.put("logs") == us.put("logs/a", "original") == 200
+    mirror(us, eu)
+    if is_ended:
+        us.api("POST", f"mirrors/{EU}/end")
+    else:
+        us.api("PATCH", f"mirrors/{EU}", {"exclude": ["logs"]})
+    work(us, eu)
+    assert eu.put("logs/a", "stray") == 200
+
+    us.api("POST", "mirrors/", {"region": EU})
+    refused = eu.rest("POST", f"mirrors/{US}/accept")
+    assert (refused.status_code, "logs/a" in refused.text, eu.get("logs/a")) == (400, True, "stray")
+    assert eu.delete("logs/a") == 204
+    eu.api("POST", f"mirrors/{US}/accept")
+    repair(eu, us, rounds=3)
+    assert us.get("logs/a") == eu.get("logs/a") == "original"
+
+
 def test_copy_removed_at_the_standby_is_not_reported_as_a_deleted_original(regions):
     us, eu = regions
     assert us.put("photos") == 200
