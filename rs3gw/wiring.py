@@ -60,6 +60,7 @@ from replication.regions.agreed import (
     receipts,
     region_identity,
     region_instance,
+    rollback_records,
     rule_owners,
     standby_rules,
     tls_links,
@@ -305,6 +306,7 @@ def _define_report() -> None:
         link_reports.SECTION,
         eviction.SECTION,
         last_use.SECTION,
+        rollback_records.SECTION,
     ]
     link_reports.own_limits.connect(limit_reports.own_limits)
     hooks.declared_sections.connect(lambda: for_members)
@@ -652,6 +654,7 @@ def _define_registers() -> None:
         receipts.STATEMENTS,
         region_identity.IDENTITIES,
         region_instance.BEGINNINGS,
+        rollback_records.ROLLBACKS,
         known_instances.FOLLOWED,
         known_instances.REFUSED,
         known_instances.STANDINGS,

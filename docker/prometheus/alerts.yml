@@ -438,6 +438,13 @@ groups:
         annotations:
           summary: "Objects whose last change {{ $labels.subject }} has lost in a restore: {{ $value }}."
           runbook: docs/alerts.md#rs3gwwriteslost
+      - alert: Rs3gwRegionGoneBack
+        expr: max without (instance) (rs3gw_condition_value{id="region_gone_back"}) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "This site has gone back in time, and fetches what it has lost from {{ $labels.subject }}."
+          runbook: docs/alerts.md#rs3gwregiongoneback
       - alert: Rs3gwMirrorCatchingUp
         expr: max without (instance) (rs3gw_condition_value{id="mirror_catching_up"}) > 0
         for: 60m

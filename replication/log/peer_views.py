@@ -14,6 +14,7 @@ import collections
 import json
 import threading
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 from functools import lru_cache, partial
 
 from django.conf import settings
@@ -64,14 +65,14 @@ from replication.log.sending.event_transport import (
     MEMBERS_HEADER,
     PROMISE_HEADER,
 )
-from replication.log.status import member_progress
+from replication.log.status import member_progress, unasked_regions
 from replication.log.visibility import change_notes, promise_table
 from replication.log.writes import upload_ends, upload_records
 from rs3gw.bodies.core import encrypted_streams
 from rs3gw.bodies.core.encrypted_streams import BrokenStream
 from rs3gw.bodies.placing import file_stream, stored_bodies
 from rs3gw.bodies.transfers.stream_encoding import link_keys
-from rs3gw.common import clock
+from rs3gw.common import clock, identity
 from rs3gw.common.web.plain_response import PlainResponse
 from rs3gw.storage import selectors
 
@@ -156,6 +157,8 @@ def _apply_batch_request(request: SignedRequest) -> HttpResponse:
     headers = {"Content-Type": "application/json"}
     if is_member:
         headers |= _headers_for_member(sender.node_id, batch, frontiers)
+    else:
+        results = _with_position(results, sender.region)
     response = PlainResponse(encode_results(results), headers=headers)
     # The log line is written after the response is sent, because a writer may wait for it.
     response._resource_closers.append(partial(_log_arrival, batch, sender, results, started))
@@ -272,7 +275,18 @@ def _apply_batch_of_region(batch: Batch, sender: applier.Sender) -> str:
     started = clock.monotonic()
     results = applier.apply_batch(batch, sender)
     _log_arrival(batch, sender, results, started)
-    return encode_results(results).decode()
+    return encode_results(_with_position(results, sender.region)).decode()
+
+
+def _with_position(results: list[ItemResult], region: str) -> list[ItemResult]:
+    """Tell a region how long this node's log is, so that it can tell if the node goes back in time.
+
+    Until the node has asked for the former value, that must stay.
+    """
+    if not results or region in unasked_regions.read():
+        return results
+    position = identity.load().actor, unasked_regions.log_length()
+    return [*results[:-1], replace(results[-1], position=position)]
 
 
 @serve(READ_UPLOAD)

@@ -14,6 +14,7 @@ from replication.regions.copying import job_scheduler, resending, unchanged_copi
 from replication.regions.copying.job_scheduler import JobGroup
 from replication.regions.grants import late_claims
 from replication.regions.pauses import region_pauses
+from replication.regions.rollbacks import fetching
 from replication.regions.sync_status import (
     canaries,
     region_reports,
@@ -73,6 +74,12 @@ def confirm_comparisons(**_: object) -> NextRun:
 def fetch_statements(**_: object) -> NextRun:
     """Ask paired regions whether they still have their copies, unless their reports say so."""
     return AGAIN if region_statements.refresh_unreported() else IDLE
+
+
+@background_task("replication.tasks.fetch_lost_changes", Every(2.0, "fetch-lost-changes"))
+def fetch_lost_changes(**_: object) -> NextRun:
+    """Find out whether this region has gone back in time, and fetch what it has lost."""
+    return AGAIN if fetching.advance() else IDLE
 
 
 @background_task("replication.tasks.retry_refused_buckets", Every(5.0, "retry-refused-buckets"))

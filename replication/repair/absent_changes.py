@@ -3,7 +3,9 @@
 A comparison takes an applied write without an entry for deleted. It must not do that for these.
 """
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
+
+from django.db.models import F
 
 from replication.models import AbsentChanges
 
@@ -21,3 +23,13 @@ def lookup(actors: Collection[int]) -> Callable[[int, int], bool]:
     return lambda actor, seq: (
         actor in affected and rows.filter(actor=actor, low__lte=seq, high__gte=seq).exists()
     )
+
+
+def last_before_skips(numbers: Mapping[int, int]) -> dict[int, int]:
+    """Return the number before the absent range in which a writer's given number lies, if it does.
+
+    The end of a range does not count: a peer that has closed the gap has that number.
+    """
+    ranges = AbsentChanges.objects.filter(actor__in=numbers, low__lt=F("high"))
+    found = ranges.values_list("actor", "low", "high")
+    return {actor: low - 1 for actor, low, high in found if low <= numbers[actor] < high}

@@ -19,7 +19,8 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeInfo
-from cluster.rpc import call_many
+from cluster.rpc import call, call_many
+from cluster.rpc.calls import Peer
 from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.errors import ReadRefused
 from replication.log.member_endpoints import FRONTIER, FrontierQuery
@@ -267,6 +268,11 @@ def _fetch_applied_ranges(
     return call_many(
         peers, endpoint, query, until=is_enough, timeout_seconds=REQUEST_TIMEOUT_SECONDS
     ).answers
+
+
+def applied_ranges_of(peer: Peer) -> Applied:
+    """Return the changes that one node has applied; raises `PeerError`."""
+    return call(peer, FRONTIER.parsed_by(_parse_applied_ranges), FrontierQuery(ranges="all"))
 
 
 def applied_ranges_response(known_digest: str) -> dict[str, object]:

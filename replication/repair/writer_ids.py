@@ -4,6 +4,8 @@ Otherwise it would reuse sequence numbers, and its peers would ignore those chan
 lack changes that it had confirmed. So a starting node asks its peers how many of its changes they
 have, and which frontiers it last reported. If it has less than that, it takes a new id. Events
 under the old id keep their dots and are sent as before.
+
+A node that cannot ask keeps its id, and skips every number that it may have used.
 """
 
 import logging
@@ -16,7 +18,9 @@ from replication.log.member_endpoints import FRONTIER, FrontierQuery
 from replication.log.receiving.applied_events import close_gap
 from replication.log.sending.event_transport import parse_frontiers
 from replication.log.status import selectors
-from rs3gw.common import identity, ids, shared_state
+from replication.models import SkippedEvent
+from replication.repair import absent_changes
+from rs3gw.common import clock, identity, ids, shared_state
 from rs3gw.common.identity import Identity
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import clock_shards, commit
@@ -24,12 +28,43 @@ from rs3gw.storage.models import ClockShard
 
 logger = logging.getLogger(__name__)
 REQUEST_TIMEOUT_SECONDS = 2.0
+# More than a shard can write. The numbers stay exact in JSON, whose limit is 2**53.
+NUMBERS_PER_MS = 100
 _own_numbers = prepared(ClockShard.objects.values_list("actor", "seq"))
 
 
 def has_lost_own_changes(highest: Mapping[int, int]) -> bool:
     """Return whether a peer has more of this node's changes than this node itself."""
-    return any(highest.get(actor, 0) > seq for actor, seq in _own_numbers())
+    numbers = dict(_own_numbers())
+    if any(highest.get(actor, 0) > seq for actor, seq in numbers.items()):
+        return True
+    behind = {actor: seq for actor, seq in highest.items() if seq < numbers.get(actor, 0)}
+    return bool(behind and absent_changes.last_before_skips(behind))
+
+
+def last_kept_changes(writer: int, highest: Mapping[int, int]) -> dict[int, int]:
+    """Return the last change before the lost ones, for each shard of which a peer has more."""
+    own = selectors.frontiers()
+    theirs = {actor: seq for actor, seq in highest.items() if ids.is_shard_of_actor(actor, writer)}
+    beyond = {actor: own.get(actor, 0) for actor, seq in theirs.items() if seq > own.get(actor, 0)}
+    return beyond | absent_changes.last_before_skips(theirs)
+
+
+def skip_numbers_of_the_past() -> None:
+    """Go on with numbers that follow from the time, so that no lost change can have had them.
+
+    The skipped ones count as absent, here and at the members, so nobody takes them for deleted.
+    """
+    last = clock.now_ms() * NUMBERS_PER_MS
+
+    def skip() -> None:
+        for row in ClockShard.objects.select_for_update().filter(seq__lt=last).order_by("shard"):
+            skipped = {"actor": row.actor, "low": row.seq + 1, "high": last}
+            absent_changes.record(row.actor, row.seq + 1, last)
+            SkippedEvent.objects.create(**skipped, destination="", created_at=clock.utcnow())
+            ClockShard.objects.filter(shard=row.shard).update(seq=last)
+
+    commit.run(skip)
 
 
 def has_frontier_regressed(reported: Mapping[int, int]) -> bool:

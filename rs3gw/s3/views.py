@@ -13,6 +13,7 @@ from django.http.response import HttpResponseBase
 from replication.log.core.backpressure import decide_backpressure
 from replication.log.errors import BacklogTooLong, OrderUnknown, WriteIndeterminate, WriteRefused
 from replication.log.writes import member_backlog, quorum_reads, session_tokens
+from replication.regions.agreed import rollback_records
 from replication.repair import catch_up, index_repair
 from rs3gw.audit import key_requests
 from rs3gw.audit import services as audit
@@ -76,6 +77,7 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:
     try:
         if settings.RS3GW_CLUSTER_ENABLED:
             s3_request.fetch_latest_settings()
+        refuse_if_gone_back()
         if (
             s3_request.raw_path == "/"
             and not s3_request.target.bucket
@@ -109,6 +111,12 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:
     traffic.record_request(s3_request, operation, response, clock.monotonic() - started)
     log_when_sent(s3_request, operation, response, started)
     return response
+
+
+def refuse_if_gone_back() -> None:
+    """Give no answer while this site knows that any object, key or policy may be outdated."""
+    if reason := rollback_records.refusal():
+        raise S3Error("ServiceUnavailable", reason)
 
 
 def _count_failed_write(request: S3Request, operation: str, error: Exception) -> None:

@@ -72,6 +72,7 @@ def _respond(visit: S3Request) -> HttpResponseBase:
         allowed = {"Allow": ", ".join(_OPERATIONS)}
         raise S3Error("MethodNotAllowed", "A website can only be read.", headers=allowed)
     catch_up.wait_until_caught_up()
+    views.refuse_if_gone_back()
     name = site_hosts.bucket_name_at(visit.headers["host"])
     if not name:
         raise S3Error("NoSuchBucket", "The specified bucket does not exist.")

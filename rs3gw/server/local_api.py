@@ -29,6 +29,7 @@ from rs3gw.shared_people.middleware import share_people
 class _CommandRequest(WSGIRequest):
     # No browser has sent it.
     csrf_processing_done = True
+    is_command = True
 
     def get_host(self) -> str:
         return str(settings.RS3GW_BIND_ADDR)

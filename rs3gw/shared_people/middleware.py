@@ -1,13 +1,14 @@
-"""Middleware that shares a change of people as soon as it is made."""
+"""Middleware that shares a change of people as soon as it is made, and trusts no outdated login."""
 
 from contextlib import suppress
 
 from django.db import DatabaseError
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest, HttpResponse, JsonResponse
 
 from replication.core.events import ReplicationEvent
 from replication.log import event_log
 from replication.log.writes import write_modes
+from replication.regions.agreed import rollback_records
 from replication.regions.core.shares import PERSON_SCOPE, TOKEN_SCOPE
 from rs3gw.common import clock, hlc, identity
 from rs3gw.common.errors import Rs3gwError
@@ -28,6 +29,7 @@ PEOPLE_PATHS = (
     "/api/teams",
     "/api/token",
 )
+STATUS_PATHS = ("/api/overview", "/api/cluster/status", "/api/cluster/sync")
 # The response waits until the members have this many changes; a login makes one or two.
 AWAITED_EVENTS_MAX = 3
 
@@ -36,6 +38,8 @@ def share_people(get_response: Respond) -> Respond:
     """Send changes of people to the other nodes at once; the worker would take some seconds."""
 
     def respond(request: HttpRequest) -> HttpResponse:
+        if refusal := _refusal_of_outdated_login(request):
+            return refusal
         began_ms = clock.now_ms()
         response = get_response(request)
         is_change = request.method not in request_log.READS and response.status_code < 400
@@ -48,6 +52,20 @@ def share_people(get_response: Respond) -> Respond:
         return response
 
     return respond
+
+
+def _refusal_of_outdated_login(request: HttpRequest) -> HttpResponse | None:
+    """Show only the status while revocations may be missing. Commands on a node still work."""
+    is_status = request.method in request_log.READS and request.path.startswith(STATUS_PATHS)
+    if (
+        is_status
+        or hasattr(request, "is_command")
+        or not request.path.startswith(("/admin/", "/api/"))
+    ):
+        return None
+    if reason := rollback_records.refusal_of_logins():
+        return JsonResponse({"code": "ServiceUnavailable", "message": reason}, status=503)
+    return None
 
 
 def _published_since(began_ms: int) -> list[ReplicationEvent]:

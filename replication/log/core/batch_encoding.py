@@ -82,6 +82,8 @@ class ItemResult:
         reason: A readable explanation.
         newer: What readers see there instead, if the event's writer had not seen it.
         ahead_ms: If it is parked for its time: how far that is ahead of the receiver's clock.
+        position: In the last result for another region: the receiver's writer id, and how long its
+            log is now.
     """
 
     actor: int
@@ -90,6 +92,7 @@ class ItemResult:
     reason: str = ""
     newer: ConcurrentWinner | None = None
     ahead_ms: int | None = None
+    position: tuple[int, int] | None = None
 
 
 def encode_batch(batch: Batch, *, compression: str = "identity") -> bytes:
@@ -202,6 +205,8 @@ def encode_results(results: Sequence[ItemResult]) -> bytes:
             row += [newer.hlc, newer.context.to_json(), newer.seen.to_json()]
         if result.ahead_ms is not None:
             row += [*[None] * (7 - len(row)), result.ahead_ms]
+        if result.position is not None:
+            row += [*[None] * (8 - len(row)), result.position]
         rows.append(row)
     return json.dumps(rows, separators=(",", ":")).encode()
 
@@ -217,6 +222,7 @@ def decode_results(data: bytes) -> list[ItemResult]:
                 reason=str(reason),
                 newer=_parse_concurrent_winner(more) if more else None,
                 ahead_ms=int(more[3]) if len(more) > 3 and more[3] is not None else None,
+                position=(int(more[4][0]), int(more[4][1])) if len(more) > 4 and more[4] else None,
             )
             for actor, seq, code, reason, *more in json.loads(data)
         ]

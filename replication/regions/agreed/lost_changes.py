@@ -1,18 +1,29 @@
 """Decides which changes go back to the region in whose name they were made.
 
 A region asks for them with its identity, when a person there confirms its restore or joins a
-mirror. The main region may send them at any time, and a standby only during the refill.
+mirror, or when it finds that it has gone back in time. The main region may send them at any time,
+and any other region only during the refill.
 """
+
+from collections.abc import Sequence
 
 from django.conf import settings
 
 from replication.core.events import ORIGINAL, ReplicationEvent
+from replication.core.rules import Rule
 from replication.log import entry_conversion
 from replication.log.bucket_state import SHARD_MASK
+from replication.log.status import rule_index
 from replication.models import AppliedActor
-from replication.regions.agreed import mirror_notices, mirror_terms, region_identity
+from replication.regions.agreed import (
+    mirror_notices,
+    mirror_terms,
+    region_identity,
+    rollback_records,
+)
 from replication.regions.agreed.mirror_notices import Kind
 from replication.regions.agreed.mirror_terms import Mirror
+from replication.regions.core.mirror_rule_checks import describe_copy_changes
 from rs3gw.storage.core.siblings import Stamp
 
 
@@ -57,9 +68,42 @@ def is_part_of_refill(mirror: Mirror, event: ReplicationEvent) -> bool:
 
 
 def is_trusted(mirror: Mirror | None, admitted: ReplicationEvent) -> bool:
-    """Return whether a restored main region gets its own change back, so that no limit applies."""
-    is_own = admitted.origin_region == settings.RS3GW_REGION
-    return is_own and mirror is not None and mirror_terms.roles(mirror).is_main
+    """Return whether a restored main region gets its own change back, so that no limit applies.
+
+    That needs a person's word: a standby could otherwise claim a rollback, and delete everything.
+    """
+    if mirror is None or admitted.origin_region != settings.RS3GW_REGION:
+        return False
+    notice = mirror_notices.read(mirror, Kind.BEHIND_HERE)
+    return mirror_terms.roles(mirror).is_main and not (notice and notice.has_gone_back)
+
+
+def buckets_copied_unchanged(region: str) -> set[str]:
+    """Return the buckets of which a region has copies that can take the originals' place."""
+    by_bucket = rule_index.rules_to_region(region).by_bucket
+    return {name for name, rules in by_bucket.items() if _copy_unchanged(rules)}
+
+
+def _copy_unchanged(rules: Sequence[Rule]) -> bool:
+    return bool(rules) and not any(map(describe_copy_changes, rules))
+
+
+def was_lost_by(region: str, event: ReplicationEvent) -> bool:
+    """Return whether a region has made a change of an object, and has asked for it."""
+    is_theirs = bool(event.key) and event.written_in == region
+    return is_theirs and region_identity.load(region).has_lost(_stamp(event))
+
+
+def may_return_without_mirror(region: str, event: ReplicationEvent) -> bool:
+    """Return whether the destination of a rule may send a change in this region's name."""
+    rules = rule_index.rules_to_region(region).by_bucket.get(event.bucket, ())
+    return (
+        rollback_records.is_open(region)
+        and entry_conversion.is_copy(event)
+        and was_lost_by(settings.RS3GW_REGION, event)
+        and _stamp(event).actor & ~SHARD_MASK not in region_identity.running_writers()
+        and _copy_unchanged(rules)
+    )
 
 
 def is_returning(change: Stamp) -> bool:

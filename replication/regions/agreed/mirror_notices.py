@@ -9,7 +9,7 @@ from replication.log.writes.register_writes import (
     write_register,
 )
 from replication.log.writes.write_modes import wait_for_members
-from replication.regions.agreed import mirror_terms
+from replication.regions.agreed import mirror_terms, rollback_records
 from rs3gw.common import cache
 
 SCOPE = "mirror-notice"
@@ -38,8 +38,10 @@ class Notice:
         since_ms: When the region that is behind noticed it; this identifies the catch-up.
         is_restored: Whether it is behind because it has lost data, and not by its own deletes.
         has_rejoined: Whether it asked by joining the mirror, and not by confirming a restore.
-        is_started: Whether the job that sends it what it lacks was started.
+        has_gone_back: Whether it asked by itself, because it has found that its data is old.
+        is_started: Whether this region has started its job that compares the two.
         is_sent: Whether it has been sent everything that can be sent.
+        is_compared: Whether all that is still to be sent is refused, or waits for a paused rule.
         has_paused_rules: Whether the running comparison may have skipped a paused rule.
         count: Settings that differ, or lost changes that the other region could only count. Those
             were stored up to 807d75d1.
@@ -49,8 +51,10 @@ class Notice:
     since_ms: int = 0
     is_restored: bool = False
     has_rejoined: bool = False
+    has_gone_back: bool = False
     is_started: bool = False
     is_sent: bool = False
+    is_compared: bool = False
     has_paused_rules: bool = False
     count: int = 0
     buckets: tuple[str, ...] = ()
@@ -61,6 +65,8 @@ class Notice:
 
     @property
     def cause(self) -> str:
+        if self.has_gone_back:
+            return "has gone back in time"
         if self.has_rejoined:
             return "has joined the mirror again"
         return "was restored from a backup" if self.is_restored else "had deleted objects"
@@ -107,7 +113,9 @@ def open_notices() -> list[tuple[str, Kind, Notice]]:
 
 
 def catch_up_problem(region: str) -> str:
-    """Return why the copies of the mirror with a region may be incomplete; "" if they are not."""
+    """Return why the copies here or in a region may be incomplete; "" if they are not."""
+    if rollback_records.is_open(region):
+        return "This region has gone back in time. What it lacks is being sent again."
     for other, kind, notice in open_notices():
         if other == region and kind in (Kind.BEHIND_HERE, Kind.BEHIND_THERE) and not notice.is_sent:
             behind = region if kind is Kind.BEHIND_THERE else "This region"

@@ -1,7 +1,8 @@
 """Stores the identity of this region, and those that its mirrors' regions have reported."""
 
 import secrets
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
 
 from django.conf import settings
 
@@ -57,9 +58,14 @@ def create(author: str) -> None:
         remember(settings.RS3GW_REGION, Identity(id=secrets.token_hex(8)), author)
 
 
-def ask_for_lost_changes() -> None:
-    """Begin a new life, in which the changes of this region's earlier writers may come back."""
-    remember(settings.RS3GW_REGION, _next_identity(running_writers()))
+def ask_for_lost_changes(kept: Mapping[str, int] | None = None) -> None:
+    """Begin a new life, in which the changes of this region's earlier writers may come back.
+
+    Args:
+        kept: The last change before the lost ones, of writers that have gone on after those.
+    """
+    new = _next_identity(running_writers())
+    remember(settings.RS3GW_REGION, replace(new, kept={**new.kept, **(kept or {})}))
 
 
 def record_restore() -> None:
@@ -89,7 +95,7 @@ def _next_identity(running: set[int]) -> Identity:
 
 
 def running_writers() -> set[int]:
-    return {identity.load().actor, *(node.actor for node in cluster.routable())}
+    return {identity.load().actor, *(node.actor for node in cluster.routable() if not node.is_self)}
 
 
 def kept_changes() -> dict[str, int]:

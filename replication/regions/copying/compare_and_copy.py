@@ -28,6 +28,7 @@ from replication.models.jobs import SAMPLE_MAX
 from replication.regions.agreed import lost_changes, mirror_terms
 from replication.regions.copying import (
     copy_removal,
+    forgotten_deletes,
     local_versions,
     receipt_tally,
     remote_index,
@@ -150,6 +151,8 @@ def _compare_next_page(
         again = _compare_page(job, selection, pages, after)
         lasting = [one for one in again.differences if one in result.differences]
         result = replace(again, differences=lasting)
+    if not job.is_dry_run:
+        result = _without_forgotten_deletes(sender, selection, result)
     repaired, failed = (0, {}) if job.is_dry_run else _repair(turn, sender, selection, result)
     if _is_for_failover(job) or job.options.get("mirror"):
         lasting = [one for one in result.differences if not _is_kept_by_lock(one, failed)]
@@ -176,6 +179,23 @@ def _compare_next_page(
         },
         unnamed=result.answer.unnamed,
         retained_until_ms=result.answer.retained_until_ms,
+    )
+
+
+def _without_forgotten_deletes(
+    sender: Sender, selection: Selection, result: _PageComparison
+) -> _PageComparison:
+    lacking = {item for one in result.differences for item in one.only_here}
+    if not (gone := forgotten_deletes.repeat(sender, selection, result.page, lacking)):
+        return result
+    left = (
+        replace(one, only_here=tuple(item for item in one.only_here if item not in gone))
+        for one in result.differences
+    )
+    return replace(
+        result,
+        expected=[one for one in result.expected if one.item not in gone],
+        differences=[one for one in left if one.only_here or one.only_there],
     )
 
 

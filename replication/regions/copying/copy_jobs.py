@@ -108,13 +108,15 @@ def _compare_encryption_keys(job: CopyJob) -> None:
 def _bucket_selections(job: CopyJob) -> Iterator[Selection]:
     by_bucket = rule_index.rules_to_region(job.region).by_bucket
     remote = local_versions.remote_writers()
+    asked = set(job.options.get(refill_rules.RETURNS, ()))
     served = Bucket.objects.filter(state__in=selectors.SERVED_STATES, name__gte=job.cursor_bucket)
     for bucket in served.filter(name=job.bucket) if job.bucket else served.order_by("name"):
         name = bucket.name
         rules = [rule for rule in by_bucket.get(name, ()) if rule.owner in ("", bucket.owner)]
         if job.kind == CopyKind.RESYNC:
             rules = refill_rules.unsaved_rules(job.region, bucket, rules) or rules
-        if not rules:
+        returning = refill_rules.returning_rules(job.region, bucket, rules) if name in asked else []
+        if not (rules := returning or rules):
             continue
         if job.rule in {"", *(rule.name for rule in rules)}:
             outdated = {rule.name for rule in rules if receipts.is_outdated(rule)}
@@ -125,6 +127,7 @@ def _bucket_selections(job: CopyJob) -> Iterator[Selection]:
                 remote=remote,
                 outdated=outdated,
                 unforwarded_ms=_unforwarded_ms(job, rules),
+                returns_lost_writes=bool(returning),
             )
 
 

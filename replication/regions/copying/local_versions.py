@@ -191,6 +191,8 @@ class Selection:
         outdated: The names of the rules whose copies are to be sent again, in a new form.
         unforwarded_ms: Since when new forms that came from other regions may not have been
             forwarded; 0 if none can be missing.
+        returns_lost_writes: Whether the region, which is the bucket's source, gets back its own
+            writes that it has lost.
     """
 
     bucket: Bucket
@@ -200,6 +202,7 @@ class Selection:
     keys: Sequence[str] = ()
     outdated: Collection[str] = ()
     unforwarded_ms: int = 0
+    returns_lost_writes: bool = False
 
     @property
     def fits_sums(self) -> bool:
@@ -229,7 +232,9 @@ class Selection:
     def _rule_for_lost_change(self, event: ReplicationEvent) -> Rule | None:
         rule = next((one for one in self.ranked if one.is_mirror), None)
         mirror = rule and mirror_terms.active_mirror_with(rule.region)
-        if not mirror or not lost_changes.is_wanted_by(mirror, event):
+        if self.returns_lost_writes and lost_changes.was_lost_by(self.bucket.region, event):
+            rule = self.ranked[0]
+        elif not mirror or not lost_changes.is_wanted_by(mirror, event):
             return None
         stays_here = MIRRORED not in event.payload and local_only_reason(event.kind, event.payload)
         return None if stays_here else rule

@@ -1,4 +1,4 @@
-"""Lets a region refill its mirror's other region with buckets for which it has no rule."""
+"""Lets a region refill another one with buckets for which it has no rule."""
 
 from collections.abc import Sequence
 
@@ -9,6 +9,19 @@ from replication.regions.standby import held_changes
 from rs3gw.common import hlc
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket
+
+# The option of a job that names the buckets whose lost writes go back to their source.
+RETURNS = "returns"
+
+
+def returning_rules(region: str, bucket: Bucket, saved: Sequence[Rule]) -> list[Rule]:
+    """Return the rules by which a job gives the source of a copy its lost writes back, or none."""
+    if bucket.region != region or any(map(describe_copy_changes, saved)):
+        return []
+    name = new_rule_name(bucket.name, region, set())
+    # Being off, it selects nothing that was written here.
+    carrier = Rule(name=name, bucket=bucket.name, region=region, encryption=True, is_enabled=False)
+    return list(saved) or [carrier]
 
 
 def unsaved_rules(region: str, bucket: Bucket, saved: Sequence[Rule] = ()) -> list[Rule]:

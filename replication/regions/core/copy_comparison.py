@@ -20,10 +20,6 @@ LOST_THERE = "lost_there"
 BUCKET_LOST_THERE = "bucket_lost_there"
 UNREADABLE_THERE = "unreadable_there"
 RULE_PAUSED = "rule_paused"
-_AFTER_SNAPSHOT = (
-    "If a snapshot was put back there, start it once with RS3GW_STAY_UNCONFIRMED=true, and then "
-    "run `rs3gw confirm`."
-)
 ADVICE = {
     UNKNOWN_WRITE: (
         "In {region}, {key} of {bucket} was changed in this region's name by a write that this "
@@ -34,11 +30,11 @@ ADVICE = {
     LOST_THERE: (
         "{region} lacks changes that no rule sends there, such as {key} of {bucket}. If it has "
         "lost data, run `rs3gw mirror invite` in the main region, and the command that it prints "
-        "in {region}. Otherwise write those objects again, or delete them. " + _AFTER_SNAPSHOT
+        "in {region}. Otherwise write those objects again, or delete them."
     ),
     BUCKET_LOST_THERE: (
         "{region} has lost its bucket {bucket}. Run `rs3gw mirror invite` in the main region, and "
-        "the command that it prints in {region}. " + _AFTER_SNAPSHOT
+        "the command that it prints in {region}."
     ),
     UNREADABLE_THERE: (
         "{region} has lost the data of some objects, such as {key} of {bucket}. Wait for the "

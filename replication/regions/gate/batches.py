@@ -329,7 +329,7 @@ class Gate:
     def _check_return(self, event: ReplicationEvent) -> Refusal | None:
         """Refuse a change that claims to come from this region, unless this region asked for it.
 
-        A region that has lost data asks its mirror for its own changes. None means no refusal.
+        A region that has lost data asks another one for its own changes. None means no refusal.
         """
         mirror = self._mirror
         if mirror and event.kind not in REGISTER_KINDS and lost_changes.may_return(mirror, event):
@@ -337,6 +337,12 @@ class Gate:
             if isinstance(decision, Refusal):
                 return decision
             if mirror_changes.targets_mirror_bucket(mirror, decision):
+                return None
+        elif mirror is None and lost_changes.may_return_without_mirror(self._region, event):
+            decision = self._decide(event)
+            if isinstance(decision, Refusal):
+                return decision
+            if decision.bucket and decision.way is AdmissionMode.SAME_BUCKET:
                 return None
         return Refusal("parked", Cause.WRONG_ORIGIN)
 

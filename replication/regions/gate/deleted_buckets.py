@@ -32,7 +32,7 @@ from replication.regions.gate.core import locks
 from replication.regions.kept_deletes import kept_versions, undo_choice, wave_registers
 from replication.regions.kept_deletes.core.waves import DAY_MS, DeletedBucket, Wave
 from replication.regions.standby import held_changes
-from replication.regions.standby.held_changes import DELETION, HELD_CHANGES, WAITING
+from replication.regions.standby.held_changes import APPROVED, DELETION, HELD_CHANGES, WAITING
 from rs3gw.common import clock, hlc, process_state, stopping
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import bucket_rows, clock_shards, rows, selectors, short_transactions, usage
@@ -138,10 +138,18 @@ def remove_copy(name: str) -> None:
 
 
 def was_removed_with_original(deleted: Bucket) -> bool:
-    """Return whether a deleted copy was removed by this module, and not by a person here."""
-    found = wave_registers.rows().filter(bucket=deleted.name, is_bucket_deleted=True)
-    waves = filter(None, map(wave_registers.read, found.values_list("name", flat=True)))
-    return any(wave.deletion and wave.deletion.hlc == deleted.delete_hlc for wave in waves)
+    """Return whether a deleted copy has followed its original, and was not just removed here."""
+    # The former values of the held change outlast the wave.
+    values = (one.value for one in HELD_CHANGES.history(register_name(deleted, DELETION)))
+    return any(
+        held["hlc"] == deleted.delete_hlc
+        or (
+            held["state"] == APPROVED
+            and deleted.create_hlc < held["hlc"] < (deleted.delete_hlc or 0)
+        )
+        for held in values
+        if held
+    )
 
 
 def deleted_for_good(mirror: Mirror, incarnation: str) -> VectorClock:

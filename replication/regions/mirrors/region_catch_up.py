@@ -4,7 +4,7 @@ The region that is behind reports that until the other one has compared all buck
 """
 
 from dataclasses import asdict, replace
-from typing import Any, TypedDict
+from typing import Any, NotRequired, TypedDict
 
 from django.db.models import Q
 
@@ -52,11 +52,13 @@ class Behind(TypedDict):
     since_ms: int
     is_restored: bool
     has_rejoined: bool
+    has_gone_back: NotRequired[bool]
     identity: dict[str, Any]
 
 
 class CatchUp(TypedDict):
     is_sent: bool
+    is_compared: NotRequired[bool]
 
 
 #: Starts to send a restored or rebuilt region what it lacks, or answers how far that is.
@@ -100,7 +102,9 @@ def compare_terms(mirror: Mirror, theirs: Mirror) -> None:
         return
     is_older = mirror.offer_id != theirs.offer_id and len(mirror.revisions) < len(theirs.revisions)
     if not is_older and mirror_notices.read(mirror, Kind.OLDER_TERMS):
-        notice = Notice(since_ms=clock.now_ms(), is_restored=True)
+        notice = Notice(
+            since_ms=clock.now_ms(), is_restored=True, has_gone_back=restore.has_gone_back
+        )
         mirror_notices.save(mirror, Kind.BEHIND_HERE, notice)
     mirror_notices.save(mirror, Kind.OLDER_TERMS, Notice() if is_older else None)
 
@@ -153,15 +157,35 @@ def _report_behind(mirror: Mirror, notice: Notice) -> None:
         since_ms=notice.since_ms,
         is_restored=notice.is_restored,
         has_rejoined=notice.has_rejoined,
+        has_gone_back=notice.has_gone_back,
         identity=asdict(region_identity.load_own()),
     )
     destination = region_routes.region_destination(
         ReplicationRegion.objects.get(name=mirror.region)
     )
     answer = call(event_transport.reachable_client(destination), CATCH_UP, request)
+    is_checked = _has_compared_kept_objects(mirror, notice)
     if mirror_notices.read(mirror, Kind.BEHIND_HERE) == notice:
-        answered = replace(notice, is_sent=answer["is_sent"], count=0, buckets=())
+        answered = replace(
+            notice,
+            is_started=True,
+            is_sent=is_checked and answer["is_sent"],
+            is_compared=is_checked and answer.get("is_compared", False),
+            count=0,
+            buckets=(),
+        )
         mirror_notices.save(mirror, Kind.BEHIND_HERE, answered)
+
+
+def _has_compared_kept_objects(mirror: Mirror, notice: Notice) -> bool:
+    """Run the job that finds `forgotten_deletes`, once for each restore; return whether it has."""
+    if not notice.is_restored or notice.has_rejoined:
+        return True
+    job = _resync_of(mirror)
+    if not notice.is_started or job is None or job.state == JobState.CANCELLED:
+        _start_resync(mirror)
+        return False
+    return job.state == JobState.DONE
 
 
 def _age_seconds(notice: Notice) -> float:
@@ -184,12 +208,13 @@ def handle_catch_up(caller: Caller, request: Behind) -> CatchUp:
             since_ms=request["since_ms"],
             is_restored=request["is_restored"],
             has_rejoined=request["has_rejoined"],
+            has_gone_back=request.get("has_gone_back", False),
         )
         # First, because the job decides by it what to send.
         mirror_notices.save(mirror, Kind.BEHIND_THERE, notice)
         _send_missing(mirror, notice)
         notice = mirror_notices.read(mirror, Kind.BEHIND_THERE) or notice
-    return CatchUp(is_sent=notice.is_sent)
+    return CatchUp(is_sent=notice.is_sent, is_compared=notice.is_compared)
 
 
 def send_settings_changed_as_standby(mirror: Mirror) -> None:
@@ -213,7 +238,7 @@ def _start_resync(mirror: Mirror) -> None:
     # A job that is under way may cover buckets outside the mirror too.
     options = job.options if job and job.is_open else {"mirror": True}
     order = JobSpec(kind=CopyKind.RESYNC, region=mirror.region, options=options)
-    controls.start(order, f"{mirror.region} lacks some changes of the mirror", restart=True)
+    controls.start(order, f"the mirror with {mirror.region} is catching up", restart=True)
 
 
 def _send_missing(mirror: Mirror, notice: Notice) -> None:
@@ -235,8 +260,13 @@ def _send_missing(mirror: Mirror, notice: Notice) -> None:
             mirror, notice, replace(notice, is_started=True, has_paused_rules=has_pauses)
         )
     elif has_pauses:
-        _update_notice(mirror, notice, replace(notice, has_paused_rules=True))
+        is_compared = notice.is_compared or is_done
+        waiting = replace(notice, has_paused_rules=True, is_compared=is_compared)
+        _update_notice(mirror, notice, waiting)
     elif job and is_done and job.left and _is_last_chance(mirror, notice):
+        if not notice.is_compared:
+            missed_deletions.send(mirror)
+            _update_notice(mirror, notice, replace(notice, is_compared=True))
         waited_seconds = (clock.utcnow() - (job.worked_at or job.started_at)).total_seconds()
         if waited_seconds > max(RETRY_SECONDS_MIN, _age_seconds(notice) / 4):
             _start_resync(mirror)

@@ -26,7 +26,7 @@ from replication.log.sending import event_transport
 from replication.log.sending.event_transport import PeerSender, send_bodies_and_batch
 from replication.log.status import member_progress, rule_index
 from replication.log.status.owed_changes import copying_rule
-from replication.regions.agreed import mirror_terms
+from replication.regions.agreed import mirror_terms, seen_positions
 from replication.regions.agreed.secrets_between_regions import seal_for_region
 from replication.regions.refusals import refused_buckets
 from replication.regions.sending import unsent_bodies, working_addresses
@@ -100,6 +100,8 @@ class RegionSender(PeerSender):
                 sent_bytes, answers = send_bodies_and_batch(
                     self.client, batch, coding, are_new=are_new
                 )
+            if answers and answers[-1].position:
+                seen_positions.record(self._region, *answers[-1].position)
             return sent_bytes, _results_per_source_event(originals, outgoing, answers)
 
         return deliver

@@ -58,6 +58,17 @@ def differing_settings(region: str) -> frozenset[tuple[str, str]]:
     )
 
 
+def outdated_settings(region: str) -> frozenset[tuple[str, str]]:
+    """Return those of `differing_settings` that the other region has changed later."""
+    theirs, ours = _fetch_summaries(region), _register_summaries(region)
+    return frozenset(
+        (scope, name)
+        for scope in (ours.keys() & theirs.keys()) - {CLASS_SCOPE}
+        for name in share_differences.names_to_send(scope, theirs[scope], ours[scope])
+        if name not in ours[scope] or ours[scope][name].hlc < theirs[scope][name].hlc
+    )
+
+
 def resend_differing_settings(
     region: str, *, author: str = "", only: Collection[tuple[str, str]] | None = None
 ) -> int:

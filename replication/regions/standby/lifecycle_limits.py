@@ -11,7 +11,7 @@ from django.conf import settings
 
 from replication.log.registers import SettingValue, Write
 from replication.models import AppliedActor, DeleteHold, HoldState
-from replication.regions.agreed import lost_changes, mirror_terms, region_identity
+from replication.regions.agreed import lost_changes, mirror_terms, region_identity, rollback_records
 from replication.regions.agreed.held_change_values import Details
 from replication.regions.delete_guard import delete_counts
 from replication.regions.standby import held_changes
@@ -51,7 +51,7 @@ class ExpiryLimit:
         deletion = held_changes.read(bucket, DELETION)
         self._keeps_until_hlc = held_changes.created_hlc(bucket, deletion) if deletion else 0
         # The rules of a backup may have been removed since.
-        is_outdated = any(
+        is_outdated = bool(rollback_records.open_records()) or any(
             map(lost_changes.is_refilling_here, mirror_terms.mirrors_with_bucket(bucket))
         )
         self.is_stopped = (

@@ -579,6 +579,22 @@ WRITES_LOST = Condition(
         )
     ],
 )
+REGION_GONE_BACK = Condition(
+    id="region_gone_back",
+    tone="bad",
+    sentence="This site has gone back in time, and fetches what it has lost from {about}",
+    advice="It answers S3 with 503 until then. To serve the old data, run `rs3gw regions pause`.",
+    subject=Subject.REGION,
+    is_of_region=True,
+    stops_sync=True,
+    alerts=[Alert("Rs3gwRegionGoneBack", "A site has gone back in time", _CRITICAL)],
+)
+DELETES_BY_DATE_WAIT = Condition(
+    id="deletes_by_date_wait",
+    tone="info",
+    sentence="{node} seems to have been off for days, so its lifecycle rules wait for one day",
+    advice="If it was not, set its clock right. After a snapshot, check the lifecycle rules.",
+)
 MIRROR_CATCHING_UP = Condition(
     id="mirror_catching_up",
     tone="warn",

@@ -10,7 +10,7 @@ from django.conf import settings
 from cluster import certificates
 from cluster.services import reachability
 from replication.repair.healing import body_health
-from rs3gw.common import clock, identity, node_confirmation, unchanged_files
+from rs3gw.common import absences, clock, identity, node_confirmation, unchanged_files
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.crypto import named_keys
 from rs3gw.common.environment import held_certificate
@@ -33,6 +33,7 @@ _last_scrub_at = cached_while_quiet(body_health.last_scrub_at)
 def machine_findings() -> list[Finding]:
     return [
         *_unconfirmed_findings(),
+        *_absence_findings(),
         *write_findings(),
         *_unreachable_findings(),
         *disk_findings(),
@@ -53,6 +54,11 @@ def _unconfirmed_findings() -> Iterator[Finding]:
     if (mark := node_confirmation.unconfirmed_mark()) is not None:
         button = Button("Show what would start", "admin:confirmation", node=identity.load().node_id)
         yield declared.NODE_UNCONFIRMED.finding(advice=mark.obstacle or None, buttons=[button])
+
+
+def _absence_findings() -> Iterator[Finding]:
+    if absences.is_recent():
+        yield declared.DELETES_BY_DATE_WAIT.finding()
 
 
 def write_findings() -> Iterator[Finding]:

@@ -1,10 +1,10 @@
-"""Findings about mirrors that are incomplete although no change waits."""
+"""Findings about mirrors and regions that are incomplete although no change waits."""
 
 from collections.abc import Iterator
 
 from django.conf import settings
 
-from replication.regions.agreed import mirror_notices
+from replication.regions.agreed import mirror_notices, rollback_records
 from replication.regions.agreed.mirror_notices import Kind, Notice
 from replication.regions.mirrors.region_catch_up import LOST_BUCKETS_MAX, LOST_COUNT_MAX
 from replication.regions.mirrors.returning_regions import refill_advice
@@ -17,6 +17,8 @@ OPEN_MIRRORS = Button("Open mirrors", "admin:mirrors")
 
 def incomplete_mirror_findings() -> Iterator[Finding]:
     own = settings.RS3GW_REGION
+    for region in sorted({one.region for one in rollback_records.open_records()}):
+        yield declared.REGION_GONE_BACK.finding(about=region)
     for region, kind, notice in mirror_notices.open_notices():
         match kind:
             case Kind.BEHIND_HERE:

@@ -102,8 +102,8 @@ def synchronize(region):
         tasks.synchronize_mirrors()
 
 
-def restore(network, region, backup):
-    restored = Site.restored(region, backup, region.directory.with_name("restored"))
+def restore(network, region, backup, folder="restored"):
+    restored = Site.restored(region, backup, region.directory.with_name(folder))
     restored.__class__ = type(region)
     network.sites[region.region] = restored
     restored.api("POST", "confirmation", {"force": True})

@@ -2,6 +2,8 @@
 
 import pytest
 
+from replication.regions.kept_deletes import wave_registers
+from rs3gw.storage.models import ObjectState, ObjectVersion
 from tests.integration.replication.regions.mirrors.contents import (
     ALICE,
     BUCKETS,
@@ -13,6 +15,7 @@ from tests.integration.replication.regions.mirrors.contents import (
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
     US,
+    VERSIONING,
     exchange_reports,
     findings,
     mirror,
@@ -121,3 +124,52 @@ def test_standby_restored_from_before_its_takeover_becomes_main_again(regions, n
     assert [us.get(f"logs/{key}", "bob") for key in ("before", "after")] == ["a", "b"]
     assert (eu.get("logs/before", "bob"), eu.put("logs/new", account="bob")) == ("a", 200)
     assert eu.get("logs/after", "bob") == "b"
+
+
+@pytest.mark.parametrize("is_written_first", [True, False])
+def test_deletes_whose_tombstones_are_gone_do_not_return(regions, network, is_written_first):
+    us, eu = regions
+    if not is_written_first:
+        mirror(us, eu)
+    assert us.put("logs") == us.put("old") == us.put("versions") == 200
+    assert us.put("versions", VERSIONING, {"versioning": ""}) == 200
+    paths = ["logs/gone", "logs/again", "logs/stays", "old/a", "versions/a"]
+    assert {us.put(path, "first") for path in paths} == {200}
+    mirror(us, eu) if is_written_first else work(us, eu)
+    version = us.s3(ALICE, "GET", "/versions/a").headers["x-amz-version-id"]
+    assert us.put("logs/unsent", "first") == 200
+    backup = us.back_up()
+    assert {us.delete(path) for path in ("logs/gone", "logs/again", "old/a", "old")} == {204}
+    assert us.delete("versions/a", {"versionId": version}) == 204
+    work(us, eu)
+    with eu.entered():
+        # As the clean-up does, some days later.
+        ObjectVersion.objects.filter(state=ObjectState.TOMBSTONE).delete()
+        wave_registers.rows().delete()
+    assert us.put("logs/again", "second") == 200
+    work(us, eu)
+
+    us = restore(network, us, backup)
+    repair(us, eu, rounds=3)
+    us.api("POST", "jobs/", {"kind": "resync", "region": EU})
+    work(us, eu)
+    for region in (us, eu):
+        assert [region.get(path) for path in paths] == [404, "second", "first", 404, 404]
+        assert region.get("logs/unsent") == "first"
+        assert region.s3(ALICE, "HEAD", "/old").status == 404
+
+
+def test_object_that_a_restored_standby_has_lost_is_not_taken_for_deleted(regions, network):
+    us, eu = regions
+    assert us.put("logs") == 200
+    mirror(us, eu)
+    older = eu.back_up()
+    assert us.put("logs/only-here", "text") == 200
+    work(us, eu)
+    backup = us.back_up()
+    eu = restore(network, eu, older)
+    assert us.put("logs/later", "text") == 200
+    work(us)
+    us = restore(network, us, backup, "restored-too")
+    repair(us, eu, rounds=4)
+    assert us.get("logs/only-here") == eu.get("logs/only-here") == "text"

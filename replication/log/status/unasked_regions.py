@@ -1,0 +1,51 @@
+"""Lists the paired regions that have not said yet whether this node started on old data.
+
+For each, the file has the writer ids under which the node started, with the length of its log then.
+"""
+
+import json
+from collections.abc import Collection
+from pathlib import Path
+
+from django.conf import settings
+
+from rs3gw.common import database, identity, unchanged_files
+from rs3gw.common.private_file import locked_directory, write_durably
+
+FILE_NAME = "unasked-regions.json"
+_LOG_LENGTH = "SELECT SUM(position) FROM storage_clockshard"
+Starts = dict[int, int]
+
+
+def log_length() -> int:
+    """Return how many changes this node has ever logged: its own, and those of other regions."""
+    return int((database.fetch_one(_LOG_LENGTH, ()) or (0,))[0] or 0)
+
+
+def read() -> dict[str, Starts]:
+    try:
+        stored = json.loads(unchanged_files.read_bytes(_path()))
+    except FileNotFoundError, ValueError:
+        return {}
+    return {name: {int(w): n for w, n in starts.items()} for name, starts in stored.items()}
+
+
+def with_this_start(region: str) -> Starts:
+    """Return a region's starts and the present one. Of those under one id, the first counts."""
+    return {identity.load().actor: log_length()} | read().get(region, {})
+
+
+def add(regions: Collection[str]) -> None:
+    with locked_directory(_path().parent):
+        write_durably(_path(), json.dumps(read() | {one: with_this_start(one) for one in regions}))
+
+
+def remove(region: str) -> None:
+    if region in read():
+        with locked_directory(_path().parent):
+            others = {name: starts for name, starts in read().items() if name != region}
+            write_durably(_path(), json.dumps(others))
+
+
+def _path() -> Path:
+    return Path(settings.RS3GW_DATA_DIR) / FILE_NAME
