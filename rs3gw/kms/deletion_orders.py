@@ -1,12 +1,13 @@
 """The keys that are pending deletion, and whether this region's consent to each still counts."""
 
 from dataclasses import dataclass, replace
+from datetime import datetime
 
 from django.conf import settings
 
-from replication.regions.agreed import region_identity
+from replication.regions.agreed import region_identity, rollback_records
 from replication.regions.standby.held_changes import APPROVED, REJECTED, WAITING
-from rs3gw.common import clock, node_confirmation
+from rs3gw.common import absences, clock, node_confirmation
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.crypto.named_keys import HeldDeletion
 from rs3gw.kms import deletion_authors, erasure_attempts, stored_keys
@@ -46,8 +47,16 @@ class Order:
         return f"key-{self.key.id}-{self.asked['asked_ms']:x}"
 
     @property
+    def due_at(self) -> datetime | None:
+        """When the wait ends on this node, for which a long absence does not count."""
+        if self.key.deletes_at is None:
+            return None
+        ends_ms = clock.to_ms(self.key.deletes_at)
+        return clock.from_ms(absences.end_of_wait_ms(self.asked["asked_ms"], ends_ms))
+
+    @property
     def is_due(self) -> bool:
-        return bool(self.key.deletes_at and self.key.deletes_at <= clock.utcnow())
+        return bool(self.due_at and self.due_at <= clock.utcnow())
 
     @property
     def last_attempt(self) -> Attempt:
@@ -118,7 +127,7 @@ def _judge(key: Key, consent: Consent) -> Order:
 def _unless_outdated(order: Order) -> Order:
     if order.state != APPROVED:
         return order
-    if not node_confirmation.is_confirmed():
+    if not node_confirmation.is_confirmed() or rollback_records.open_records():
         return replace(order, state=WAITING, reason=_RESTORED, author=None)
     days = (clock.to_ms(clock.utcnow()) - order.last_attempt.at_ms) // _DAY_MS
     if days > order.asked["days"] + UNSEEN_DAYS_MAX:

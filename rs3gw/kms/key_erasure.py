@@ -104,7 +104,7 @@ def _why_not_due(order: Order) -> str:
         return f"{order.reason} It waits for an admin's approval under Held changes.".strip()
     if order.state != APPROVED:
         return f"{order.reason} The key is not erased."
-    return "" if order.is_due else f"It waits until {order.key.deletes_at:%Y-%m-%d %H:%M} UTC."
+    return "" if order.is_due else f"It waits until {order.due_at:%Y-%m-%d %H:%M} UTC."
 
 
 def _clock_jump(order: Order) -> str:

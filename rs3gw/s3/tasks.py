@@ -3,7 +3,7 @@
 from django.conf import settings
 
 from replication.jobs import turns
-from rs3gw.common import clock
+from rs3gw.common import absences, clock
 from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
@@ -24,11 +24,13 @@ from rs3gw.usage import spool
 )
 def expire_objects(**_: object) -> NextRun:
     """Apply lifecycle rules: delete expired objects, then move others to storage classes."""
-    run_steps(_delete_expired, _erase_due_keys, _start_transitions)
+    run_steps(absences.note_check, _delete_expired, _erase_due_keys, _start_transitions)
     return AGAIN
 
 
 def _delete_expired() -> None:
+    if absences.is_recent():
+        return
     if settings.RS3GW_LIFECYCLE_DAY_SECONDS == DAY_SECONDS:
         # Objects expire at midnight UTC, so unchanged buckets need one scan a day.
         _scan_unless_done(clock.utcnow().date())

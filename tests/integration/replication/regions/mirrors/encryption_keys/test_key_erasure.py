@@ -9,7 +9,7 @@ from replication.models.register import Register
 from replication.regions.sharing import share_comparison
 from replication.repair.anti_entropy import key_comparison
 from rs3gw.backup_status import kept_backups
-from rs3gw.common import cache, clock
+from rs3gw.common import absences, cache, clock
 from rs3gw.kms import key_erasure, secret_repair
 from rs3gw.kms.key_registers import CONSENTS, SECRETS
 from rs3gw.people import services as people
@@ -35,6 +35,8 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
 
 DELETION, SURE = f"{PAY}deletion/", {"wait_days": 7, "loses_objects": True}
 PAGE = "/admin/encryption-keys/key/?account=alice&name=pay"
+EXPIRY = """<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/>
+<Expiration><Days>10</Days></Expiration></Rule></LifecycleConfiguration>"""
 PENDING, KEPT, ERASED = ["pending_deletion"], ["disabled"], []
 
 
@@ -223,6 +225,22 @@ def test_clock_that_jumps_ahead_does_not_shorten_the_wait(us, monkeypatch):
         now = clock.now
         monkeypatch.setattr(clock, "now", lambda: now() + 8 * 86_400)
         assert "jumped" in wait_on_day(us, 8)
+
+
+def test_start_with_a_clock_that_is_ahead_erases_and_expires_nothing(us, monkeypatch):
+    assert us.put("logs") == us.put("logs/a", "a") == 200
+    assert us.put("logs", EXPIRY, {"lifecycle": ""}) == 200
+    us.api("POST", DELETION, SURE)
+    us.expire_objects()
+    now_ms = clock.now_ms
+    for days, expected in ((21, ("a", PENDING)), (23, (404, PENDING)), (29, (404, ERASED))):
+        with days_later(days), monkeypatch.context() as patch, us.entered():
+            patch.setattr(clock, "now_ms", lambda days=days: now_ms() + days * 86_400_000)
+            if days == 21:
+                absences.note_start()
+                assert "been off for days" in findings(us)
+            us.expire_objects()
+            assert (us.get("logs/a"), erase_after(us, 0)) == expected
 
 
 def test_restored_order_needs_a_new_approval(us, network):
