@@ -187,7 +187,7 @@ def current_inputs() -> PlanInputs:
         # A member that joins again with an empty disk keeps its place meanwhile.
         if node.is_counted or (node.node_id in stored.sizes and node.lifecycle != Lifecycle.LEFT)
     )
-    # All nodes must come to the same plan, and an older release compares no drives.
+    # All nodes must come to the same plan, and 0.6.0 compares no drives.
     if len(nodes) > 2 and not cluster_selectors.nodes_below(Level.V0_7_0):
         hardware = {node.node_id: _hardware_of(node) for node in snapshot.members}
         nodes = drive_zones.with_drive_zones(nodes, hardware, stored.takers)

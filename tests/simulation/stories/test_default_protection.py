@@ -5,8 +5,8 @@ import pytest
 from cluster import selectors as cluster
 from replication.repair.protection import default_goal, protection_goal
 from rs3gw.bodies.core.schemes import Goal
+from tests.simulation.regions.body_life.first_goals import goals, restart
 from tests.simulation.regions.body_life.small_disks import MB, use_small_disks
-from tests.simulation.stories.test_protection_from_settings import goals, restart
 
 SETTING = "RS3GW_INIT_PROTECTION_DISKS"
 

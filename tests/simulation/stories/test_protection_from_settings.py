@@ -2,25 +2,11 @@
 
 from replication.repair.protection import protection_goal
 from rs3gw.bodies.core.schemes import Goal
+from tests.simulation.regions.body_life.first_goals import goals, restart
 
 
 def item(node):
     return next(one for one in node.api("GET", "checklist")["items"] if one["id"] == "protection")
-
-
-def goals(region):
-    found = set()
-    for node in region.up:
-        with node.entered():
-            found.add(protection_goal.current())
-    return found
-
-
-def restart(region, settings, *, disks=0, nodes=None):
-    settings.RS3GW_INIT_PROTECTION_DISKS, settings.RS3GW_INIT_PROTECTION_NODES = disks, nodes
-    for node in region.up:
-        node.restart()
-    region.wait(2)
 
 
 def test_unprotected_disks_are_named_until_the_setting_protects_them(region_with_disks, settings):
