@@ -147,7 +147,7 @@ from rs3gw.bodies.core.body_spans import Span
 from rs3gw.bodies.placing import body_receivers
 from rs3gw.bodies.steps import deletes
 from rs3gw.bodies.transfers import stream_encoding
-from rs3gw.common import database
+from rs3gw.common import copy_signs, database
 from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.common.crypto import named_keys, secretbox
 from rs3gw.common.web import row_ids
@@ -195,6 +195,7 @@ from rs3gw.shared_people import (
     token_registers,
     used_codes,
 )
+from rs3gw.start import unconfirming
 from rs3gw.storage import quota_usage
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.disks import (
@@ -236,6 +237,7 @@ def _connect_membership() -> None:
     unused_bodies.absent_writer_may_need.connect(absent_writers.may_need)
     unused_bodies.stored_times_ahead_ms.connect(clock_readings.ahead_ms)
     disk_stamps.has_other_members.connect(has_other_members)
+    copy_signs.report.connect(unconfirming.judge)
     disk_reserve.others_have_room.connect(write_room.others_have_room)
     disk_reserve.has_stand_ins.connect(write_room.has_stand_ins)
     relaying.receiver_with_room.connect(body_receivers.batch_receiver)

@@ -20,7 +20,7 @@ from pathlib import Path
 
 from django.conf import settings
 
-from rs3gw.common import identity, node_confirmation, path_checks
+from rs3gw.common import copy_signs, identity, path_checks
 from rs3gw.common.private_file import locked_directory, write_durably
 
 logger = logging.getLogger(__name__)
@@ -63,12 +63,9 @@ def why_copy() -> str:
 
 
 def detect_copy() -> None:
-    """Mark this node as unconfirmed if its data directory is a copy, before a command uses it."""
+    """Report it if the data directory is a copy, before a command uses it without a start."""
     if reason := why_copy():
-        actor = identity.load().actor
-        node_confirmation.mark_unconfirmed(
-            node_confirmation.Cause.COPIED, reason, shared_actor=actor
-        )
+        copy_signs.report(copy_signs.Signs(copy_reason=reason))
     if is_recorded() and _recorded_location(_directory()) != _location_of(_directory()):
         record()
 

@@ -23,7 +23,6 @@ An *unconfirmed* node may be a restored or copied one. It deletes and sends noth
 confirmed.
 """
 
-import logging
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace
@@ -37,13 +36,12 @@ from rs3gw.backup.journal import journal_keys, notes, segments
 from rs3gw.backup.journal.segments import SEGMENT_BYTES, OnDisk, Segment
 from rs3gw.backup_status import index_copies, journal_state
 from rs3gw.backup_status.journal_state import Holder, JournalState, Phase
-from rs3gw.common import clock, identity, node_confirmation
-from rs3gw.common.node_confirmation import Cause
+from rs3gw.common import clock, copy_signs, node_confirmation
+from rs3gw.common.copy_signs import Signs
 from rs3gw.storage.core.disk_states import Disk
 from rs3gw.storage.disks import disk_list
 from rs3gw.storage.disks.body_folders import disk_folder
 
-logger = logging.getLogger(__name__)
 # More changes than a node can make in a second. It is also more changes than ever wait to be
 # journaled, so `position_after` uses the same number as a safety gap.
 POSITIONS_PER_SECOND = 2**24
@@ -227,20 +225,10 @@ def _read_journals(disks: Iterable[Disk]) -> dict[Disk, OnDisk]:
 
 
 def stop_at_older_database(state: JournalState) -> None:
-    """Turn the journal off and mark the node as unconfirmed, because its database is out of date.
+    """Turn the journal off, and report that the database is out of date.
 
     Call this when the journal on the disks has changes that the database lacks. The journal's files
     stay as they are, for a recovery. The caller must hold the lock of `state`.
     """
     state.reset(Phase.OFF)
-    reason = (
-        "Its database is older than the journal on its disks. Stop the node, and put the right "
-        "database back, or run `rs3gw setup --recover`."
-    )
-    if not node_confirmation.has_unconfirmed_mark():
-        # Each database labels its changes with a writer ID, `actor`. This outdated database shares
-        # its ID with the newer one that wrote the journal, just as the copy of a node would. So the
-        # cause is `COPIED`.
-        writer_id = identity.load().actor
-        node_confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=writer_id)
-    logger.error("this node deletes and sends nothing until it is confirmed. %s", reason)
+    copy_signs.report(Signs(is_journal_ahead=True))

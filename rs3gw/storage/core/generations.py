@@ -20,7 +20,6 @@ generation plus one if that is more.
 This module has the pure comparison. `disks.disk_stamps` reads and writes the stamps.
 """
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 
@@ -75,15 +74,3 @@ class Expected:
         if generation > self.highest:
             return Age.NEWER
         return Age.OLDER if generation < self.written else Age.SAME
-
-
-def describe_newer_disks(paths: Sequence[str]) -> str:
-    """Return the message for the operator of a single node whose database is out of date.
-
-    The message speaks of the node as "it". `paths` are the disks that are newer than the index.
-    """
-    return (
-        f"Its database is older than its disks {', '.join(paths)}. If you have a newer database or "
-        "backup, stop the node and put that back. `rs3gw confirm --dry-run` says what the disks "
-        "can give."
-    )

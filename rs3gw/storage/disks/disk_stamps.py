@@ -16,9 +16,8 @@ If the index expects 100, `compare` can find these stamps:
 - 100 (`Age.SAME`): All is well.
 - 90 (`Age.OLDER`): The disk is an old copy. It is scanned again, to learn which files it has.
 - 110 (`Age.NEWER`): The index is an old copy. The disk is scanned again, and the files that the
-  index does not know are protected from deletion. If the node had no peer that could supply the
-  missing objects (`Stamp.is_alone`), the node also becomes *unconfirmed*: it deletes and sends
-  nothing until a person confirms it.
+  index does not know are protected from deletion. The stamp is also reported to the start's rules,
+  which may make the node unconfirmed.
 
 The node's data directory can have files of objects too, and so has a stamp. The two calls for it
 are `compare_data_directory` and `renew_data_directory`. A `Folder` is a disk or the data directory.
@@ -34,15 +33,22 @@ from pathlib import Path
 
 from django.db import connection
 
-from rs3gw.common import clock, database, identity, json_codec, node_confirmation, unchanged_files
+from rs3gw.common import (
+    clock,
+    copy_signs,
+    database,
+    json_codec,
+    node_confirmation,
+    unchanged_files,
+)
 from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.copy_signs import NewerDisk, Signs
 from rs3gw.common.named_locks import NamedLock
-from rs3gw.common.node_confirmation import Cause
 from rs3gw.common.private_file import write_durably
 from rs3gw.common.slots import Slot
 from rs3gw.storage import commit
 from rs3gw.storage.core.disk_states import Disk
-from rs3gw.storage.core.generations import Age, Expected, Stamp, describe_newer_disks
+from rs3gw.storage.core.generations import Age, Expected, Stamp
 from rs3gw.storage.disks import blind_periods, body_locations, disk_list, disk_totals
 from rs3gw.storage.disks.body_folders import Folder, Wait, data_folder, disk_folder
 from rs3gw.storage.errors import DiskError
@@ -177,18 +183,17 @@ def has_newer_disk() -> bool:
 def _handle_mismatches(stamps: Mapping[Disk, Stamp]) -> None:
     """Schedule a scan of each disk whose stamp does not match, and protect the newer disks' files.
 
-    A newer disk can also make the node unconfirmed. In the end the index adopts the stamps, so that
-    each mismatch is handled only once.
+    In the end the index adopts the stamps, so that each mismatch is handled only once.
     """
     expected = expectations()
     disk_ages = {disk: expected[disk.id].age_of(stamp.generation) for disk, stamp in stamps.items()}
-    newer = [disk for disk, age in disk_ages.items() if age is Age.NEWER]
+    newer = [
+        NewerDisk(disk.path, stamps[disk].generation, stamps[disk].is_alone)
+        for disk, age in disk_ages.items()
+        if age is Age.NEWER
+    ]
     if newer:
-        # The newest stamp tells whether the node was last alone in its region. If it was not, the
-        # node stays confirmed, because the other nodes can supply the missing objects.
-        newest_stamp = max((stamps[disk] for disk in newer), key=lambda stamp: stamp.generation)
-        if newest_stamp.is_alone:
-            _mark_unconfirmed(newer)
+        copy_signs.report(Signs(newer_disks=newer))
     for disk, age in disk_ages.items():
         if age is Age.SAME:
             continue
@@ -199,17 +204,6 @@ def _handle_mismatches(stamps: Mapping[Disk, Stamp]) -> None:
         # Treat the disk as if it had just returned from an absence, which starts a new scan.
         disk_list.update_disk(disk.id, is_indexed=False, returned_ms=clock.now_ms())
         _adopt_stamp(disk.id, stamps[disk])
-
-
-def _mark_unconfirmed(newer_disks: Sequence[Disk]) -> None:
-    """Mark this node as unconfirmed because of `newer_disks`, unless a mark exists already."""
-    if node_confirmation.has_unconfirmed_mark():
-        return
-    reason = describe_newer_disks([disk.path for disk in newer_disks])
-    # The node numbers its changes under its writer ID (`actor`), and an old index would reuse some
-    # numbers. Passing the ID as `shared_actor` records that the node needs a new ID.
-    node_confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=identity.load().actor)
-    logger.error("this node deletes and sends nothing until it is confirmed. %s", reason)
 
 
 def accept(disk: Disk) -> None:

@@ -1,0 +1,31 @@
+"""Hands the start what shows up only while a node or a command runs: signs that it is a copy.
+
+Whoever finds such a sign only reports it. `rs3gw.start.core.doubts` judges it, as at a start.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from rs3gw.common.slots import Slot
+
+
+class NewerDisk(NamedTuple):
+    """A disk whose stamp is newer than the database, and what that stamp says."""
+
+    path: str
+    generation: int
+    was_alone: bool
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Signs:
+    """What was found. `copy_reason` and `is_journal_ahead` are those of the start's `History`."""
+
+    copy_reason: str = ""
+    is_journal_ahead: bool = False
+    newer_disks: Sequence[NewerDisk] = ()
+
+
+# Returns after the node has been marked as unconfirmed, if the signs call for that.
+report: Slot[[Signs], None] = Slot()
