@@ -6,7 +6,7 @@ from django.conf import settings
 
 from cluster import auto_certificate, certificates
 from cluster.services import heartbeat_and_gossip
-from rs3gw.common import clock
+from rs3gw.common import clock, write_failures
 from rs3gw.common.background_tasks.declarations import Every, Queue, background_task
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun, for_check
 
@@ -21,7 +21,8 @@ _rng = random.Random()
 )
 def heartbeat(**_: object) -> NextRun:
     """Send heartbeats to the other nodes, and detect failed ones."""
-    heartbeat_and_gossip.heartbeat_tick(clock.monotonic())
+    if not write_failures.hanging_part():
+        heartbeat_and_gossip.heartbeat_tick(clock.monotonic())
     return AGAIN
 
 
@@ -35,7 +36,9 @@ def heartbeat(**_: object) -> NextRun:
 )
 def gossip(**_: object) -> NextRun:
     """Exchange the list of nodes with other nodes."""
-    heartbeat_and_gossip.gossip_tick(clock.monotonic(), _rng)
+    # `heartbeat` asks the other processes often enough.
+    if not write_failures.hanging_part(asks_others=False):
+        heartbeat_and_gossip.gossip_tick(clock.monotonic(), _rng)
     return AGAIN
 
 

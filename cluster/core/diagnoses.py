@@ -100,6 +100,9 @@ PROBLEMS: dict[str, str] = {
     Cause.CLOCK: "is cut off by a wrong clock",
     Cause.VERSION: "is cut off by another version",
     Cause.INSTANCE: "is cut off, because a region runs twice",
+    # A member reports these of itself.
+    "disk": "has a disk that hangs",
+    "database": "has a database that hangs",
 }
 NO_ANSWER_ADVICE = "Check that the node runs, and that network and firewall let its port through."
 NOT_LISTENING_ADVICE = (

@@ -17,7 +17,7 @@ from cluster.peer import auth
 from cluster.peer.auth import SignedRequest, error_response, signed
 from cluster.peer.serving import MalformedRequest
 from cluster.rpc.member_streams import KEY_PURPOSE, LIFETIME_SECONDS
-from rs3gw.common import clock, database, identity, stopping
+from rs3gw.common import clock, database, hangs, identity, stopping
 from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.common.crypto.secretbox import derive_key
 from rs3gw.common.errors import Rs3gwError
@@ -113,15 +113,20 @@ def _receive(line: TakenConnection, frames: Frames, ends_at: float) -> Frame | N
 
 
 def _respond(request: SignedRequest, path: str) -> HttpResponseBase:
+    if hangs.verdict[0] and hangs.current():
+        return error_response(503, hangs.NodeHangs())
     database.begin_answer()
-    clock_jumps.check()
+    hangs.under_way.add(began_at := clock.monotonic())
     try:
+        clock_jumps.check()
         response = _view_of(path)(request)
+        database.wait_before_answer(is_read_of_client=False)
     except Rs3gwError as error:
         if not error.retryable:
             raise
         return error_response(503, error)
-    database.wait_before_answer(is_read_of_client=False)
+    finally:
+        hangs.under_way.discard(began_at)
     return response
 
 

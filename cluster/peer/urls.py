@@ -11,6 +11,7 @@ urlpatterns = [
     path("stream", stream_serving.open_stream),
     *routes(
         views.receive_heartbeat,
+        views.receive_hang,
         views.receive_gossip,
         views.receive_probe,
         views.receive_join,

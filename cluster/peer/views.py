@@ -16,11 +16,13 @@ from cluster.peer.auth import UNCONFIRMED, SignedRequest, require_open_to_region
 from cluster.peer.serving import Caller, serve
 from cluster.rpc.membership_endpoints import (
     GOSSIP,
+    HANG,
     HEARTBEAT,
     JOIN,
     LEAVE,
     PING,
     PROBE,
+    HangNotice,
     Heartbeat,
     HeartbeatAnswer,
     MemberTable,
@@ -32,6 +34,7 @@ from cluster.services import (
     former_members,
     hooks,
     last_seen,
+    member_failures,
     member_table,
     probing,
     token_votes,
@@ -65,6 +68,12 @@ def receive_heartbeat(caller: Caller, heartbeat: Heartbeat) -> HeartbeatAnswer:
         "digest": snapshot.table.digest(),
         "members": snapshot.electorate.to_header(),
     }
+
+
+@serve(HANG)
+def receive_hang(caller: Caller, notice: HangNotice) -> None:
+    """Remember why a member has fallen silent."""
+    member_failures.record_hang(caller.node_id, notice["part"], notice["text"])
 
 
 @serve(GOSSIP, STATUSES, malformed=MalformedMessage)

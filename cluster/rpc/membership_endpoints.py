@@ -6,6 +6,7 @@ from cluster.core.gossip import GossipMessage, GossipReply, message_from_json, r
 from cluster.core.membership import MemberRecord, record_from_json, records_from_json
 from cluster.rpc.body_formats import EMPTY, JSON_OBJECT, Format, json_of
 from cluster.rpc.endpoint import MEMBERS_AND_REGIONS, Endpoint
+from rs3gw.common.json_codec import Text
 
 
 class NodeIdentity(TypedDict, total=False):
@@ -23,6 +24,11 @@ class HeartbeatAnswer(TypedDict):
     agrees: NotRequired[bool]
     digest: NotRequired[str]
     members: NotRequired[str]
+
+
+class HangNotice(TypedDict):
+    part: Text
+    text: Text
 
 
 class ProbeRequest(TypedDict):
@@ -66,6 +72,11 @@ HEARTBEAT = Endpoint(
     "/_cluster/heartbeat",
     request=json_of(Heartbeat, is_compact=True),
     answer=json_of(HeartbeatAnswer),
+)
+#: Reports that the sender's `disk` or `database` (`part`) hangs. It is repeated while that lasts,
+#: and is no sign of life: the sender answers every request with 503 meanwhile.
+HANG = Endpoint(
+    "POST", "/_cluster/hang", request=json_of(HangNotice), answer=EMPTY, timeout_seconds=2.0
 )
 #: Compares digests of the membership and exchanges what differs, with the `sections` of the
 #: sender's [report](#the-report).

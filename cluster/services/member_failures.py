@@ -9,13 +9,15 @@ from typing import NamedTuple
 
 from django.conf import settings
 
-from cluster.core.diagnoses import PROBLEMS, is_same_failure
+from cluster.core.diagnoses import PROBLEMS, TEXT_CHARS_MAX, is_same_failure
 from cluster.core.node import NodeInfo
 from cluster.errors import PeerError
-from rs3gw.common import unchanged_files
+from rs3gw.common import clock, live_columns, unchanged_files
 from rs3gw.common.private_file import write_durably
 
 logger = logging.getLogger(__name__)
+HANG_KEPT_SECONDS = 10.0
+_HANG = "hang of "
 
 
 class Failure(NamedTuple):
@@ -24,7 +26,27 @@ class Failure(NamedTuple):
 
 
 def read_all() -> dict[str, Failure]:
-    """Return the members that TLS, a key, a clock or their version cuts off, by node id."""
+    """Return the members that hang, or that TLS, a key, a clock or a version cuts off, by id."""
+    return _read_stored() | hanging()
+
+
+def record_hang(node_id: str, part: str, text: str) -> None:
+    """Remember for a few seconds that a member has said that its disk or database hangs."""
+    if part in PROBLEMS:
+        notice = [node_id, clock.monotonic(), part, text[:TEXT_CHARS_MAX]]
+        live_columns.keep_value(_HANG + node_id, notice)
+
+
+def hanging() -> dict[str, Failure]:
+    advice = "The node returns by itself when a write succeeds."
+    return {
+        node_id: Failure(part, f"{text} {advice}")
+        for node_id, at, part, text in live_columns.find_values(_HANG)
+        if clock.monotonic() - at < HANG_KEPT_SECONDS
+    }
+
+
+def _read_stored() -> dict[str, Failure]:
     try:
         stored = json.loads(unchanged_files.read_bytes(_path()))
         return {node_id: Failure(*fields) for node_id, fields in stored.items()}
@@ -34,7 +56,7 @@ def read_all() -> dict[str, Failure]:
 
 def record(peers: Sequence[NodeInfo], errors: Mapping[str, PeerError]) -> None:
     """Store and log what is new after a round of heartbeats; `errors` are by address."""
-    former, current = read_all(), {}
+    former, current = _read_stored(), {}
     for peer in peers:
         error, known = errors.get(peer.address), former.get(peer.node_id)
         if error is None or error.cause not in PROBLEMS:

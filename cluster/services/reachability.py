@@ -79,6 +79,11 @@ def unreachable_peers() -> list[str]:
     return sorted(silent & reached)
 
 
+def has_missed_heartbeat(node_id: str) -> bool:
+    """Return whether a member has not answered this node's last heartbeat."""
+    return any(row.node_id == node_id and not row.reaches for row in _own_view())
+
+
 def unanswering_peers() -> set[str]:
     """Return the members that have missed this node's last two heartbeats.
 

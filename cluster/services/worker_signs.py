@@ -6,6 +6,7 @@ none arrive from them.
 
 from cluster import conf, selectors
 from cluster.core.node import NodeState
+from cluster.services import member_failures
 from rs3gw.common import clock, process_state, shared_state
 
 
@@ -42,5 +43,7 @@ def members_without_worker() -> dict[str, float]:
     active = [node.node_id for node in selectors.peers() if node.state == NodeState.ACTIVE]
     timeout_seconds = conf.cluster_config().heartbeat_timeout.total_seconds()
     return {
-        name: age for name, age in _arrivals.ages_seconds(active).items() if age > timeout_seconds
+        name: age
+        for name, age in _arrivals.ages_seconds(active).items()
+        if age > timeout_seconds and name not in member_failures.hanging()
     }

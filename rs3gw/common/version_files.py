@@ -3,6 +3,7 @@
 One process writes new random bytes, and the others see at once that their caches are out of date.
 """
 
+import ctypes
 import logging
 import mmap
 import os
@@ -31,7 +32,9 @@ def mapped(name: str) -> mmap.mmap:
 
 
 def renew(name: str) -> None:
-    mapped(name)[:] = os.urandom(VERSION_BYTES)
+    # Unlike an assignment, this does not hold the GIL while the page waits for a disk that hangs.
+    target = (ctypes.c_char * VERSION_BYTES).from_buffer(mapped(name))
+    ctypes.memmove(target, os.urandom(VERSION_BYTES), VERSION_BYTES)
 
 
 @receiver(setting_changed)

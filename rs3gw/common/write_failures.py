@@ -2,12 +2,12 @@
 
 from typing import NamedTuple
 
-from rs3gw.common import clock, live_columns
+from rs3gw.common import clock, hangs, live_columns
 
 FAILING_AFTER_WRITES = 3
 FAILING_AFTER_SECONDS = 5.0
 KEPT_SECONDS = 60.0
-_STREAK, _SUSPICION = "failed writes", "last write error"
+_STREAK, _SUSPICION, _HANG = "failed writes", "last write error", "hang"
 
 
 class _Streak(NamedTuple):
@@ -28,6 +28,20 @@ def suspect() -> None:
 def is_suspected(*, since: float) -> bool:
     at = live_columns.find_value(_SUSPICION)
     return at is not None and at >= since
+
+
+def declare_hang(part: hangs.Part | None) -> None:
+    """Give or renew the verdict of `hangs` for all processes of the node; None ends it."""
+    hangs.declare(part)
+    live_columns.keep_value(_HANG, hangs.verdict.tolist())
+
+
+def hanging_part(*, asks_others: bool = True) -> hangs.Part | None:
+    """Like `hangs.current`, but also in the worker."""
+    if found := hangs.current():
+        return found
+    part, ends_at = live_columns.find_value(_HANG, asks_others=asks_others) or (0, 0)
+    return hangs.Part(part) if part and clock.monotonic() < ends_at else None
 
 
 def count_failure(reason: str, size_class: int) -> None:

@@ -9,7 +9,7 @@ from django.views.decorators.http import require_safe
 from cluster import selectors as cluster
 from cluster.core.node import NodeState
 from replication.repair import catch_up
-from rs3gw.common import stopping
+from rs3gw.common import hangs, stopping
 from rs3gw.common.background_tasks import worker_exits
 from rs3gw.common.identity import IdentityError
 from rs3gw.monitoring import write_offers
@@ -76,6 +76,8 @@ def _broken_storage() -> str:
 def why_not_ready() -> str:
     if stopping.is_stopping():
         return "stopping"
+    if part := hangs.current():
+        return f"{part.name.lower()} hangs"
     try:
         with connection.cursor() as cursor:
             cursor.execute("SELECT 1")

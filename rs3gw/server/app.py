@@ -28,7 +28,7 @@ from replication.clocks.peer_clocks import CLOCK
 from replication.log.visibility import change_notes, latest_changes
 from rs3gw.bodies import backup_bodies, region_bodies
 from rs3gw.bodies.body_endpoints import BLOB_PATH, READ_BODY, READ_PIECE
-from rs3gw.common import clock, database
+from rs3gw.common import clock, database, hangs
 from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.common.database import release_connections
 from rs3gw.common.logs import request_ids, request_log
@@ -77,19 +77,27 @@ class LeanHandler:
 
     def __call__(self, environ: dict[str, Any], start_response: Any) -> Iterable[bytes]:
         """Answer one request."""
+        if hangs.verdict[0] and hangs.current():
+            is_client_read = self._is_s3 and environ["REQUEST_METHOD"] in ("GET", "HEAD", "OPTIONS")
+            if not is_client_read:
+                return _unavailable(hangs.NodeHangs(), start_response, is_s3=self._is_s3)
         database.begin_answer()
+        hangs.under_way.add(began_at := clock.monotonic())
         try:
             response = self._view(
                 SimpleNamespace(META=environ, method=environ["REQUEST_METHOD"])
                 if self._is_s3
                 else WSGIRequest(environ)
             )
+            is_durable = response.status_code >= 500 or _wait_until_durable(environ)
         except BaseException:
             release_connections()
             raise
+        finally:
+            hangs.under_way.discard(began_at)
         body = _StreamedBody() if response.streaming else _BufferedBody([response.content])  # type: ignore[attr-defined]
         body.response, body.file_slice = response, getattr(response, "file_to_stream", None)
-        if response.status_code < 500 and not _wait_until_durable(environ):
+        if not is_durable:
             body.close()
             return _disk_failure_response(start_response)
         try:
@@ -146,9 +154,15 @@ def _wait_until_durable(environ: dict[str, Any]) -> bool:
 def _disk_failure_response(start_response: Any, *, is_s3: bool = True) -> Iterable[bytes]:
     error = NotSynced("The disk of this node is failing. Retry on another node.")
     logger.error("the disk fails to sync the database")
+    return _unavailable(error, start_response, is_s3=is_s3)
+
+
+def _unavailable(
+    error: NotSynced | hangs.NodeHangs, start_response: Any, *, is_s3: bool
+) -> Iterable[bytes]:
     kind = "application/xml" if is_s3 else "application/json"
     headers = [("Content-Type", kind), ("Retry-After", "1"), *error.headers.items()]
-    start_response("503 Service Unavailable", headers, (NotSynced, error, None))
+    start_response("503 Service Unavailable", headers, (type(error), error, None))
     if is_s3:
         return [error_xml(error, resource="", request_id="", host_id="")]
     return [json.dumps({"code": error.code, "message": error.message}).encode()]

@@ -25,7 +25,7 @@ from rs3gw.common.environment.cpu_cores import Affinity, tasks_max
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.stopping import StopSignals
 from rs3gw.monitoring import process_metrics
-from rs3gw.server import app, free_memory, supervisor
+from rs3gw.server import app, free_memory, hang_watch, supervisor
 from rs3gw.server.http import HttpServer, ListenerConfig
 from rs3gw.server.http_limits import ServerLimits
 from rs3gw.server.tls import Certificate, TlsChannel
@@ -176,6 +176,7 @@ def run(number: int, server: HttpServer, certificate: Certificate | None) -> Non
     signal.signal(signal.SIGHUP, lambda *_: reload_certificates(certificate))
     member_streams.enabled.set()
     catch_up.start()
+    hang_watch.start()
     status_socket.serve()
     free_memory.release_after_bursts()
     live_columns.start_copying()

@@ -13,11 +13,12 @@ import threading
 from collections.abc import Callable
 from contextvars import copy_context
 from operator import attrgetter
+from types import SimpleNamespace
 from typing import Any
 
 from django.db import DatabaseError, InternalError, OperationalError, transaction
 
-from rs3gw.common import clock, write_failures
+from rs3gw.common import clock, hangs, write_failures
 from rs3gw.common.database import thread_connection
 from rs3gw.common.returning_writers import ReturningWriters
 from rs3gw.common.sqlite.wal_sync import HAS_FAILED, SYNCED, WalSync
@@ -32,6 +33,7 @@ QUEUE_MAX = 4096
 # After so many single changes in a row, none of which came during a sync, there is one writer.
 QUIET_COMMITS = 3
 COMMIT_TIMEOUT_SECONDS = 60.0
+HANG_CHECK_SECONDS = 0.5
 DEADLOCK_TRIES_MAX = 4
 _RETRYABLE_SQLSTATES = frozenset({"40001", "40P01"})
 
@@ -60,9 +62,17 @@ _unsynced: queue.SimpleQueue[tuple[WalSync, int, list[_Job]]] = queue.SimpleQueu
 # The first thread that takes it starts the two threads.
 _threads_started = threading.Lock()
 returning_writers = ReturningWriters()
+# Grows with the commits of this process. Threads may lose a count.
+completed = SimpleNamespace(count=0)
 
 
-def run[T](change: Callable[[], T], *, then: AfterCommit = None, may_wait: bool = False) -> T:
+def run[T](
+    change: Callable[[], T],
+    *,
+    then: AfterCommit = None,
+    may_wait: bool = False,
+    is_patient: bool = False,
+) -> T:
     """Run `change` in a transaction and return its result once it is durable.
 
     Args:
@@ -72,30 +82,47 @@ def run[T](change: Callable[[], T], *, then: AfterCommit = None, may_wait: bool 
         then: Called as soon as others can read the change, which may be before its sync. Changes
             of one transaction share a call.
         may_wait: Its commit may wait for `returning_writers`. Any other change ends that wait.
+        is_patient: It is tried, and waited for, even while the node is known to hang.
 
     Raises:
+        NodeHangs: The disk or the database hangs, so the change was not tried.
         StorageBusy: Too many changes wait.
         NotSynced: The disk fails or hangs; the change may stay.
     """
+    if hangs.verdict[0] and not is_patient and hangs.current():
+        raise hangs.NodeHangs
     database: Any = thread_connection()
     if database.in_atomic_block or database.vendor != "sqlite":
         result = _run_in_own_transaction(
             change, tries_max=1 if database.in_atomic_block else DEADLOCK_TRIES_MAX
         )
+        completed.count += 1
         if then is not None:
             then()
         return result
     job = _Job(change, then)
     if not _enqueue(job, may_wait=may_wait):
         raise StorageBusy
-    if not job.done.acquire(timeout=COMMIT_TIMEOUT_SECONDS):
-        raise NotSynced
+    if not job.done.acquire(timeout=HANG_CHECK_SECONDS):
+        _wait_longer(job, is_patient=is_patient)
     if job.error is not None:
         raise job.error
     # This sync covered all earlier commits too.
     database.has_read = False
     result = job.result
     return result
+
+
+def _wait_longer(job: _Job, *, is_patient: bool) -> None:
+    began_at = clock.monotonic()
+    hangs.under_way.add(began_at)
+    try:
+        while not job.done.acquire(timeout=HANG_CHECK_SECONDS):
+            is_late = clock.monotonic() - began_at > COMMIT_TIMEOUT_SECONDS
+            if not is_patient and (is_late or hangs.current()):
+                raise NotSynced
+    finally:
+        hangs.under_way.discard(began_at)
 
 
 def run_in_background(change: Callable[[], Any]) -> bool:
@@ -203,6 +230,7 @@ def _sync_group(wal: WalSync, commit: int, group: list[_Job]) -> None:
         logger.exception("a commit was not synced")
         _fail(group, NotSynced())
     else:
+        completed.count += 1
         for job in group:
             job.done.release()
 

@@ -41,6 +41,8 @@ class Problem(NamedTuple):
 
 def problem() -> Problem | None:
     """Return why writes keep failing, if they do. It uses neither disk nor database."""
+    if part := write_failures.hanging_part():
+        return Problem(part.describe(), is_broken=True)
     try:
         require_writable_data_directory()
     except OSError as error:
@@ -73,9 +75,9 @@ def _last_test() -> tuple[float, Problem | None]:
     return tested_at, Problem(*found) if found else None
 
 
-def _write_row() -> None:
-    """The row is always the same, and nothing refers to it."""
-    commit.run(lambda: rows.upsert_inline(_TEST_SHA256, _TEST_BYTES))
+def write_row(*, is_patient: bool = False) -> None:
+    """Commit a test row. It is always the same, and nothing refers to it."""
+    commit.run(lambda: rows.upsert_inline(_TEST_SHA256, _TEST_BYTES), is_patient=is_patient)
 
 
 def write_and_read_back(data: bytes) -> bool:
@@ -86,7 +88,7 @@ def write_and_read_back(data: bytes) -> bool:
     """
     # No object can have this body, so it is safe to delete.
     unique = secrets.token_bytes(16) + data
-    _write_row()
+    write_row()
     if rows.read_inline(_TEST_SHA256) != _TEST_BYTES:
         return False
     body = blobs.stage([unique])
@@ -117,7 +119,7 @@ def _read_in_place(folder: Folder, temporary: Path, sha256: str) -> bytes:
 
 def _try_write() -> Problem | None:
     try:
-        _write_row()
+        write_row()
     except (DatabaseError, OSError, NotSynced) as error:
         return Problem(describe(error), is_broken=disk_reserve.has_free_space())
     try:

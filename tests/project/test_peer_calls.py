@@ -40,6 +40,8 @@ LONG_RUNNING = {
     "cluster/peer/stream_serving.py",
     # Renews a claim while its write is under way.
     "replication/log/writes/key_claims.py",
+    # Makes test writes that may never end.
+    "rs3gw/server/hang_watch.py",
     # Runs whole drills and fail-overs.
     "replication/regions/failover/supervision.py",
     # Notices that this process was suspended.

@@ -22,6 +22,7 @@ from functools import lru_cache
 
 from cluster import selectors as cluster_selectors
 from cluster.rpc import recent_failures
+from cluster.services import reachability
 from rs3gw.bodies import body_holders, copy_counts, member_room, write_room
 from rs3gw.bodies.core import write_plans
 from rs3gw.bodies.core.body_placement import Plan
@@ -34,6 +35,7 @@ from rs3gw.storage.core import erasure_code
 from rs3gw.storage.disks.body_locations import Body
 
 # For how many seconds after a member was overdue, writes that can do without the member skip it.
+# That time begins again while the member answers no heartbeat, so no write waits to find that out.
 OVERDUE_KEPT_SECONDS = 10.0
 # For how many seconds after a failed request `need_without_client` treats a member as unreachable.
 FAILURE_KEPT_SECONDS = 2.0
@@ -163,12 +165,23 @@ def for_body(name: str, size_bytes: int, need: Need, learnt: Obstacles) -> Write
         ),
         is_accepted=need.is_accepted,
     )
-    # Iterate over a copy, because other threads may add to the dict.
-    overdue = [node for node, until in _overdue_until.copy().items() if now < until]
+    overdue = _overdue_members(now) if _overdue_until else ()
     if overdue and planner.can_do_without(overdue, stored={}):
         # `down` is the same set as `planner.obstacles.down`, so this changes the planner.
         down.update(overdue)
     return planner
+
+
+def _overdue_members(now: float) -> list[str]:
+    # Iterate over a copy, because other threads may change the dict.
+    for node_id, until in _overdue_until.copy().items():
+        if now < until:
+            continue
+        if reachability.has_missed_heartbeat(node_id):
+            record_overdue(node_id)
+        else:
+            _overdue_until.pop(node_id, None)
+    return list(_overdue_until)
 
 
 def record_overdue(node_id: str) -> None:

@@ -23,7 +23,7 @@ from django.db import Error, OperationalError
 from django.db.backends.sqlite3 import base
 from django.db.transaction import TransactionManagementError
 
-from rs3gw.common import clock, path_checks, process_state, traffic_tables
+from rs3gw.common import clock, hangs, path_checks, process_state, traffic_tables
 from rs3gw.common.sql_statements import only_reads
 from rs3gw.common.sqlite import lock_holds
 from rs3gw.common.sqlite.changed_tables import ChangedTables
@@ -269,6 +269,8 @@ class DatabaseWrapper(base.DatabaseWrapper):
             with contextlib.nullcontext() if lock is None or lock.is_held else lock:
                 wal.sync(numbers[BEGUN], may_repair=True)
         elif numbers[SYNCED] < numbers[BEGUN]:
+            if hangs.verdict[0] and hangs.current():
+                raise OperationalError("the disk or the database of this node hangs")
             wal.sync(numbers[BEGUN])
 
     def share_connection(self) -> None:
@@ -389,6 +391,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
     def _commit(self) -> None:
         numbers = self.wal_sync.numbers if self._syncs_later else None
         if numbers is not None:
+            self.wal_sync.make_writable()
             self.last_commit = numbers[BEGUN] = numbers[BEGUN] + 1
         try:
             if self.connection is not None:

@@ -4,10 +4,12 @@ Other connections see such a commit before it is on the disk. So commits are num
 file that all processes map, and a reader that passes data on first waits for the sync.
 """
 
+import ctypes
 import fcntl
 import mmap
 import os
 import threading
+from functools import partial
 
 from django.db import OperationalError
 
@@ -34,7 +36,12 @@ class WalSync:
                 os.posix_fallocate(self._file, 0, FILE_BYTES)
         except OSError as error:
             raise OperationalError(f"{database}.sync cannot be opened: {error}") from error
-        self.numbers = memoryview(mmap.mmap(self._file, FILE_BYTES)).cast("q")
+        memory = mmap.mmap(self._file, FILE_BYTES)
+        self.numbers = memoryview(memory).cast("q")
+        # The first store into a clean page waits for the disk. Python would hold the GIL meanwhile,
+        # and a disk that hangs would stop the whole process. This stores a spare byte without it.
+        spare = ctypes.addressof(ctypes.c_char.from_buffer(memory, FILE_BYTES - 1))
+        self.make_writable = partial(ctypes.memset, spare, 0, 1)
 
     def sync(self, commit: int, *, may_repair: bool = False) -> None:
         """Return when the commits up to this one are on the disk, as far as they can be read.
@@ -75,6 +82,7 @@ class WalSync:
 
     def _sync_now(self) -> None:
         numbers = self.numbers
+        self.make_writable()
         numbers[SYNCS_BEGUN] += 1
         written, checksum = numbers[WRITTEN], wal_index.checksum(self._database)
         try:
@@ -85,6 +93,7 @@ class WalSync:
         except OSError as error:
             numbers[HAS_FAILED] = True
             raise OperationalError(f"the disk cannot sync {self._wal_path}: {error}") from error
+        self.make_writable()
         numbers[SYNCED], numbers[SYNCS_ENDED] = written, numbers[SYNCS_BEGUN]
         numbers[HAS_FAILED], numbers[SYNCED_CHECKSUM] = False, checksum
 

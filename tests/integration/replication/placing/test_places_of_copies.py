@@ -9,10 +9,11 @@ import pytest
 
 from cluster import round_trips, transport
 from cluster.core.placement import Member
+from cluster.services import reachability
 from replication.log.writes import new_bodies
 from rs3gw.bodies.core.node_room import Room
 from rs3gw.bodies.errors import TooFewHolders
-from rs3gw.bodies.placing import async_writes, file_stream, placer
+from rs3gw.bodies.placing import async_writes, file_stream, placer, planners
 from rs3gw.common import clock
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import RegionFull
@@ -52,6 +53,17 @@ def test_later_writes_do_not_wait_for_a_hung_member(members, short_waits):
     members.hung = {"first"}
     assert [members.write(QUORUM) for _ in range(3)] == [{"second", "third"}] * 3
     assert members.asked["first"] == 1
+
+
+def test_hung_member_is_avoided_until_it_answers_a_heartbeat(members, short_waits, monkeypatch):
+    members.hung = {"first"}
+    monkeypatch.setattr(planners, "OVERDUE_KEPT_SECONDS", 0.0)
+    monkeypatch.setattr(reachability, "has_missed_heartbeat", lambda name: name in members.hung)
+    assert [members.write(QUORUM) for _ in range(3)] == [{"second", "third"}] * 3
+    assert members.asked["first"] == 1
+
+    members.hung = set()
+    assert members.write(QUORUM) == {"first", "second"}
 
 
 def test_members_that_were_slow_before_get_no_more_than_the_timeout(
