@@ -1,6 +1,5 @@
 """The Helm chart: Helm renders it, and its pods run here as containers of the image."""
 
-import base64
 import re
 import shlex
 import subprocess
@@ -13,6 +12,7 @@ from rs3gw.version import VERSION
 from tests.helpers.programs import program
 from tests.helpers.setting_names import read_settings
 from tests.real_nodes.installations.debian import s3_curl
+from tests.real_nodes.installations.secrets_api import secrets_api
 
 CHART = Path(__file__).resolve().parents[3] / "docker" / "helm" / "rs3gw"
 EXAMPLES = {
@@ -103,7 +103,7 @@ def test_chart_is_valid_and_sets_only_known_settings(values):
     names = {variable["name"].removesuffix("_FILE") for variable in node["env"]}
     assert names <= read_settings()
     assert ("PodDisruptionBudget", "store-rs3gw") in objects or values["replicas"] == 1
-    assert ("Secret", "store-rs3gw") in objects or values["existingSecret"] == "mine"
+    assert ("Job", "store-rs3gw-secret") in objects or values["existingSecret"] == "mine"
     assert pod["securityContext"]["runAsNonRoot"]
     assert node["securityContext"]["readOnlyRootFilesystem"]
 
@@ -158,6 +158,26 @@ def test_invalid_chart_values_are_refused(values, named):
     assert named in done.stderr
 
 
+def test_chart_renders_no_secret_and_its_job_draws_one_only_once():
+    objects = render({})
+    assert objects == render({}) and all(kind != "Secret" for kind, _ in objects)
+    with secrets_api() as api:
+        api.run_job(objects)
+        first = dict(api.secrets["store-rs3gw"]["stringData"])
+        api.run_job(objects)
+    assert api.secrets["store-rs3gw"]["stringData"] == first
+    files = (one.get("value", "") for one in pod_of(objects)["containers"][0]["env"])
+    assert {Path(one).name for one in files if one.startswith("/run/secrets/")} == set(first)
+
+
+def test_secret_that_an_earlier_chart_has_rendered_is_kept_from_pruning():
+    with secrets_api() as api:
+        api.secrets["store-rs3gw"] = secret = {"metadata": {}, "data": {"cluster-secret": "b2xk"}}
+        api.run_job(render({}))
+    assert secret["data"] == {"cluster-secret": "b2xk"} and "stringData" not in secret
+    assert "Prune=false" in secret["metadata"]["annotations"]["argocd.argoproj.io/sync-options"]
+
+
 def test_chart_version_matches_release():
     chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
     assert chart["version"] == chart["appVersion"] == VERSION
@@ -171,8 +191,9 @@ class Pods:
         [self._node] = self._pod["containers"]
         [(_, self._name)] = [key for key in objects if key[0] == "StatefulSet"]
         self.numbers = range(objects["StatefulSet", self._name]["spec"]["replicas"])
-        stored = objects["Secret", self._name]["data"]
-        secrets = {key: base64.b64decode(value).decode() for key, value in stored.items()}
+        with secrets_api() as api:
+            api.run_job(objects)
+        secrets = api.secrets[self._name]["stringData"]
         for key, value in secrets.items():
             host.write(f"/root/secrets/{key}", value)
         self.curl = s3_curl(secrets["access-key"], secrets["secret-key"])
