@@ -9,6 +9,7 @@ Each step adds before the next one erases, so after a loss of power the drives h
 
 import logging
 import math
+from collections import Counter
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from functools import partial
@@ -208,11 +209,10 @@ def keys_on(disks: Collection[str]) -> list[str]:
         # Stored by 0.6.0: the disks of `rs3gw server` have the whole key.
         with suppress(OSError, UnicodeDecodeError):
             whole_keys += filter(None, [generated_key.read(disk)])
-    opened = key_shares.combine(shares)
-    counts = {split: sum(share.split == split for share in shares) for split in opened}
-    if not counts:
+    if not (opened := key_shares.combine(shares)):
         return sorted(set(whole_keys), key=whole_keys.count)[-1:]
-    own_disks = set(max(counts, key=counts.__getitem__).disks)
+    counts = Counter(share.split for share in shares)
+    own_disks = set(max(counts, key=lambda split: (counts[split], split in opened)).disks)
     return [key for split, keys in opened.items() if own_disks & {*split.disks} for key in keys]
 
 

@@ -14,6 +14,7 @@ from rs3gw.backup_status import index_copies
 from rs3gw.backup_status.core.key_threshold import threshold
 from rs3gw.bodies.core.schemes import Goal
 from rs3gw.common import identity, process_state
+from rs3gw.common.crypto import key_shares
 from rs3gw.common.environment import generated_key, share_files
 from rs3gw.common.errors import SettingError
 from rs3gw.storage.core.disk_states import DiskUse
@@ -131,6 +132,12 @@ def test_last_two_disks_are_each_enough_until_the_others_return(disks, settings)
         folder.rename(disk)
     disk_probes.check_all(), back_up()
     assert takes(2, disks, settings.SECRET_KEY) and len(shares(*disks)) == 4
+
+
+def test_drive_of_another_node_is_outvoted_and_keeps_its_share(disks, settings):
+    [foreign] = key_shares.split(["other"], count=1, threshold=1, serial=9, key_id="x", disks=["y"])
+    share_files.write(disks[0], foreign), back_up()
+    assert keys_on(*disks) == [settings.SECRET_KEY] and keys_on(disks[0]) == ["other"]
 
 
 def test_damaged_share_is_passed_over_and_renewed(disks, settings):

@@ -283,13 +283,12 @@ class TestOneNode:
 def test_first_page_leads_to_a_protected_and_watched_store(new_server):
     """The machine has no drives to format, so four file systems in memory stand in for step 1."""
     machine = new_server("four-drives", "10.0.0.11")
-    _, _, setup, save_key, _, check = blocks_after("install.md", "## One machine")[:6]
+    _, _, setup, _, check = blocks_after("install.md", "## One machine")[:5]
     for number in range(1, 5):
         machine.run(f"mkdir /mnt/disk{number}; mount -t tmpfs -o size=1g none /mnt/disk{number}")
 
     key = key_in(machine.run(setup.replace("10.0.0.5", machine.address)))
 
-    machine.run(f"cd /root; {save_key}test -s disk.key")
     machine.variables |= dict(zip(("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"), key, strict=True))
     machine.run(check.replace("10.0.0.5", machine.address))
     machine.wait_for("rs3gw protection | grep 'Every object is readable; 2 disks may fail'")
