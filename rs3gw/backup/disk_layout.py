@@ -1,8 +1,9 @@
 """Where a disk has the backup of the index. `rs3gw setup` looks there without Django."""
 
 from collections.abc import Sequence
-from contextlib import suppress
 from pathlib import Path
+
+from rs3gw.common import path_checks
 
 FOLDER = "index"
 # It stands where other backups have the ID of their schedule.
@@ -15,9 +16,8 @@ HEADS = "*.rs3gw-region"
 
 
 def files_on(disk: str, pattern: str) -> list[Path]:
-    with suppress(OSError):
-        return sorted(Path(disk).glob(f"disk-*/{FOLDER}/{pattern}"))
-    return []
+    """Return the files of the backups on a disk; raise `OSError` if they cannot be listed."""
+    return path_checks.matching(disk, f"disk-*/{FOLDER}/{pattern}")
 
 
 def ended_serial(disks: Sequence[str]) -> int:

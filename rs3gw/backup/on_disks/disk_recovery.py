@@ -323,14 +323,17 @@ def _current_heads(disks: Sequence[str]) -> list[tuple[HeadName, Path, str]]:
         BackupError: No backup is left.
     """
     # The backups up to this serial are obsolete. It is 0 if none was ended.
-    ended = ended_serial(disks)
-    heads = [
-        (name, file.parent, disk)
-        for disk in disks
-        for file in files_on(disk, HEADS)
+    ended = 0
+    heads: list[tuple[HeadName, Path, str]] = []
+    for disk in disks:
+        try:
+            ended, files = max(ended, ended_serial([disk])), files_on(disk, HEADS)
+        except OSError as error:
+            # A recovery must go on without a failing disk.
+            logger.warning("the backups on %s cannot be listed: %s", disk, error)
+            continue
         # `among` parses the file's name, and returns nothing if it is not that of a head.
-        for name in HeadName.among([file.name])
-    ]
+        heads += ((name, f.parent, disk) for f in files for name in HeadName.among([f.name]))
     current = [(name, folder, disk) for name, folder, disk in heads if _serial(name) > ended]
     if current:
         return sorted(current, reverse=True)

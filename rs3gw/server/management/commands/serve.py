@@ -29,7 +29,7 @@ from django.core.management.base import CommandError, CommandParser
 from django.db import connection, connections
 
 from cluster import certificates
-from rs3gw.common import data_location, identity, installation
+from rs3gw.common import data_location, identity, installation, path_checks
 from rs3gw.common.environment import env, minio_variables, rehearsal_mark, silent_drives
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import operator_lines
@@ -225,7 +225,9 @@ def _check_environment() -> None:
     drives = settings.RS3GW_MINIO_DRIVES
     # For a new node, that file may say that MinIO's volume is in another folder.
     # A node is new if it has no identity file yet.
-    if drives or (minio_variables.CONFIG_FILE in os.environ and not identity.path().exists()):
+    if drives or (
+        minio_variables.CONFIG_FILE in os.environ and not path_checks.exists(identity.path())
+    ):
         # Apply the file's variables to `os.environ`.
         minio_variables.resolve()
     # `find` remembers the drives that hang. The drive with the data directory is not tested.
