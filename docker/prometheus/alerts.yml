@@ -690,13 +690,6 @@ groups:
         annotations:
           summary: "The index of {{ $labels.instance }} is not kept up to date on all the disks that should have it."
           runbook: docs/alerts.md#rs3gwindexbackupbehind
-      - alert: Rs3gwDiskKeyChanged
-        expr: rs3gw_condition_value{id="disk_key_changed"} > 0
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: "The key that brings {{ $labels.instance }} back from its disks has changed with its secret key."
-          runbook: docs/alerts.md#rs3gwdiskkeychanged
       - alert: Rs3gwEncryptionKeysPendingDeletion
         expr: max without (instance) (rs3gw_condition_value{id="encryption_keys_pending_deletion"}) > 0
         for: 0m

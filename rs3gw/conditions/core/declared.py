@@ -1234,13 +1234,6 @@ INDEX_BACKUP_BEHIND = Condition(
     "directory, and the worker's log.",
     alerts=[Alert("Rs3gwIndexBackupBehind", "The index is not backed up", for_seconds=5 * _MINUTE)],
 )
-DISK_KEY_CHANGED = Condition(
-    id="disk_key_changed",
-    tone="warn",
-    sentence="The key that brings {node} back from its disks has changed with its secret key",
-    advice="Run `rs3gw backup disk-key` on the node, and keep the new key off the machine.",
-    alerts=[Alert("Rs3gwDiskKeyChanged", "The kept disk key no longer works")],
-)
 ENCRYPTION_KEYS_PENDING_DELETION = Condition(
     id="encryption_keys_pending_deletion",
     tone="warn",
