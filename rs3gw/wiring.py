@@ -473,7 +473,7 @@ def _overview_metrics() -> Iterable[Metric]:
 
 
 def _check_deletion(bucket: Bucket) -> None:
-    """Refuse to delete a mirrored copy without approval, or a bucket that is being taken over."""
+    """Refuse to delete a mirrored copy without approval, or a bucket that is being imported."""
     shared_login_checks.check_deletion(bucket)
     import_jobs.check_deletion(bucket)
 
@@ -533,7 +533,6 @@ def _rewrap_key(turn: Turn[CopyJob]) -> None:
 def _connect_imports() -> None:
     imported_objects.source_reads.connect(lambda: fetch_on_read)
     imported_objects.merged_listings.connect(_merged_listings)
-    imported_objects.is_imported_from_drives.connect(fetch_on_read.is_imported_from_drives)
     imported_objects.is_exact_import_open.connect(import_jobs.is_exact_import_open)
     running_work.import_advice.connect(import_jobs.operator_advice)
     running_work.finish_import.connect(lambda job, author: import_jobs.finish(job, author=author))
@@ -542,7 +541,7 @@ def _connect_imports() -> None:
 
 
 def _merged_listings() -> imported_objects.MergedListings:
-    # Only a node that takes over MinIO's drives loads this code.
+    # Only a node that imports loads this code.
     from rs3gw.importing.buckets import whole_listings
 
     return whole_listings

@@ -114,8 +114,6 @@ class MergedListings(Protocol):
 # These two return the implementations of the protocols above.
 source_reads: Slot[[], SourceReads] = Slot()
 merged_listings: Slot[[], MergedListings] = Slot()
-# Whether the bucket is being imported from MinIO's drives.
-is_imported_from_drives: Slot[[Bucket], bool] = Slot()
 # Whether the bucket with this name has an open "exact" import, which keeps the version ids and
 # dates that the objects have at the source. Lifecycle rules wait for such an import, because an old
 # version may look like the current one until all versions have arrived.

@@ -114,12 +114,6 @@ def open_import(bucket: Bucket) -> CopyJob | None:
     return job if job is not None and job.options.get("reads_through", True) else None
 
 
-def is_imported_from_drives(bucket: Bucket) -> bool:
-    """Return whether an open import reads the bucket's missing objects from MinIO's drives."""
-    job = open_import(bucket)
-    return job is not None and bool(job.options.get("is_from_drives"))
-
-
 def is_importing(bucket: Bucket) -> bool:
     """Return whether an import may still add objects to a bucket."""
     return _import_of(bucket) is not None
