@@ -13,7 +13,8 @@ from functools import partial
 
 from django.conf import settings
 from django.contrib.sessions.models import Session
-from django.db import DatabaseError, transaction
+from django.db import Error as DatabaseError
+from django.db import transaction
 
 from cluster import selectors
 from cluster.core.node import Liveness, NodeInfo

@@ -73,9 +73,11 @@ def _is_form_of_page(request: HttpRequest) -> bool:
     if request.method != "POST" or not request.path_info.startswith(ADMIN) or is_preview:
         return False
     try:
-        return len(request.POST.get(TOKEN_FIELD, "")) == CSRF_TOKEN_LENGTH
+        token = request.POST.get(TOKEN_FIELD, "")
     except UnreadablePostError:
         return False
+    # A script may send the cookie's unmasked value, which is the same for all pages.
+    return len(token) == int(CSRF_TOKEN_LENGTH)
 
 
 class _Submission:

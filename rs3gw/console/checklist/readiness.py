@@ -158,9 +158,9 @@ def backup() -> Remedy | None:
             "and sends only what is new. Switch, unless a program copies those files by name."
         )
         return Remedy(advice, f"rs3gw backup schedule --name {name} --scope region")
-    if node_backups.is_region_backed_up(on_another_disk=True):
-        return None
     if node_backups.is_region_backed_up():
+        if node_backups.is_region_backed_up(on_another_disk=True):
+            return None
         advice = (
             "The backups are on the same disk as a node's data, and would be lost with it. Mount "
             "another disk or a share at their folder, or send them to an S3 bucket."
