@@ -5,6 +5,7 @@ import math
 import pytest
 
 from tests.faults.chaos import checkers, faults
+from tests.helpers.servers import wait_until
 
 MODES = ("async", "quorum")
 VICTIM, OTHERS = 2, (0, 1)
@@ -42,6 +43,33 @@ def test_cluster_survives_full_disk(run, mode):
 def test_cluster_survives_fsync_errors(run, mode):
     with run(mode) as experiment:
         run_with_fault(experiment, faults.failing_disk(experiment.cluster, VICTIM))
+    experiment.check()
+
+
+@pytest.mark.parametrize("mode", ["quorum"])
+def test_node_whose_disk_hangs_is_avoided_and_named(run, mode):
+    with run(mode) as experiment:
+        cluster = experiment.cluster
+        experiment.work(CALM_SECONDS)
+        cluster.disks[VICTIM].freeze()
+        try:
+            experiment.work(FAULT_SECONDS)
+            wait_until(
+                lambda: cluster.http(VICTIM, "/healthz/ready") == (503, "disk hangs"),
+                seconds=30,
+                what="the node says that its disk hangs",
+            )
+            assert cluster.http(VICTIM, "/any/key", method="PUT", body=b"x")[0] == 503
+            wait_until(
+                lambda: "has a disk that hangs" in str(cluster.api(OTHERS[0], "/api/overview")),
+                seconds=30,
+                what="another node names the disk",
+            )
+        finally:
+            cluster.disks[VICTIM].thaw()
+        cluster.wait_whole()
+        experiment.work(CALM_SECONDS)
+        experiment.converge()
     experiment.check()
 
 
