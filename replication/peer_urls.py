@@ -9,6 +9,7 @@ from replication.log.receiving import body_possession
 from replication.log.sending import region_traffic
 from replication.log.visibility import peer_views as visibility
 from replication.regions import peer_views as regions
+from replication.regions.agreed import rollback_inquiry
 from replication.regions.connections import instance_meetings, member_exchange
 from replication.regions.copying import mirror_digests, sum_answers
 from replication.regions.failover import peer_views as failover
@@ -16,7 +17,7 @@ from replication.regions.gate import corrected_versions, permission_queries, ret
 from replication.regions.lost_bodies import body_answers
 from replication.regions.mirrors import missed_deletions, progress, region_catch_up, state_exchange
 from replication.regions.read_through import allowed_buckets, read_answers
-from replication.regions.rollbacks import fetching, inquiry
+from replication.regions.rollbacks import fetching
 from replication.regions.sharing import share_comparison
 from replication.regions.sync_status import freshness, region_watch, statement_answers, undelivered
 from replication.repair import peer_views as repair
@@ -64,7 +65,7 @@ urlpatterns = [
     *routes(regions.canary, regions.trace, permission_queries.handle_permission_request),
     *routes(state_exchange.handle_state, progress.handle_report),
     *routes(region_catch_up.handle_catch_up, missed_deletions.handle_deletions),
-    *routes(inquiry.handle_question, fetching.handle_request),
+    *routes(rollback_inquiry.handle_question, fetching.handle_request),
     *routes(returning_versions.handle_prepare),
     *routes(corrected_versions.handle_corrections_query),
     *routes(region_watch.handle_probe, index_fingerprint.handle_request),

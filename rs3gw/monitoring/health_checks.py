@@ -8,6 +8,7 @@ from django.views.decorators.http import require_safe
 
 from cluster import selectors as cluster
 from cluster.core.node import NodeState
+from replication.regions.agreed import rollback_records
 from replication.repair import catch_up
 from rs3gw.common import hangs, stopping
 from rs3gw.common.background_tasks import worker_exits
@@ -82,6 +83,8 @@ def why_not_ready() -> str:
         with connection.cursor() as cursor:
             cursor.execute("SELECT 1")
         node, removal = cluster.self_info(), cluster.own_removal_record()
+        if rollback_records.refusal():
+            return "has gone back in time, and fetches what it has lost"
     except DatabaseError:
         return "database"
     except IdentityError:

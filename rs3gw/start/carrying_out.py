@@ -32,6 +32,7 @@ from django.conf import settings
 from django.db import OperationalError, connection
 
 from cluster.services import member_table
+from replication.regions.rollbacks import at_start
 from replication.repair import writer_ids
 from rs3gw.backup import confirming, unknown_report
 from rs3gw.backup.core.backup_format import BackupError
@@ -255,6 +256,7 @@ def _open_node(evidence: Evidence, verdict: Verdict) -> None:
     # Monday's database, put back on Wednesday, lacks Tuesday's writes. So record the time since
     # the database's newest write, and schedule a search of the disks for unknown files.
     unknown_report.plan_search()
+    at_start.act_on(evidence.partners)
 
     # Step 4: get ready to serve.
     if evidence.way.serves:

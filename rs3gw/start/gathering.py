@@ -28,6 +28,7 @@ from cluster import conf as cluster_conf
 from cluster import last_members
 from cluster.core.readmission_votes import Occupant
 from cluster.services import member_table, readmission
+from replication.regions.rollbacks import at_start
 from rs3gw.backup import newer_index
 from rs3gw.backup_status import index_copies
 from rs3gw.common import data_location, identity, node_confirmation, path_checks
@@ -41,6 +42,7 @@ from rs3gw.common.environment import (
 )
 from rs3gw.common.installation import IS_INSTALLED
 from rs3gw.start import database_checks, folders, migrating
+from rs3gw.start.core.classification import is_doubtful
 from rs3gw.start.core.evidence import (
     Contents,
     Database,
@@ -121,12 +123,21 @@ def add_database(evidence: Evidence) -> Evidence:
             # database is damaged. After an error, the results of both calls are dropped.
             with suppress(DatabaseError):
                 evidence = _add_folder_ages(_add_restore_and_clone_signs(evidence))
+        if is_current and evidence.database.contents in {Contents.OWN, Contents.FORMER}:
+            with suppress(DatabaseError):
+                evidence = _add_answers_of_partners(evidence)
     except database_checks.UnusableDatabase as error:
         return replace(evidence, database=replace(evidence.database, problem=error.message))
     except DatabaseError as error:
         problem = database_checks.describe_failure(error)
         return replace(evidence, database=replace(evidence.database, problem=problem))
     return evidence
+
+
+def _add_answers_of_partners(evidence: Evidence) -> Evidence:
+    if not evidence.way.serves or evidence.is_new or is_doubtful(evidence):
+        return evidence
+    return replace(evidence, partners=at_start.ask())
 
 
 def drive_seconds_max() -> float:

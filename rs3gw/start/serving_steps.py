@@ -16,12 +16,11 @@ from django.conf import settings
 
 from cluster.services import joining
 from replication.log.sending import lanes
-from replication.regions.rollbacks import at_start
 from replication.repair.healing import majority_writes
 from replication.repair.protection import default_goal, first_goal, protection_goal, region_answers
 from rs3gw.backup_status import index_copies
 from rs3gw.bodies import copy_counts
-from rs3gw.common import absences, node_confirmation
+from rs3gw.common import absences
 from rs3gw.common.crypto import keyring
 from rs3gw.common.errors import SettingError
 from rs3gw.start import database_checks, first_buckets
@@ -51,8 +50,6 @@ def prepare() -> None:
     # Create the lock file of the garbage collection now, so that an idle node writes nothing later.
     unused_bodies.create_lock_file()
     absences.note_start()
-    if node_confirmation.is_confirmed():
-        at_start.act_on(at_start.ask())
 
 
 def begin(way: StartCommand, say: Callable[[str], None]) -> None:

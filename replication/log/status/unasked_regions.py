@@ -10,7 +10,7 @@ from pathlib import Path
 from django.conf import settings
 
 from rs3gw.common import database, identity, unchanged_files
-from rs3gw.common.private_file import locked_directory, write_durably
+from rs3gw.common.private_file import locked_directory, sync_directory, write_durably
 
 FILE_NAME = "unasked-regions.json"
 _LOG_LENGTH = "SELECT SUM(position) FROM storage_clockshard"
@@ -44,7 +44,12 @@ def remove(region: str) -> None:
     if region in read():
         with locked_directory(_path().parent):
             others = {name: starts for name, starts in read().items() if name != region}
-            write_durably(_path(), json.dumps(others))
+            if others:
+                write_durably(_path(), json.dumps(others))
+            else:
+                # That also works on a full disk.
+                _path().unlink(missing_ok=True)
+                sync_directory(_path().parent)
 
 
 def _path() -> Path:

@@ -30,7 +30,7 @@ from replication.regions.copying.local_versions import Page, Selection
 from replication.regions.core.receipt_values import Receipt
 from replication.regions.delete_guard import delete_counts
 from replication.regions.read_through import region_requests
-from replication.regions.sync_status.statement_answers import STATEMENT, StatementQuery
+from replication.regions.region_endpoints import STATEMENT, StatementQuery
 from replication.repair import catch_up
 from rs3gw.common import clock, hlc, identity
 from rs3gw.storage.core.objects import Entry, ObjectHeaders

@@ -1,4 +1,4 @@
 """Finds out from paired regions that this one has gone back in time, and fetches what it has lost.
 
-That happens when a snapshot is put back. `inquiry` asks, `core` judges, and `fetching` catches up.
+That happens when a snapshot is put back. `at_start` asks, and `fetching` catches up.
 """

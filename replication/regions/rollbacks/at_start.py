@@ -1,18 +1,23 @@
 """Asks the paired regions whether a starting node's data is old, and acts on their answers."""
 
+import logging
 from contextlib import suppress
+
+from django.db import OperationalError
 
 from cluster.services import hooks
 from cluster.transport import PeerClient
 from replication.log.sending import event_transport
 from replication.log.status import unasked_regions
 from replication.models import RegionKind, ReplicationRegion
-from replication.regions.rollbacks import inquiry
-from replication.regions.rollbacks.inquiry import Findings
+from replication.regions.agreed import rollback_inquiry
+from replication.regions.core.rollback_evidence import Findings
 from replication.regions.sending import region_routes
 from replication.repair import writer_ids
 from rs3gw.common import identity
 from rs3gw.common.errors import SealError
+
+logger = logging.getLogger(__name__)
 
 
 def paired_regions() -> dict[str, ReplicationRegion]:
@@ -31,15 +36,19 @@ def clients_of(region: ReplicationRegion) -> list[PeerClient]:
 def ask() -> Findings:
     """Return what the paired regions know of this node's age; it takes a few seconds at most."""
     regions = {name: clients_of(row) for name, row in paired_regions().items()}
-    return inquiry.inquire(regions) if regions else Findings()
+    return rollback_inquiry.inquire(regions) if regions else Findings()
 
 
 def act_on(findings: Findings) -> None:
     """Make sure that no number is used twice, and have lost changes fetched. Nothing may write."""
-    if findings.unvouched:
-        unasked_regions.add(findings.unvouched)
-    inquiry.record(findings)
+    try:
+        if findings.unvouched:
+            unasked_regions.add(findings.unvouched)
+        if findings.unvouched and not findings.has_lost(identity.load().actor):
+            writer_ids.skip_numbers_of_the_past()
+    except (OSError, OperationalError) as error:
+        # A node on a full disk must start, so that clients can delete.
+        logger.warning("the start without %s cannot be noted: %s", findings.unvouched[0], error)
+    rollback_inquiry.record(findings)
     if findings.has_lost(identity.load().actor):
         hooks.renew_writer_id()
-    elif findings.unvouched:
-        writer_ids.skip_numbers_of_the_past()

@@ -24,6 +24,7 @@ from replication.regions.agreed import (
     mirror_notices,
     mirror_terms,
     region_identity,
+    rollback_inquiry,
     rollback_records,
 )
 from replication.regions.agreed.mirror_notices import Kind, Notice
@@ -32,7 +33,7 @@ from replication.regions.agreed.rollback_records import Rollback
 from replication.regions.copying import job_scheduler
 from replication.regions.copying.refill_rules import RETURNS
 from replication.regions.read_through import region_requests
-from replication.regions.rollbacks import at_start, inquiry
+from replication.regions.rollbacks import at_start
 from replication.regions.sharing import share_comparison
 from replication.regions.sync_status import region_watch
 from replication.regions.sync_status.core.region_contact import ContactState
@@ -93,7 +94,7 @@ def _ask_those_that_answer() -> None:
     for name in unasked_regions.read():
         if name in contacts and contacts[name].state is not ContactState.SILENT:
             with suppress(PeerError, KeyError):
-                inquiry.ask_if_due(name, at_start.clients_of(_paired()[name]))
+                rollback_inquiry.ask_if_due(name, at_start.clients_of(_paired()[name]))
         elif name not in contacts and name not in _paired():
             unasked_regions.remove(name)
 

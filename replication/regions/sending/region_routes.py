@@ -18,11 +18,10 @@ from replication.log.sending import event_transport
 from replication.log.status import rule_index
 from replication.log.status.owed_changes import owed_for
 from replication.models import RegionKind, ReplicationRegion
-from replication.regions.agreed import known_instances, pairing_keys, tls_links
+from replication.regions.agreed import known_instances, pairing_keys, rollback_inquiry, tls_links
 from replication.regions.core.shares import Share
 from replication.regions.delete_guard.delete_counts import GuardedSender
 from replication.regions.kept_back.delete_notices import notice_of
-from replication.regions.rollbacks import inquiry
 from replication.regions.s3_endpoints.parallel_transfers import window_of
 from replication.regions.sending import address_file, working_addresses
 from replication.regions.sending.region_sender import RegionSender
@@ -123,7 +122,7 @@ def connect_to(destination: event_transport.Destination) -> Sender:
     The region's nodes are pinged to find one, unless the first has just accepted a batch.
     """
     # What is sent now would hide how much the region had before.
-    inquiry.ask_if_due(destination.name, event_transport.peer_clients(destination))
+    rollback_inquiry.ask_if_due(destination.name, event_transport.peer_clients(destination))
     first = destination.addresses[:1]
     if first and working_addresses.has_just_worked(first[0]):
         destination = replace(destination, addresses=first)

@@ -37,17 +37,16 @@ from replication.regions.core.receipt_values import (
     bounded,
     is_listed,
 )
-from replication.regions.sending import region_routes
-from replication.regions.sync_status import region_watch
-from replication.regions.sync_status.core.region_contact import ContactState
-from replication.regions.sync_status.statement_answers import (
-    BUCKETS_MAX,
+from replication.regions.region_endpoints import (
     STATEMENT,
     AskedBucket,
     StatementAnswer,
     StatementQuery,
-    summary_for,
 )
+from replication.regions.sending import region_routes
+from replication.regions.sync_status import region_watch
+from replication.regions.sync_status.core.region_contact import ContactState
+from replication.regions.sync_status.statement_answers import BUCKETS_MAX, summary_for
 from replication.regions.transforms.core.event_rewriting import bucket_mapping
 from replication.repair.healing.unreadable_bodies import KNOWN_MAX
 from rs3gw.common import hlc, process_state

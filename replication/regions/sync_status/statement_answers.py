@@ -10,14 +10,12 @@ same name, and a mirror is an agreement to keep a copy of everything.
 import hashlib
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from typing import NotRequired, TypedDict
 from uuid import UUID
 
 from django.conf import settings
 from django.db.models import Count, Max
 
 from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
-from cluster.rpc import Endpoint, json_of
 from replication.log.status import member_progress, rule_index
 from replication.log.status.selectors import frontiers
 from replication.models import DeleteHold, HoldState
@@ -26,6 +24,12 @@ from replication.regions.agreed.bucket_reads import bucket_marks
 from replication.regions.copying import copy_answers, coverage
 from replication.regions.core.receipt_values import bounded
 from replication.regions.gate import destination_buckets
+from replication.regions.region_endpoints import (
+    STATEMENT,
+    AskedBucket,
+    StatementAnswer,
+    StatementQuery,
+)
 from replication.repair.healing import unreadable_bodies
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared
@@ -39,65 +43,6 @@ _incoming_holds = prepared(
     DeleteHold.objects.filter(state=HoldState.HELD, is_outgoing=False).values_list(
         "region", "bucket", "held"
     )
-)
-
-
-class AskedBucket(TypedDict):
-    """A bucket in a question, with the name and the incarnation that it has in the asked region.
-
-    Attributes:
-        account: The bucket's owner in the asking region.
-        created: The writer and the sequence number of the bucket's creation, if the bucket was
-            created in the asked region. None for a bucket of the asking region.
-    """
-
-    name: str
-    incarnation: str
-    account: str
-    created: tuple[int, int] | None
-
-
-class StatementQuery(TypedDict):
-    buckets: list[AskedBucket]
-
-
-class StatementAnswer(TypedDict):
-    """A region's statement. The numbers in its lists are positions in the question's `buckets`.
-
-    Attributes:
-        identity: The region's ID, which changes if the region is rebuilt.
-        sends: The asking region's buckets into which a rule that is on copies.
-        version: A hash that changes whenever the answers about single buckets may have changed.
-        obstacle: A sentence on why the asking region's copy is incomplete, or "".
-        unsent: The buckets that have not been copied completely to the asking region.
-        importing: The mirrored buckets that an import has not filled completely yet.
-        unreadable: The buckets that have lost objects, each with hashes of the lost bytes.
-        held: The buckets with deletes that wait for a decision, each with their number.
-    """
-
-    identity: str
-    sends: NotRequired[list[str]]
-    version: str
-    obstacle: str
-    unsent: list[str]
-    importing: NotRequired[list[str]]
-    unknown: list[int]
-    deleted: list[int]
-    unreadable: list[tuple[int, list[str]]]
-    held: NotRequired[list[tuple[int, int]]]
-
-
-#: Answers the caller's buckets that the region `sends` to,
-#: the region's `identity`, the mirror's buckets that are `unsent` to the caller, those of
-#: them that it is still `importing`, and which of up to 500 `buckets` are `unknown`, `deleted` or
-#: `unreadable` here, or have deletes `held`. Those need no new question while `version` stays.
-STATEMENT = Endpoint(
-    "POST",
-    "/_cluster/copies/statement",
-    request=json_of(StatementQuery),
-    answer=json_of(StatementAnswer),
-    timeout_seconds=5.0,
-    scopes=("pair",),
 )
 
 

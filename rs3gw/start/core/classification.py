@@ -60,6 +60,7 @@ class State(Enum):
     FIRST_START_UNFINISHED = auto()
     BEHIND_MEMBERS = auto()
     DOUBTFUL = auto()
+    BEHIND_PARTNER = auto()
     WHOLE = auto()
 
 
@@ -112,6 +113,13 @@ def why_not_in_folders(evidence: Evidence, *, is_member: bool) -> str:
         takes_over=evidence.settings.takes_over,
         cluster_id=evidence.settings.cluster_id,
     )
+
+
+def is_doubtful(evidence: Evidence) -> bool:
+    """Return whether the node starts unconfirmed."""
+    history = evidence.history
+    is_unconfirmed = history.is_marked or history.stays_unconfirmed
+    return is_unconfirmed or doubt_about(history, evidence.drives) is not None
 
 
 def first_unknown_drive(evidence: Evidence) -> Folder | None:
@@ -204,9 +212,10 @@ def _of_existing_node(evidence: Evidence) -> Iterator[State]:
     if not evidence.settings.has_key:
         yield State.KEY_MISSING
     yield from _of_own_database(evidence)
-    history = evidence.history
-    if doubt_about(history, evidence.drives) or history.is_marked or history.stays_unconfirmed:
+    if is_doubtful(evidence):
         yield State.DOUBTFUL
+    if evidence.partners.ahead:
+        yield State.BEHIND_PARTNER
     yield State.WHOLE
 
 
@@ -223,7 +232,10 @@ def _of_own_database(evidence: Evidence) -> Iterator[State]:
             yield State.BEHIND_MEMBERS if is_member else State.DATABASE_EMPTIED
         return
     is_former = database.contents is Contents.FORMER
-    if database.contents is Contents.FOREIGN or (is_former and not is_member):
+    # A node takes a new writer id when a paired region finds its database old. The right database
+    # then has a former one.
+    is_paired = bool(evidence.partners.losses or evidence.partners.unvouched)
+    if database.contents is Contents.FOREIGN or (is_former and not (is_member or is_paired)):
         yield State.DATABASE_OF_ANOTHER
     if database.contents is Contents.DAMAGED:
         yield State.DATABASE_DAMAGED

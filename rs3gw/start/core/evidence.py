@@ -23,6 +23,7 @@ recorded as "nothing there", because a new node could then be created over exist
 from dataclasses import dataclass
 from enum import StrEnum
 
+from replication.regions.core.rollback_evidence import Findings
 from rs3gw.storage.core.generations import Age
 
 # The free space that a new node needs for the empty tables and the write-ahead log of its database.
@@ -294,6 +295,7 @@ class Evidence:
 
     Attributes:
         way: The command by which the node is being started.
+        partners: What paired regions know of its age. A node that may be a copy does not ask them.
     """
 
     way: StartCommand
@@ -301,6 +303,7 @@ class Evidence:
     drives: tuple[Folder, ...] = ()
     database: Database = Database()
     peers: Peers = Peers.NONE
+    partners: Findings = Findings()
     history: History = History()
     settings: Settings = Settings()
 

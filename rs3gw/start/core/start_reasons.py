@@ -197,8 +197,12 @@ _REASONS: Mapping[State, str | Callable[[Evidence], str]] = {
     State.OLD_TABLES: "The tables are migrated to this release.",
     State.FIRST_START_UNFINISHED: "The node has a name already, and gets its tables.",
     State.BEHIND_MEMBERS: lambda found: (
-        f"The database {found.database.contents}, so the node catches up from the other members."
+        f"The database {found.database.contents}, so the node catches up from the other nodes."
     ),
     State.DOUBTFUL: _doubtful,
+    State.BEHIND_PARTNER: lambda found: (
+        f"{found.partners.ahead[0]} has seen later data of this node, so the node catches up "
+        "before it serves."
+    ),
     State.WHOLE: "The node goes on where it has stopped.",
 }

@@ -32,8 +32,8 @@ class Action(StrEnum):
     The values are the words that `rs3gw check` prints, and that the manual uses.
 
     `TAKE_OVER` creates a node on the drives of a stopped MinIO. `GO_ON` is an ordinary start.
-    `REJOIN` makes a member catch up from the other members. `RECOVER` restores a backup. `UPGRADE`
-    only migrates the tables; a start that goes on after that asks for a new verdict.
+    `REJOIN` makes a node catch up from members or a paired region. `RECOVER` restores a backup.
+    `UPGRADE` only migrates the tables; a start that goes on after that asks for a new verdict.
     """
 
     CREATE = "create"
@@ -131,6 +131,7 @@ ACTIONS: Mapping[State, Mapping[StartCommand, Action]] = {
     State.FIRST_START_UNFINISHED: _all(Action.CREATE),
     State.BEHIND_MEMBERS: _all(Action.REJOIN),
     State.DOUBTFUL: _all(Action.UNCONFIRMED),
+    State.BEHIND_PARTNER: _all(Action.REJOIN),
     State.WHOLE: _all(Action.GO_ON),
 }
 # After an upgrade or a recovery, the next verdict has the doubt.

@@ -5,6 +5,7 @@ from itertools import combinations_with_replacement, islice, product
 
 import pytest
 
+from replication.regions.core.rollback_evidence import Findings, Loss
 from rs3gw.start.core.classification import State, states_of
 from rs3gw.start.core.evidence import (
     Contents,
@@ -187,3 +188,14 @@ def test_newest_stamp_says_whether_members_have_what_the_database_lacks(was_alon
     assert (
         decide(Evidence(way=StartCommand.SERVE, data_dir=data_dir, drives=drives)).action == action
     )
+
+
+def test_answer_of_a_paired_region_is_evidence():
+    own = Database(contents=Contents.OWN, tables=Tables.CURRENT)
+    node = Evidence(way=StartCommand.SERVE, data_dir=Folder(path="/index", node="a"), database=own)
+    ahead = Findings(losses={"west": {256: Loss(kept={256: 7}, is_with_members=False)}})
+    assert decide(replace(node, partners=ahead)).action is Action.REJOIN
+    assert decide(replace(node, partners=Findings(unvouched=["west"]))).action is Action.GO_ON
+    former = replace(node, database=replace(own, contents=Contents.FORMER))
+    assert decide(former).action is Action.REFUSE
+    assert decide(replace(former, partners=Findings(losses={"west": {}}))).action is Action.REJOIN

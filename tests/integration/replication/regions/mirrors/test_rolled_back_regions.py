@@ -1,6 +1,7 @@
 """A region whose snapshot is put back finds out from its partner, and fetches what it has lost."""
 
 import pytest
+from django.test import Client
 
 from replication.regions import tasks
 from replication.regions.agreed import rollback_records
@@ -91,6 +92,8 @@ def test_site_of_a_mirror_refuses_clients_until_it_has_all_again(mirrored, netwo
     assert (*state(old), old.get("shop/a", "bob"), old.put("logs/new")) == (503,) * 5
     assert "gone back in time" in findings(old)
     assert not is_in_sync(old)
+    with old.entered():
+        assert "gone back" in Client().get("/healthz/ready").text
     catch_up(*network.sites.values())
     us, eu = network.sites[US], network.sites[EU]
     assert state(us) == state(eu) == ["new", "new", 404]

@@ -7,7 +7,6 @@ sent to it, and the node meanwhile writes under numbers that it cannot have used
 import logging
 import math
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import TypedDict
 
@@ -15,7 +14,7 @@ from django.db.models import Max
 
 from cluster import selectors as cluster
 from cluster.core.node import Lifecycle, NodeInfo
-from cluster.errors import PeerError, PeerUnreachable
+from cluster.errors import PeerUnreachable
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import EMPTY, MEMBERS_AND_REGIONS, Endpoint, call_many, json_of
 from cluster.rpc.calls import Replies
@@ -26,8 +25,8 @@ from replication.log.status import selectors, unasked_regions
 from replication.models import AppliedActor
 from replication.regions.agreed import rollback_records, seen_positions
 from replication.regions.agreed.rollback_records import Rollback
-from replication.regions.rollbacks import core
-from replication.regions.rollbacks.core import Loss, Memory, Witness
+from replication.regions.core import rollback_evidence
+from replication.regions.core.rollback_evidence import Findings, Loss, Memory, Witness
 from replication.repair import writer_ids
 from rs3gw.common import clock, identity
 from rs3gw.common.releases import Level, fallback_for
@@ -54,24 +53,6 @@ SEEN = Endpoint(
     timeout_seconds=writer_ids.REQUEST_TIMEOUT_SECONDS,
     scopes=MEMBERS_AND_REGIONS,
 )
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Findings:
-    """The result of an inquiry.
-
-    Attributes:
-        losses: For each region that has answered, what this node has lost under which writer id.
-        silent: Why the other regions have not answered.
-        unvouched: Those of them for which no member can stand in.
-    """
-
-    losses: Mapping[str, Mapping[int, Loss]] = field(default_factory=dict)
-    silent: Mapping[str, PeerError] = field(default_factory=dict)
-    unvouched: Sequence[str] = ()
-
-    def has_lost(self, writer: int) -> bool:
-        return any(writer in by_writer for by_writer in self.losses.values())
 
 
 @serve(SEEN)
@@ -103,33 +84,38 @@ def _uptime() -> float:
 
 def inquire(regions: Mapping[str, Sequence[PeerClient]]) -> Findings:
     """Ask all nodes of some regions at once, and the members if needed; change nothing."""
-    replies = _ask([client for clients in regions.values() for client in clients])
-    memories, silent = dict[str, Memory](), dict[str, PeerError]()
+    return _judge(regions, _ask([client for clients in regions.values() for client in clients]))
+
+
+def _judge(regions: Mapping[str, Sequence[PeerClient]], replies: Replies[Seen]) -> Findings:
+    memories = {}
     for name, clients in regions.items():
-        if answers := [replies.answers[one.name] for one in clients if one.name in replies.answers]:
-            memories[name] = core.merge(
-                [
-                    Memory(highest=dict(one["highest"]), positions=dict(one["positions"]))
-                    for one in answers
-                ]
-            )
-        else:
-            errors = (replies.errors[one.name] for one in clients if one.name in replies.errors)
-            silent[name] = next(errors, PeerUnreachable(f"{name} does not answer."))
+        answers = [replies.answers[one.name] for one in clients if one.name in replies.answers]
+        if told := [
+            Memory(highest=dict(a["highest"]), positions=dict(a["positions"])) for a in answers
+        ]:
+            memories[name] = rollback_evidence.merge(told)
+    silent = [name for name in regions if name not in memories]
     is_in_doubt = silent or any(_losses(name, one, ()) for name, one in memories.items())
     witnesses = _witnesses() if is_in_doubt else []
     return Findings(
         losses={name: _losses(name, one, witnesses) for name, one in memories.items()},
-        silent=silent,
-        unvouched=[name for name in silent if not core.is_vouched_for(name, witnesses)],
+        unvouched=[
+            name for name in silent if not rollback_evidence.is_vouched_for(name, witnesses)
+        ],
     )
 
 
 def _losses(region: str, memory: Memory, witnesses: Sequence[Witness]) -> dict[int, Loss]:
+    if region in unasked_regions.read():
+        # The members count the numbers that this node has skipped as applied.
+        witnesses = ()
     found = {}
     for writer, position in unasked_regions.with_this_start(region).items():
         kept = writer_ids.last_kept_changes(writer, memory.highest)
-        if loss := core.find_loss(memory, witnesses, writer=writer, position=position, kept=kept):
+        if loss := rollback_evidence.find_loss(
+            memory, witnesses, writer=writer, position=position, kept=kept
+        ):
             found[writer] = loss
     return found
 
@@ -182,7 +168,7 @@ def record(findings: Findings) -> None:
 def ask_if_due(region: str, clients: Iterable[PeerClient]) -> None:
     """Ask a region that was silent at this node's start; raises `PeerError` if it still is."""
     if region in unasked_regions.read():
-        findings = inquire({region: list(clients)})
-        if region in findings.silent:
-            raise findings.silent[region]
-        record(findings)
+        replies = _ask(nodes := list(clients))
+        if not replies.answers:
+            raise next(iter(replies.errors.values()), PeerUnreachable(f"{region} does not answer."))
+        record(_judge({region: nodes}, replies))

@@ -45,6 +45,27 @@ class Loss:
     is_with_members: bool
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Findings:
+    """What the paired regions know of a node's age.
+
+    Attributes:
+        losses: For each region that has answered, what the node has lost under which writer id.
+        unvouched: The regions that are silent, and for which no member can stand in.
+    """
+
+    losses: Mapping[str, Mapping[int, Loss]] = field(default_factory=dict)
+    unvouched: Sequence[str] = ()
+
+    @property
+    def ahead(self) -> list[str]:
+        """The regions that have seen later data of the node."""
+        return sorted(region for region, by_writer in self.losses.items() if by_writer)
+
+    def has_lost(self, writer: int) -> bool:
+        return any(writer in by_writer for by_writer in self.losses.values())
+
+
 def find_loss(
     memory: Memory,
     witnesses: Sequence[Witness],
