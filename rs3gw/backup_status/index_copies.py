@@ -245,11 +245,6 @@ def _problems(state: State, disks: list[Disk]) -> Iterator[str]:
         yield f"A backup has been due for more than {LATE_SECONDS / 60:g} minutes."
 
 
-def should_copy_key_to_disks() -> bool:
-    """Return whether the node has its secret key only on its disks."""
-    return key_holders.is_only_in_shares()
-
-
 def key(secret_key: str = "") -> str:
     """Return the key that encrypts the backups, derived from `secret_key` or the node's own.
 

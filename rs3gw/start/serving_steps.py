@@ -20,13 +20,13 @@ from replication.repair.healing import majority_writes
 from replication.repair.protection import default_goal, first_goal, protection_goal, region_answers
 from rs3gw.backup_status import index_copies
 from rs3gw.bodies import copy_counts
-from rs3gw.common import absences
+from rs3gw.common import absences, node_confirmation
 from rs3gw.common.crypto import keyring
 from rs3gw.common.errors import SettingError
 from rs3gw.start import database_checks, first_buckets
 from rs3gw.start.core.evidence import StartCommand
 from rs3gw.storage.core import erasure_code
-from rs3gw.storage.disks import abandoned_files, location_fill, s3_bodies, unused_bodies
+from rs3gw.storage.disks import abandoned_files, disk_list, location_fill, s3_bodies, unused_bodies
 from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused
 
 logger = logging.getLogger(__name__)
@@ -65,6 +65,11 @@ def begin(way: StartCommand, say: Callable[[str], None]) -> None:
         _prepare_drives(say)
     else:
         _protect_new_node(say, tolerated_disk_failures=None)
+    if disk_list.all_disks() and node_confirmation.is_confirmed():
+        from rs3gw.backup.on_disks import key_sharing
+
+        # The first write is journalled under a secret key that may be new.
+        key_sharing.take_turn()
     # A node in a cluster records "since time T, every write has waited for a majority of the
     # nodes". Clear that record, because the node cannot vouch for the time in which it was down.
     majority_writes.begin_anew()
@@ -111,10 +116,7 @@ def _check_body_endpoint() -> None:
 
 
 def _prepare_drives(say: Callable[[str], None]) -> None:
-    """Start the import from MinIO's drives, if there are any, and protect a new node's data.
-
-    This also warns the operator if the node's `SECRET_KEY` is stored on the drives.
-    """
+    """Start the import from MinIO's drives, if there are any, and protect a new node's data."""
     if settings.RS3GW_MINIO_DRIVES:
         from rs3gw.importing.minio import volume_import
 
@@ -122,14 +124,6 @@ def _prepare_drives(say: Callable[[str], None]) -> None:
         volume_import.take_over(say, protect=partial(_protect_takeover, say))
     else:
         _protect_new_node(say, first_goal.disks_as_in_minio())
-    # The node may keep backups of its index (the database of object metadata) on some drives. If
-    # its generated `SECRET_KEY` would be lost with one drive, the backup drives get the key too.
-    backup_drive_count = index_copies.wanted_count()
-    if backup_drive_count > 0 and index_copies.should_copy_key_to_disks():
-        say(
-            "The node's key lies on its drives, so whoever has them can read all objects and "
-            "secrets. To keep it elsewhere, see docs/guide/recover-from-disks.md."
-        )
 
 
 def _protect_takeover(say: Callable[[str], None], parity: int) -> None:

@@ -81,13 +81,14 @@ def test_two_of_four_disks_bring_every_object_back(mounts):
 
     dead = sorted(mounts.backups())[:2]
     b, a = sorted(set("1234") - set(dead))
+    with_backup = "/mnt/a" if a in mounts.backups() else "/mnt/b"
     mounts.run(f"mkdir a b; mount -o bind,ro {a} a; mount --bind {b} b; umount -l 1 2 3 4")
     new = mounts.machine(first=old)
     refusal = new.shell("! rs3gw setup --disks /mnt/a,/mnt/b --address 10.0.0.5 2>&1")
     assert "setup --recover" in refusal
     serve = f"RS3GW_BODY_DIRS=/mnt/a,/mnt/b RS3GW_BIND_ADDR=127.0.0.1:{new.port} rs3gw serve"
     assert "setup --recover" in new.shell(f"! {serve} 2>&1")
-    one_disk = RECOVER.replace(",/mnt/b", "").replace("--systemd", "2>&1")
+    one_disk = RECOVER.replace("/mnt/a,/mnt/b", with_backup).replace("--systemd", "2>&1")
     assert "too few shares" in new.shell(f"! {one_disk}")
     new.start(RECOVER)
     new.wait_until_ready()
