@@ -264,6 +264,9 @@ def test_every_module_that_opens_connections_uses_the_shared_ca_bundle():
         "rs3gw/setup/node_processes.py",
         # A shared secret takes the place of the authority.
         "cluster/certificate_proofs.py",
+        # Asks members for their health at addresses that their certificates need not name. It
+        # sends no secret, and an answer only concerns a node that cannot write.
+        "rs3gw/monitoring/write_offers.py",
     )
     sources = {
         str(path.relative_to(ROOT)): path.read_text()
