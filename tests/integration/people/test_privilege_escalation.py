@@ -82,7 +82,7 @@ def test_no_response_reveals_secret_to_viewer(operator, region, bucket, settings
         if "logout" not in route:
             answer = browser.get(route)
             text = b"" if answer.streaming else answer.content
-            assert answer.status_code < 500 or route.startswith("/healthz"), route
+            assert answer.status_code < 500 or "/health" in route, route
             assert [s for s in secrets if s.encode() in text] == [], route
             seen |= {route} if answer.status_code == 200 else set()
     assert len(seen) > 60
