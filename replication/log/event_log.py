@@ -107,6 +107,15 @@ def read_changes(wanted: ChangesRequest, limit: int) -> list[ReplicationEvent]:
     return [entry.event for entry in _entries_from_rows(found)]
 
 
+def next_logged(actor: int, after: int) -> int | None:
+    """Return the number of a writer's first event in the log after a number, if there is one."""
+    statement = (
+        "SELECT MIN(seq) FROM replication_replicationeventrecord WHERE actor = %s AND seq > %s"
+    )
+    [(seq,)] = database.fetch_all(statement, (actor, after))
+    return None if seq is None else int(seq)
+
+
 def logged_dots(dots: Iterable[tuple[int, int]]) -> frozenset[tuple[int, int]]:
     """Return which of these events, at most a few hundred, are in the log."""
     wanted = sorted(set(dots))

@@ -52,8 +52,11 @@ def read_changes(_: Caller, request: ChangesRequest) -> bytes:
     """Return a page of events; its `through` has the number up to which it is complete."""
     if member_progress.is_rejoining():
         raise RequestRefused("This node was evicted, and sends nothing until it has joined again.")
-    if request["is_prefix"] or not request["bucket"]:
-        request["through"] = min(request["through"], request["after"] + SEARCHED_EVENTS_MAX)
+    is_search = request["is_prefix"] or not request["bucket"]
+    if is_search and request["through"] - request["after"] > SEARCHED_EVENTS_MAX:
+        # A writer can have skipped far more numbers than pages could cover.
+        first = event_log.next_logged(request["actor"], request["after"]) or request["through"]
+        request["through"] = min(request["through"], first - 1 + SEARCHED_EVENTS_MAX)
     limit = min(PAGE_ROWS, 1 + PAGE_BYTES_MAX // (1 + settings.RS3GW_INLINE_BODY_MAX_BYTES))
     events = event_log.read_changes(request, limit)
     batch = Batch(
