@@ -215,5 +215,5 @@ def test_volumes_of_one_drive_get_no_advice_that_is_refused(start, caplog):
     [node] = start([4], lambda _: Space(7)).nodes
     assert node.api("GET", "protection/preview?disks=1")["obstacle"]
     assert checklist_item(node)["command"] == "rs3gw disks add PATH"
-    assert "Add a working disk on another drive first" in caplog.text
+    assert "Add a working disk on another drive first" in checklist_item(node)["advice"]
     assert "protection set" not in caplog.text
