@@ -2,8 +2,11 @@
 
 import json
 from dataclasses import dataclass, field
+from unittest import mock
 
+from rs3gw.s3 import imported_objects
 from rs3gw.s3.core.xml import parse
+from rs3gw.storage import listing as stored_listing
 from rs3gw.storage.models import Bucket
 from tests.simulation.regions.sites import NAMES, key_of
 
@@ -48,7 +51,9 @@ def buckets_of(site, ever_locked):
 def _read(site, name, seen, ever_locked):
     owner = seen.owner
     assert name in NAMES, f"owner: a bucket of {owner} is now called {name}"
-    listing = site.s3(key_of(owner), "GET", f"/{name}", {"versions": ""})
+    # The oracle judges what a site has stored. An import would add its source's objects, or refuse.
+    with mock.patch.object(imported_objects, "lister", return_value=stored_listing):
+        listing = site.s3(key_of(owner), "GET", f"/{name}", {"versions": ""})
     assert listing.status == 200, f"access: {owner} cannot list its bucket {name}: {listing.body}"
     found = parse(listing.body)
     for row in found.findall("DeleteMarker"):
